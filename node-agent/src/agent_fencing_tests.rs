@@ -38,6 +38,8 @@ struct Script {
     heard: Instant,
     /// How long a heartbeat waits for its answer.
     delay: Duration,
+    /// The interval that the answers to heartbeats name.
+    interval_ms: i64,
     /// Whether the servers are older than the stream of heartbeats.
     are_older: bool,
     /// The heartbeats that came by a call of their own.
@@ -72,16 +74,19 @@ impl Server {
     }
 
     async fn answer(&self, heartbeat: HeartbeatRequest) -> Result<HeartbeatResponse, Status> {
-        let delay = {
+        let (delay, heartbeat_interval_ms) = {
             let mut script = self.require_lead()?;
             if heartbeat.session_id != format!("session-{}", script.sessions) {
                 return Err(Status::failed_precondition("this session has ended"));
             }
             script.heard = Instant::now();
-            script.delay
+            (script.delay, script.interval_ms)
         };
         sleep(delay).await;
-        Ok(HeartbeatResponse::default())
+        Ok(HeartbeatResponse {
+            heartbeat_interval_ms,
+            ..HeartbeatResponse::default()
+        })
     }
 }
 
@@ -263,6 +268,7 @@ async fn rig() -> Shared {
         assigned: vec![make("fenced", "stop"), make("kept", "keep")],
         heard: Instant::now(),
         delay: Duration::ZERO,
+        interval_ms: 0,
         are_older: false,
         calls: 0,
         sessions: 0,
@@ -343,6 +349,26 @@ async fn an_agent_keeps_its_session_while_a_leader_refuses_heartbeats_for_two_se
     script.lock().unwrap().leads = true;
     sleep(Duration::from_secs(1)).await;
     assert_eq!(script.lock().unwrap().sessions, 1);
+}
+
+/// A node is not ready after 3 s, however many nodes there are. By then its agent must have joined through another server.
+#[tokio::test(start_paused = true)]
+async fn an_agent_that_sends_fewer_heartbeats_still_leaves_a_useless_server_in_time() {
+    let is_silent = |script: &mut Script| script.delay = Duration::from_hours(1);
+    let refuses = |script: &mut Script| script.leads = false;
+    for (fault, left_within_ms) in [(is_silent as fn(&mut Script), 2_100), (refuses, 2_600)] {
+        let script = rig().await;
+        script.lock().unwrap().interval_ms = 1_000;
+        sleep(Duration::from_secs(5)).await;
+        let earlier = script.lock().unwrap().heard;
+        until(&script, |script| script.heard > earlier).await;
+        let heard = script.lock().unwrap().heard;
+        assert_eq!((heard - earlier).as_secs(), 1);
+        let connections = script.lock().unwrap().connected.len();
+        fault(&mut script.lock().unwrap());
+        until(&script, |script| script.connected.len() > connections).await;
+        assert!(heard.elapsed().as_millis() < left_within_ms, "{:?}", heard.elapsed());
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -100,8 +100,11 @@ impl HeartbeatSender {
         let mut answered = accepted;
         let mut next = accepted;
         loop {
-            let patience = history.with(interval, session.lease);
-            let deadline = (answered + patience).min(accepted + patience + REFUSING_MAX);
+            // A longer interval gives the server no more time to answer: the node is not ready after the same silence.
+            let patience = history.with(session.heartbeat_interval, session.lease);
+            let refused_until = accepted + patience + REFUSING_MAX;
+            let patience = patience + interval.saturating_sub(session.heartbeat_interval);
+            let deadline = (answered + patience).min(refused_until);
             sleep_until(next.min(deadline)).await;
             let news = measured.has_changed().unwrap_or(false);
             let usage = news.then(|| measured.borrow_and_update().clone()).flatten();

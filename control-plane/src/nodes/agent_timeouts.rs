@@ -7,6 +7,8 @@ use std::time::Duration;
 const HEARTBEATS_PER_SECOND: u32 = 4_000;
 /// The leader must miss this many heartbeats before it calls a node not ready.
 const HEARTBEATS_MISSED_MIN: u32 = 3;
+/// An agent must send this many heartbeats during one lease, so that a late answer does not stop its fenced pods.
+const HEARTBEATS_PER_LEASE_MIN: u32 = 8;
 
 /// The times that agents get from the server.
 #[derive(Clone, Copy, Debug)]
@@ -25,6 +27,7 @@ impl AgentTimeouts {
         let nodes = u32::try_from(nodes).unwrap_or(u32::MAX);
         let spread = Duration::from_secs(1) * nodes / HEARTBEATS_PER_SECOND;
         let longest = self.not_ready_after / HEARTBEATS_MISSED_MIN;
+        let longest = longest.min(self.lease / HEARTBEATS_PER_LEASE_MIN);
         spread.min(longest).max(self.heartbeat_interval)
     }
 }
@@ -48,5 +51,6 @@ mod tests {
             [500, 500, 500, 750, 1_000, 1_000]
         );
         assert_eq!(interval(5_000, 2_000, 6_000), 2_000, "as the user wants it");
+        assert_eq!(interval(usize::MAX, 500, 9_000), 1_000, "eight in one lease");
     }
 }

@@ -141,7 +141,8 @@ impl NodeAgents for NodeAgentsService {
         Ok(Response::new(JoinResponse {
             node_uid,
             session_id,
-            heartbeat_interval_ms: milliseconds(self.heartbeat_interval()),
+            // Not the longer one of large clusters: agents derive from it when they leave a silent server.
+            heartbeat_interval_ms: milliseconds(self.times.heartbeat_interval),
             lease_ms: milliseconds(self.times.lease),
             servers,
             servers_version,

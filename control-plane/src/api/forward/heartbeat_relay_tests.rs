@@ -121,6 +121,7 @@ async fn heartbeats_of_a_moment_share_a_bundle_and_each_gets_its_own_answer() {
             (response.servers.len(), response.servers_version),
             (servers, SERVERS_VERSION)
         );
+        assert_eq!(response.heartbeat_interval_ms, 1_000);
     }
     let bundles = leader.bundles.lock().unwrap().clone();
     assert_eq!(bundles, [vec!["a", "lost", "b"], vec!["a"], vec!["a"]]);

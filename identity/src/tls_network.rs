@@ -235,7 +235,7 @@ impl Network for TlsNetwork {
     }
 
     async fn connect_urgently(&self, address: &str) -> io::Result<Connection> {
-        // Servers of earlier releases know only the second one.
+        // The second one is for a server that serves no connection before others.
         self.connect_with(address, &[URGENT_HTTP2, HTTP2]).await
     }
 }

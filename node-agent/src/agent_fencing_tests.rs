@@ -367,7 +367,11 @@ async fn an_agent_that_sends_fewer_heartbeats_still_leaves_a_useless_server_in_t
         let connections = script.lock().unwrap().connected.len();
         fault(&mut script.lock().unwrap());
         until(&script, |script| script.connected.len() > connections).await;
-        assert!(heard.elapsed().as_millis() < left_within_ms, "{:?}", heard.elapsed());
+        assert!(
+            heard.elapsed().as_millis() < left_within_ms,
+            "{:?}",
+            heard.elapsed()
+        );
     }
 }
 

@@ -11,7 +11,7 @@ use rustix::fs::{Mode, chmod, symlink};
 use rustix::io::Errno;
 
 use crate::pod::volumes::VolumeFiles;
-use crate::runtime::{Mount, MountSource, Runtime, set_group};
+use crate::runtime::set_group;
 
 /// The link to the directory with the files.
 const CURRENT: &str = "..data";
@@ -146,19 +146,6 @@ fn link(disk: &dyn Disk, to: &str, at: &Path) -> io::Result<()> {
         }
         done => Ok(done?),
     }
-}
-
-/// Checks that everything that a container mounts from the node exists. Takes as long as its file system does not answer. The error is a
-/// sentence for users.
-pub(crate) fn check_host_paths<R: Runtime>(runtime: &R, mounts: &[Mount]) -> Result<(), String> {
-    for mount in mounts {
-        if let MountSource::Host { path, kind } = &mount.source {
-            runtime
-                .check_host_path(Path::new(path), *kind)
-                .map_err(|problem| format!("volumeMount {:?} has to wait: {problem}", mount.path))?;
-        }
-    }
-    Ok(())
 }
 
 #[cfg(test)]

@@ -3,9 +3,11 @@
 //! Both also decide what the results mean.
 
 mod http_get;
+mod path_checks;
 mod run_action;
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,12 +16,14 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
+use self::path_checks::PathChecks;
 use self::run_action::{ActionError, act, act_in_time};
 use crate::api_forwarder::ApiForwarder;
 use crate::pod::probes::{ProbeResult, ProbeState};
 use crate::pod::probes_and_hooks::{Hook, HookCall};
-use crate::runtime::{ContainerId, Mount, Preparation, PrepareError, Prepared, PullPolicy, Runtime};
-use crate::volume_files::check_host_paths;
+use crate::runtime::{
+    ContainerId, Mount, MountSource, Preparation, PrepareError, Prepared, PullPolicy, Runtime,
+};
 
 /// A pull that takes longer than this is reported.
 const PULL_TOLD: Duration = Duration::from_secs(5);
@@ -77,6 +81,7 @@ pub(crate) struct ContainerTasks<R> {
     results: mpsc::Sender<TaskResult>,
     /// By the run that they belong to. Dropping a set aborts its tasks.
     tasks: BTreeMap<ContainerId, JoinSet<()>>,
+    path_checks: PathChecks,
 }
 
 impl<R: Runtime> ContainerTasks<R> {
@@ -88,6 +93,7 @@ impl<R: Runtime> ContainerTasks<R> {
             api: Arc::new(api),
             results,
             tasks: BTreeMap::new(),
+            path_checks: PathChecks::default(),
         };
         (container_tasks, receiver)
     }
@@ -128,18 +134,31 @@ impl<R: Runtime> ContainerTasks<R> {
     /// server is back.
     pub(crate) fn check_paths(&mut self, id: ContainerId, mounts: Vec<Mount>) {
         let (host, runtime, results) = self.parts();
+        let mut turns = Vec::new();
+        for mount in mounts {
+            if let MountSource::Host { path, kind } = mount.source {
+                let (turn, runtime) = (self.path_checks.turn_at(&path), Arc::clone(&runtime));
+                let check = move || runtime.check_host_path(Path::new(&path), kind);
+                turns.push((turn, check, mount.path));
+            }
+        }
         bosun_host::spawn_in(self.of(&id), async move {
-            let paths: Vec<_> = mounts.iter().map(|mount| format!("{:?}", mount.path)).collect();
-            let unanswered = TaskResult::PathsUnanswered {
-                id: id.clone(),
-                problem: format!(
-                    "volumeMount {} has to wait: a file system of the node does not answer, as when an NFS server is down",
-                    paths.join(", ")
-                ),
-            };
-            // An error means that the agent is stopping.
-            let report = async { drop(results.send(unanswered).await) };
-            let result = check_paths(&host, runtime, mounts, report).await;
+            let mut result = Ok(());
+            for (turn, check, mounted_at) in turns {
+                let waits = format!("volumeMount {mounted_at:?} has to wait");
+                let unanswered = TaskResult::PathsUnanswered {
+                    id: id.clone(),
+                    problem: format!(
+                        "{waits}: a file system of the node does not answer, as when an NFS server is down"
+                    ),
+                };
+                // An error means that the agent is stopping.
+                let report = async { drop(results.send(unanswered).await) };
+                if let Err(problem) = report_if_slow(turn.run(&host, check), PATHS_TOLD, report).await {
+                    result = Err(format!("{waits}: {problem}"));
+                    break;
+                }
+            }
             drop(results.send(TaskResult::PathsChecked { id, result }).await);
         });
     }
@@ -204,22 +223,18 @@ impl<R: Runtime> ContainerTasks<R> {
     }
 }
 
-/// Checks what is mounted from the node on a thread of its own. Runs `report` if that takes long.
-async fn check_paths<R: Runtime>(
-    host: &Host,
-    runtime: Arc<R>,
-    mounts: Vec<Mount>,
+/// Waits for `work`, and runs `report` if it has not ended `after` this time.
+async fn report_if_slow<T>(
+    work: impl Future<Output = T>,
+    after: Duration,
     report: impl Future<Output = ()>,
-) -> Result<(), String> {
-    let check = move || check_host_paths(&*runtime, &mounts);
-    let mut checked = std::pin::pin!(host.workers.run("bosun-paths", check));
-    let result = if let Ok(result) = timeout(PATHS_TOLD, &mut checked).await {
-        result
-    } else {
-        report.await;
-        checked.await
-    };
-    result.unwrap_or_else(|error| Err(error.to_string()))
+) -> T {
+    let mut work = std::pin::pin!(work);
+    if let Ok(result) = timeout(after, &mut work).await {
+        return result;
+    }
+    report.await;
+    work.await
 }
 
 /// Prepares a container. Runs `report_pull` if pulling its image takes long.
@@ -242,12 +257,7 @@ async fn prepare<R: Runtime>(
     if !must_pull {
         return found;
     }
-    let mut pulled = std::pin::pin!(runtime.prepare(preparation));
-    if let Ok(result) = timeout(PULL_TOLD, &mut pulled).await {
-        return result;
-    }
-    report_pull.await;
-    pulled.await
+    report_if_slow(runtime.prepare(preparation), PULL_TOLD, report_pull).await
 }
 
 #[cfg(test)]

@@ -12,16 +12,17 @@ pub const ON_NODE_LOSS_VALUES: [&str; 2] = ["stop", "keep"];
 /// The status reason of a pod that failed because its node was lost, or was stopped because its node was cut off.
 pub const NODE_LOST: &str = "NodeLost";
 
-/// What an agent does with a pod when it is cut off from the control plane.
+/// What happens to a pod when its node is cut off from the control plane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OnNodeLoss {
-    /// Stops it when the node's lease runs out: the pod is *fenced*. So two copies never run at the same time, but
-    /// the replacement comes late.
-    Stop,
-    /// Lets it run. So the pod stays available and is replaced early, but two copies may run for a while.
-    Keep,
-    /// Lets it run, and the control plane does not replace it: it belongs to the node.
-    Stay,
+    /// `stop`: the node stops the pod when its lease expires, and the pod is replaced when the node is lost. The pod is
+    /// *fenced*: two copies never run at the same time, but the replacement comes late.
+    StopThenReplace,
+    /// `keep`: the node lets the pod run, and the pod is replaced as soon as the node is unreachable. So it stays
+    /// available, but two copies may run for a while.
+    ReplaceAtOnce,
+    /// `keep` for a pod of a DaemonSet: the node lets it run, and it is not replaced, because it belongs to the node.
+    WaitForNode,
 }
 
 impl OnNodeLoss {
@@ -35,11 +36,11 @@ impl OnNodeLoss {
         let belongs_to = |kind: Kind| controller.is_some_and(|owner| owner.kind == kind.info().kind);
         let choice = metadata.annotations.get(ON_NODE_LOSS_ANNOTATION);
         match choice.map(String::as_str) {
-            None | Some("keep") if belongs_to(Kind::DaemonSet) => Self::Stay,
-            Some("keep") => Self::Keep,
-            None if belongs_to(Kind::ReplicaSet) && !has_claim(pod) => Self::Keep,
+            None | Some("keep") if belongs_to(Kind::DaemonSet) => Self::WaitForNode,
+            Some("keep") => Self::ReplaceAtOnce,
+            None if belongs_to(Kind::ReplicaSet) && !has_claim(pod) => Self::ReplaceAtOnce,
             // "stop". Admission refuses other values; if there is one all the same, stopping is the safe choice.
-            None | Some(_) => Self::Stop,
+            None | Some(_) => Self::StopThenReplace,
         }
     }
 }
@@ -52,9 +53,9 @@ fn has_claim(pod: &Pod) -> bool {
     })
 }
 
-/// Whether the pod must not run twice: see [`OnNodeLoss::Stop`].
+/// Whether the pod must not run twice: see [`OnNodeLoss::StopThenReplace`].
 pub fn is_fenced(pod: &Pod) -> bool {
-    OnNodeLoss::of(pod) == OnNodeLoss::Stop
+    OnNodeLoss::of(pod) == OnNodeLoss::StopThenReplace
 }
 
 #[cfg(test)]

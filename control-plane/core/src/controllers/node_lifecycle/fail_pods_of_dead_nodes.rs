@@ -27,8 +27,10 @@ pub fn awaits_report(pod: &Pod) -> bool {
 pub(super) fn writes_for_unreachable_node(snapshot: &Snapshot, node: &str, now: Time) -> Vec<Vec<Write>> {
     unfinished(snapshot, node)
         .map(|pod| match OnNodeLoss::of(pod) {
-            OnNodeLoss::Keep => fail_for_replacement(snapshot, pod, now),
-            OnNodeLoss::Stop | OnNodeLoss::Stay => not_ready(pod, now).into_iter().collect(),
+            OnNodeLoss::ReplaceAtOnce => fail_for_replacement(snapshot, pod, now),
+            OnNodeLoss::StopThenReplace | OnNodeLoss::WaitForNode => {
+                not_ready(pod, now).into_iter().collect()
+            }
         })
         .filter(|writes| !writes.is_empty())
         .collect()
@@ -54,7 +56,7 @@ pub(super) fn given_up<'a>(snapshot: &'a Snapshot, node: &'a str) -> impl Iterat
 
 /// True for a pod that waits for its node to come back. The end of one that is being deleted can be confirmed by no agent.
 fn stays(pod: &Pod) -> bool {
-    OnNodeLoss::of(pod) == OnNodeLoss::Stay && !pod::is_terminating(pod)
+    OnNodeLoss::of(pod) == OnNodeLoss::WaitForNode && !pod::is_terminating(pod)
 }
 
 /// The pods of the node that have not finished.

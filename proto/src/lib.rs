@@ -19,6 +19,7 @@ pub mod schema;
 mod secret;
 pub mod selector;
 pub mod shared;
+mod sidecar;
 #[cfg(feature = "spdy")]
 pub mod spdy;
 pub mod times;

@@ -29,7 +29,7 @@ pub fn new_record(mut pod: Pod, found: &[(ContainerId, RunState)], now: WallTime
     let mut containers = Vec::new();
     if let Some(spec) = &pod.spec {
         for (index, container) in spec.init_containers.iter().enumerate() {
-            let role = if container.restart_policy.as_deref() == Some("Always") {
+            let role = if container.is_sidecar() {
                 Role::Sidecar
             } else {
                 Role::Init

@@ -115,10 +115,7 @@ impl HostPort<'_> {
 /// and the old one must not come to the same node where both would listen on the same port.
 pub(super) fn host_ports(pod: &Pod) -> impl Iterator<Item = HostPort<'_>> {
     let spec = pod::spec(pod);
-    let sidecars = spec
-        .init_containers
-        .iter()
-        .filter(|init| init.restart_policy.as_deref() == Some("Always"));
+    let sidecars = spec.init_containers.iter().filter(|init| init.is_sidecar());
     let ports = spec
         .containers
         .iter()

@@ -53,7 +53,7 @@ impl ResourceAmounts {
         let mut peak = Self::default();
         for container in &spec.init_containers {
             let asked = requests(container.resources.as_ref());
-            if container.restart_policy.as_deref() == Some("Always") {
+            if container.is_sidecar() {
                 sidecars.add(&asked);
                 peak.raise_to(&sidecars);
             } else {

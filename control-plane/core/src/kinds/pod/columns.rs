@@ -1,6 +1,6 @@
 //! A pod's row, as kubectl prints it.
 
-use bosun_proto::core_v1::{Container, ContainerStateTerminated, ContainerStatus, Pod, PodReadinessGate};
+use bosun_proto::core_v1::{ContainerStateTerminated, ContainerStatus, Pod, PodReadinessGate};
 use bosun_proto::scalars::Time;
 
 use super::{condition, is_finished, is_ready, is_terminating, spec, status};
@@ -81,7 +81,7 @@ impl Summary {
         let sidecars = spec
             .init_containers
             .iter()
-            .filter(|container| is_sidecar(container))
+            .filter(|container| container.is_sidecar())
             .count();
         let mut summary = Self {
             ready: 0,
@@ -116,7 +116,7 @@ impl Summary {
             self.count_restarts(status);
             let sidecar = containers
                 .iter()
-                .any(|container| container.name == status.name && is_sidecar(container));
+                .any(|container| container.name == status.name && container.is_sidecar());
             let state = status.state.clone().unwrap_or_default();
             let waits_for = state.waiting.map(|waiting| waiting.reason).unwrap_or_default();
             let (is_done, word) = match state.terminated {
@@ -146,7 +146,7 @@ impl Summary {
         for status in &status(pod).init_container_statuses {
             if init
                 .iter()
-                .any(|container| container.name == status.name && is_sidecar(container))
+                .any(|container| container.name == status.name && container.is_sidecar())
             {
                 self.count_restarts(status);
             }
@@ -186,8 +186,4 @@ fn word_of_end(end: &ContainerStateTerminated) -> String {
         ("", signal) => format!("Signal:{signal}"),
         (reason, _) => reason.to_owned(),
     }
-}
-
-fn is_sidecar(container: &Container) -> bool {
-    container.restart_policy.as_deref() == Some("Always")
 }

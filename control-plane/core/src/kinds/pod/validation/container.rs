@@ -16,11 +16,6 @@ const SEPARATOR: char = ':';
 const RESTART_RULES_MAX: usize = 20;
 const EXIT_CODES_MAX: usize = 255;
 
-/// True for an init container that keeps running beside the app containers.
-pub(super) fn is_sidecar(container: &Container) -> bool {
-    container.restart_policy.as_deref() == Some("Always")
-}
-
 /// Checks everything except the name, which must be unique in the pod.
 pub(super) fn check_container(
     check: &mut Check,
@@ -164,7 +159,7 @@ fn check_restart(check: &mut Check, container: &Container, is_init: bool) {
             "restartPolicyRules are exceptions to it: set it, too",
         );
     }
-    if !container.restart_policy_rules.is_empty() && is_init && is_sidecar(container) {
+    if !container.restart_policy_rules.is_empty() && is_init && container.is_sidecar() {
         check.forbidden(
             "restartPolicyRules",
             "a sidecar is always restarted: leave them out",

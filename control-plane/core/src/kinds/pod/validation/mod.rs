@@ -128,7 +128,7 @@ fn check_host_ports(check: &mut Check, spec: &PodSpec) {
         .init_containers
         .iter()
         .enumerate()
-        .filter(|(_, container)| container::is_sidecar(container));
+        .filter(|(_, container)| container.is_sidecar());
     let sidecars = sidecars.map(|(index, container)| (format!("initContainers[{index}]"), container));
     let containers = spec.containers.iter().enumerate();
     let containers = containers.map(|(index, container)| (format!("containers[{index}]"), container));

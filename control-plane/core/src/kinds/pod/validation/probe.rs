@@ -5,7 +5,7 @@ use bosun_proto::core_v1::{
 };
 use bosun_proto::scalars::IntOrString;
 
-use super::container::{PORTS, is_sidecar};
+use super::container::PORTS;
 use crate::kinds::check::Check;
 use crate::kinds::names;
 
@@ -17,7 +17,7 @@ pub(super) fn check_probes(check: &mut Check, container: &Container, is_init: bo
     ];
     for (field, probe) in probes {
         let Some(probe) = probe else { continue };
-        if is_init && !is_sidecar(container) {
+        if is_init && !container.is_sidecar() {
             check.forbidden(
                 field,
                 "an init container has none unless its restartPolicy is Always",
@@ -26,7 +26,7 @@ pub(super) fn check_probes(check: &mut Check, container: &Container, is_init: bo
         check.at(field, |check| check_probe(check, probe, field));
     }
     if let Some(lifecycle) = &container.lifecycle {
-        if is_init && !is_sidecar(container) {
+        if is_init && !container.is_sidecar() {
             check.forbidden(
                 "lifecycle",
                 "an init container has none unless its restartPolicy is Always",

@@ -15,13 +15,20 @@ use crate::runtime::{
 /// The containers of an engine. Each call has its own timeout and can be repeated: if its work is done already, it
 /// changes nothing. The engine identifies containers by a handle.
 pub(in crate::runtime) trait Engine: Sandboxes + Images + Send + Sync + 'static {
-    /// Its name and version as the Node object shows them, such as `docker://20.10.24`. Also shows whether it answers.
+    /// Its name and version as the Node object shows them, such as `docker://20.10.24`.
+    ///
+    /// The call also shows whether the engine answers. If it does not, the node reports a problem and gets no new pods.
     fn version(&self) -> impl Future<Output = Result<String, EngineError>> + Send;
 
-    /// All containers and sandboxes of `owner`, for a supervisor that has restarted.
+    /// All containers and sandboxes of `owner`.
+    ///
+    /// Containers outlive the supervisor, so a restarted one has to find them. Regular calls also reveal that another
+    /// program has stopped a sandbox or restarted a container.
     fn list(&self, owner: &str) -> impl Future<Output = Result<EngineInventory, EngineError>> + Send;
 
-    /// Creates a container without starting it, so that the lease can be checked in between. Returns its handle.
+    /// Creates a container without starting it. Returns its handle.
+    ///
+    /// Separate from the start, so that the lease can be checked in between.
     fn create(
         &self,
         owner: &str,
@@ -30,22 +37,34 @@ pub(in crate::runtime) trait Engine: Sandboxes + Images + Send + Sync + 'static 
     ) -> impl Future<Output = Result<String, EngineError>> + Send;
 
     /// Starts a container. Does nothing if it runs or has run.
+    ///
+    /// A request whose response was lost is repeated, and no run may start twice.
     fn start(&self, handle: &str) -> impl Future<Output = Result<(), EngineError>> + Send;
 
     /// The state of a container; `None` if the engine does not know it any more.
+    ///
+    /// After a start, it gives the process to watch. After the exit, only the engine knows the exit code and whether
+    /// memory ran out.
     fn inspect(
         &self,
         handle: &str,
         detail: Detail,
     ) -> impl Future<Output = Result<Option<InspectedState>, EngineError>> + Send;
 
-    /// Signals the first process of a container, for when the agent cannot do that itself.
+    /// Signals the first process of a container.
+    ///
+    /// Signals normally go through the kernel. This is for when that fails: the process cannot be watched, or the
+    /// container is paused.
     fn signal(&self, handle: &str, signal: i32) -> impl Future<Output = Result<(), EngineError>> + Send;
 
     /// Removes a container and its output. Succeeds if it is gone already.
+    ///
+    /// An engine keeps ended containers until it is told to remove them, and they would fill the disk.
     fn remove(&self, handle: &str, id: &ContainerId) -> impl Future<Output = Result<(), EngineError>> + Send;
 
     /// The output of a container. `runs` tells whether more may come.
+    ///
+    /// Each engine stores output in its own way. `bosun logs` and the retained logs need it.
     fn logs(
         &self,
         handle: &str,
@@ -55,12 +74,16 @@ pub(in crate::runtime) trait Engine: Sandboxes + Images + Send + Sync + 'static 
     ) -> impl Future<Output = Result<LogStream, String>> + Send;
 
     /// Rotates the output of a running container if it has grown long, where the engine does not do that itself.
+    ///
+    /// Otherwise a container that runs for long would fill the disk.
     fn rotate_log(&self, _handle: &str, _id: &ContainerId) -> impl Future<Output = ()> + Send {
         std::future::ready(())
     }
 
     /// Runs a command in a container, or attaches a client to it. The client for whom a container was created
     /// ([`ContainerFacts::is_for`]) gets its output from the start, others from now on.
+    ///
+    /// Probes and hooks need it as well as `exec`, `attach` and `cp`.
     fn connect(
         &self,
         handle: &str,
@@ -72,6 +95,8 @@ pub(in crate::runtime) trait Engine: Sandboxes + Images + Send + Sync + 'static 
 /// The sandboxes of an engine: what the containers of a pod share.
 pub(in crate::runtime) trait Sandboxes {
     /// Creates the pod's sandbox if there is none. Returns the pod's address if it has its own.
+    ///
+    /// The containers of a pod share one network and host name, which must outlast the restart of each container.
     fn create_sandbox(
         &self,
         owner: &str,
@@ -79,6 +104,8 @@ pub(in crate::runtime) trait Sandboxes {
     ) -> impl Future<Output = Result<Option<String>, EngineError>> + Send;
 
     /// Stops the sandbox of a pod whose containers have all ended. Their output stays.
+    ///
+    /// Separate from the removal: a finished pod needs no network any more, but keeps its output until it is deleted.
     fn stop_sandbox(
         &self,
         owner: &str,
@@ -86,6 +113,8 @@ pub(in crate::runtime) trait Sandboxes {
     ) -> impl Future<Output = Result<(), EngineError>> + Send;
 
     /// Removes the sandbox of a pod. Succeeds if it is gone already.
+    ///
+    /// An engine keeps a stopped sandbox until it is told to remove it.
     fn remove_sandbox(
         &self,
         owner: &str,
@@ -96,9 +125,13 @@ pub(in crate::runtime) trait Sandboxes {
 /// The images of an engine.
 pub(in crate::runtime) trait Images {
     /// The image with this name; `None` if the engine has none.
+    ///
+    /// The pull policy depends on whether the image is there. After a pull, the ID shows whether the image is new.
     fn find_image(&self, name: &str) -> impl Future<Output = Result<Option<FoundImage>, EngineError>> + Send;
 
     /// Pulls an image, with a credential if there is one. The error is a sentence for users.
+    ///
+    /// Separate from the search, so that the pull policy and the choice of credentials are the same for all engines.
     fn pull_image(
         &self,
         name: &str,
@@ -106,9 +139,13 @@ pub(in crate::runtime) trait Images {
     ) -> impl Future<Output = Result<(), String>> + Send;
 
     /// The IDs of images that no container uses.
+    ///
+    /// When the disk is nearly full, only these may be removed.
     fn unused_images(&self) -> impl Future<Output = Result<Vec<String>, EngineError>> + Send;
 
     /// Removes an image with all its names. Succeeds if it is gone already.
+    ///
+    /// Frees disk space. The caller chooses the images, because only those that were pulled for pods may go.
     fn remove_image(&self, image_id: &str) -> impl Future<Output = Result<(), EngineError>> + Send;
 }
 

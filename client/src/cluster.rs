@@ -61,7 +61,7 @@ pub struct ServerEntry {
 
 /// What it means for a server to go on alone.
 #[derive(Clone, Debug)]
-pub struct Recovery {
+pub struct RecoveryReport {
     /// Its name.
     pub name: String,
     /// Its address.
@@ -150,7 +150,7 @@ impl Client {
 
     /// Says what it means if the server that answers goes on alone, because the majority of its cluster is lost for good. With its `name`,
     /// it does so. Refused while other servers answer, unless with `force`.
-    pub async fn recover_server(&self, name: Option<&str>, force: bool) -> Result<Recovery, ApiError> {
+    pub async fn recover_server(&self, name: Option<&str>, force: bool) -> Result<RecoveryReport, ApiError> {
         let request = api::RecoverRequest {
             name: name.unwrap_or_default().to_owned(),
             force,
@@ -161,7 +161,7 @@ impl Client {
                 async move { cluster.recover(request).await }
             })
             .await?;
-        Ok(Recovery {
+        Ok(RecoveryReport {
             name: answer.name,
             address: answer.address,
             cluster_id: answer.cluster_id,

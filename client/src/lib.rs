@@ -32,7 +32,7 @@ mod watch;
 pub use backup::BackupStream;
 pub use causes::{cause_of_status, innermost_cause, with_causes};
 pub use client::{Client, Deleted, PatchKind, Written};
-pub use cluster::{AddedDataKey, Recovery, ServerEntry, ServerState, Servers};
+pub use cluster::{AddedDataKey, RecoveryReport, ServerEntry, ServerState, Servers};
 pub use collection::{DeletedItem, DeletedPart};
 pub use endpoint::AddressError;
 pub use error::{ApiError, ApiRefusal, Cause};

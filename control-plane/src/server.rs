@@ -34,7 +34,7 @@ use crate::api::rest::{self, RestServer};
 use crate::audit::AuditLog;
 use crate::cluster::data_keys::ServerDataKeys;
 use crate::cluster::keys;
-use crate::cluster::membership_loop::{Ending, MembershipLoop};
+use crate::cluster::membership_loop::{MembershipLoop, ServerStop};
 use crate::cluster::restore;
 use crate::cluster::start_raft::start_raft;
 use crate::cluster::startup;
@@ -66,7 +66,7 @@ pub struct Server {
     /// True after the tasks of the leader have panicked.
     defect: watch::Receiver<bool>,
     /// Set when this server must not go on as it is, because of its cluster.
-    ending: watch::Receiver<Option<Ending>>,
+    ending: watch::Receiver<Option<ServerStop>>,
     audit_log: AuditLog,
     traces: Option<Traces>,
     _data_directory: DataDirectory,
@@ -168,9 +168,9 @@ impl Server {
         let removed = async move {
             let told = ending.wait_for(Option::is_some).await;
             match told.ok().and_then(|told| told.clone()) {
-                Some(Ending::Removed(why)) => why,
+                Some(ServerStop::Removed(why)) => why,
                 // It ended normally, or shall be started again.
-                Some(Ending::Restart) | None => std::future::pending().await,
+                Some(ServerStop::Restart) | None => std::future::pending().await,
             }
         };
         tokio::select! {
@@ -189,7 +189,7 @@ impl Server {
     pub fn restart_requested(&self) -> BoxFuture<'static, ()> {
         let mut ending = self.ending.clone();
         let requested = async move {
-            let wanted = |ending: &Option<Ending>| *ending == Some(Ending::Restart);
+            let wanted = |ending: &Option<ServerStop>| *ending == Some(ServerStop::Restart);
             if ending.wait_for(wanted).await.is_err() {
                 // It ended normally.
                 std::future::pending::<()>().await;

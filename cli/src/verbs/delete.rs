@@ -78,7 +78,7 @@ enum Cascade {
 }
 
 /// What was deleted and is awaited.
-pub(super) struct Ending {
+pub(super) struct AwaitedDeletion {
     pub(super) key: Key,
     pub(super) uid: String,
 }
@@ -123,7 +123,7 @@ enum DeleteTarget {
 #[derive(Default)]
 struct Done {
     found: usize,
-    endings: Vec<Ending>,
+    endings: Vec<AwaitedDeletion>,
     /// Something could not be deleted, and the reason was told.
     failed: bool,
 }
@@ -145,7 +145,7 @@ async fn delete_named(
                 args.tell(&key)?;
                 let uid = deleted.object.map(|object| object.metadata().uid.clone());
                 if !deleted.gone {
-                    done.endings.push(Ending {
+                    done.endings.push(AwaitedDeletion {
                         key,
                         uid: uid.unwrap_or_default(),
                     });
@@ -182,7 +182,8 @@ async fn delete_chosen(
                 match gone {
                     Ok(gone) => {
                         args.tell(&key)?;
-                        done.endings.extend((!gone).then_some(Ending { key, uid }));
+                        done.endings
+                            .extend((!gone).then_some(AwaitedDeletion { key, uid }));
                     }
                     Err(error) => {
                         context.terminal.error(&render_api(&error));
@@ -288,7 +289,7 @@ fn what_words_name(context: &CommandContext, args: &Args) -> Result<DeleteTarget
 async fn wait(
     context: &CommandContext,
     client: &Client,
-    endings: Vec<Ending>,
+    endings: Vec<AwaitedDeletion>,
     timeout: Duration,
 ) -> Result<()> {
     let all = async {
@@ -312,7 +313,7 @@ async fn wait(
 }
 
 /// Waits until it is gone, or has made room for another of its name.
-pub(super) async fn gone(client: &Client, ending: &Ending) -> Result<()> {
+pub(super) async fn gone(client: &Client, ending: &AwaitedDeletion) -> Result<()> {
     let query = Query::new(ending.key.kind, &ending.key.namespace).named(&ending.key.name);
     let mut follow = client.follow(query);
     let mut caught_up = false;

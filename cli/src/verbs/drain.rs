@@ -2,7 +2,7 @@
 //! DaemonSets stay, because they belong to the node.
 
 use super::cordon;
-use super::delete::{Ending, gone};
+use super::delete::{AwaitedDeletion, gone};
 use crate::command_context::CommandContext;
 use crate::output::terminal::print_line;
 use anyhow::{Result, bail};
@@ -166,7 +166,7 @@ async fn evict(context: &CommandContext, client: &Client, pod: &Pod, args: &Args
         Ok(deleted) if deleted.gone => {}
         Ok(_) => {
             let uid = metadata.uid.clone();
-            gone(client, &Ending { key, uid }).await?;
+            gone(client, &AwaitedDeletion { key, uid }).await?;
         }
         // Gone already, or another one of its name.
         Err(error) if error.is_not_found() || error.is_conflict() => {}

@@ -2,7 +2,7 @@
 
 use crate::output::terminal::print_line;
 use anyhow::{Result, anyhow, bail};
-use bosun_client::{Client, Recovery, RetryTimeout};
+use bosun_client::{Client, RecoveryReport, RetryTimeout};
 use std::fmt::Write as _;
 use std::time::Duration;
 
@@ -14,8 +14,8 @@ const PAUSE: Duration = Duration::from_millis(200);
 const CRON_JOBS_NAMED_MAX: usize = 10;
 
 /// What it means for the server to go on alone, and how to have it do so.
-pub(crate) fn explain(recovery: &Recovery) -> String {
-    let Recovery {
+pub(crate) fn explain(recovery: &RecoveryReport) -> String {
+    let RecoveryReport {
         name,
         address,
         others,
@@ -56,8 +56,8 @@ pub(crate) fn explain(recovery: &Recovery) -> String {
 }
 
 /// Waits until the server is a cluster of its own.
-pub(crate) async fn wait(client: &Client, recovery: &Recovery) -> Result<()> {
-    let Recovery { name, pause, .. } = recovery;
+pub(crate) async fn wait(client: &Client, recovery: &RecoveryReport) -> Result<()> {
+    let RecoveryReport { name, pause, .. } = recovery;
     let seconds = pause.as_secs();
     print_line(&format!(
         "server {name} starts again, to go on alone; it answers in about {seconds} s"
@@ -95,7 +95,7 @@ mod tests {
 
     #[test]
     fn people_learn_what_may_be_missing_or_run_again() {
-        let mut recovery = Recovery {
+        let mut recovery = RecoveryReport {
             name: "a".to_owned(),
             address: "10.0.0.1:7600".to_owned(),
             cluster_id: "old".to_owned(),

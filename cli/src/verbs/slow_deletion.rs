@@ -1,6 +1,6 @@
 //! Says what the deletion of an object waits for, if it takes long.
 
-use super::delete::Ending;
+use super::delete::AwaitedDeletion;
 use crate::command_context::CommandContext;
 use crate::target::reference;
 use bosun_client::{Client, Query};
@@ -31,7 +31,7 @@ pub(super) async fn explained<T>(gone: impl Future<Output = T>, explain: impl Fu
 }
 
 /// Prints what the deletion of an object waits for.
-pub(super) async fn explain(context: &CommandContext, client: &Client, ending: &Ending) {
+pub(super) async fn explain(context: &CommandContext, client: &Client, ending: &AwaitedDeletion) {
     // The wait itself reports every error.
     let Ok(object) = client.get(&ending.key).await else {
         return;

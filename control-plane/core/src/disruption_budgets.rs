@@ -25,7 +25,7 @@ pub fn budgets_of<'a>(
 }
 
 /// How many pods one budget has.
-pub struct PodCounts {
+pub struct BudgetCounts {
     /// How many pods there should be.
     pub expected: i32,
     /// How many are healthy.
@@ -34,7 +34,7 @@ pub struct PodCounts {
     pub desired: i32,
 }
 
-impl PodCounts {
+impl BudgetCounts {
     /// Counts the pods of a budget.
     ///
     /// # Errors

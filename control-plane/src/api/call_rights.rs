@@ -8,7 +8,7 @@ use tower::ServiceExt;
 
 use super::caller::CallerRequest;
 use super::guard::is_decided_by_path;
-use super::interceptor::{Answer, CallerRoutes, Interceptor};
+use super::interceptor::{CallerRoutes, Interceptor, PendingResponse};
 use super::operations::Api;
 use super::protocol::Protocol;
 use super::requester::Requester;
@@ -22,7 +22,7 @@ impl Interceptor for CallRights {
         &self,
         routes: &S,
         request: CallerRequest,
-    ) -> ControlFlow<Answer, CallerRequest> {
+    ) -> ControlFlow<PendingResponse, CallerRequest> {
         if !is_decided_by_path(request.request.uri().path()) {
             return ControlFlow::Continue(request);
         }

@@ -26,7 +26,7 @@ impl<S> CallerRoutes for S where
 }
 
 /// The answer of an interceptor.
-pub(crate) type Answer = BoxFuture<'static, Result<Response<Body>, Infallible>>;
+pub(crate) type PendingResponse = BoxFuture<'static, Result<Response<Body>, Infallible>>;
 
 /// Answers some requests before they reach the routes.
 pub(crate) trait Interceptor {
@@ -35,7 +35,7 @@ pub(crate) trait Interceptor {
         &self,
         routes: &S,
         request: CallerRequest,
-    ) -> ControlFlow<Answer, CallerRequest>;
+    ) -> ControlFlow<PendingResponse, CallerRequest>;
 }
 
 /// Routes behind an interceptor.
@@ -54,7 +54,7 @@ impl<I, S> Intercepted<I, S> {
 impl<I: Interceptor, S: CallerRoutes> Service<CallerRequest> for Intercepted<I, S> {
     type Response = Response<Body>;
     type Error = Infallible;
-    type Future = Either<S::Future, Answer>;
+    type Future = Either<S::Future, PendingResponse>;
 
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
         self.routes.poll_ready(context)

@@ -21,7 +21,7 @@ use tonic::body::Body;
 use tower::ServiceExt;
 
 use super::caller::CallerRequest;
-use super::interceptor::{Answer, CallerRoutes, Interceptor};
+use super::interceptor::{CallerRoutes, Interceptor, PendingResponse};
 use super::protocol::Protocol;
 use super::rest;
 
@@ -40,7 +40,7 @@ impl Interceptor for StreamsByWebSocket {
         &self,
         routes: &S,
         request: CallerRequest,
-    ) -> ControlFlow<Answer, CallerRequest> {
+    ) -> ControlFlow<PendingResponse, CallerRequest> {
         if !wants_web_socket(&request.request) {
             return ControlFlow::Continue(request);
         }

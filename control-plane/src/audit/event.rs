@@ -11,7 +11,7 @@ use bosun_proto::{MicroTime, Time};
 use http::uri::PathAndQuery;
 use serde::Serialize;
 
-use super::request::{Decided, Record};
+use super::request::{AuditRecord, Decided};
 
 /// On the line that stands for lines which the disk did not take: how many.
 const LOST: &str = "bosun.dev/lost-lines";
@@ -100,7 +100,13 @@ impl<'a> From<&'a Subject> for User<'a> {
 }
 
 /// The line about a request that this server has decided.
-pub(super) fn line(record: &Record, decided: &Decided, stage: Stage, id: &str, now: WallTime) -> Vec<u8> {
+pub(super) fn line(
+    record: &AuditRecord,
+    decided: &Decided,
+    stage: Stage,
+    id: &str,
+    now: WallTime,
+) -> Vec<u8> {
     let request = decided.request.borrowed();
     let object_ref = match request.target {
         AccessTarget::Path(_) => None,

@@ -26,7 +26,7 @@ use tonic::body::Body;
 pub(crate) use client::AuditedClient;
 use event::Stage;
 use line_writer::LineWriter;
-use request::Record;
+use request::AuditRecord;
 pub(crate) use request::{AuditedRequest, Identity, code_of};
 
 use crate::replica::SharedValue;
@@ -81,7 +81,7 @@ impl AuditLog {
 
     /// Begins the record of a request that this client has sent.
     pub(crate) fn begin(&self, client: AuditedClient, request: &Request<Body>) -> AuditedRequest {
-        let record = Record {
+        let record = AuditRecord {
             number: self.0.requests.fetch_add(1, Ordering::Relaxed),
             received: self.0.clock.wall(),
             client,
@@ -96,7 +96,7 @@ impl AuditLog {
     }
 
     /// Adds a line about a request, if this server has decided it.
-    fn write(&self, record: &Record, stage: Stage) {
+    fn write(&self, record: &AuditRecord, stage: Stage) {
         let Some(decided) = &record.decided else { return };
         let parts = &*self.0;
         let id = format!("{}{:012x}", parts.common_id, record.number);

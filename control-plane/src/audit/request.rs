@@ -45,11 +45,11 @@ pub(crate) struct AuditedRequest(Option<SharedValue<Pending>>);
 /// A request without its last line.
 struct Pending {
     log: AuditLog,
-    record: Mutex<Record>,
+    record: Mutex<AuditRecord>,
 }
 
 /// What is known about a request.
-pub(super) struct Record {
+pub(super) struct AuditRecord {
     /// Different for each request to this server.
     pub(super) number: u64,
     pub(super) received: WallTime,
@@ -94,7 +94,7 @@ impl Identity {
 
 impl AuditedRequest {
     /// Begins the record of a request.
-    pub(super) fn new(log: AuditLog, record: Record) -> Self {
+    pub(super) fn new(log: AuditLog, record: AuditRecord) -> Self {
         let record = Mutex::new(record);
         Self(Some(SharedValue::new(Pending { log, record })))
     }
@@ -200,7 +200,7 @@ impl std::fmt::Debug for AuditedRequest {
 }
 
 impl Pending {
-    fn lock(&self) -> MutexGuard<'_, Record> {
+    fn lock(&self) -> MutexGuard<'_, AuditRecord> {
         self.record.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -44,12 +44,12 @@ pub(crate) struct MembershipLoop {
     /// Why the leader refused this server last. Logged only once.
     pub(crate) refused_because: String,
     /// Set when this server must not go on as it is.
-    pub(crate) ending: watch::Sender<Option<Ending>>,
+    pub(crate) ending: watch::Sender<Option<ServerStop>>,
 }
 
 /// Why a server must not go on as it is.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Ending {
+pub(crate) enum ServerStop {
     /// The cluster has removed it, or another cluster has its place. Contains the message for the user.
     Removed(String),
     /// It has to start again, to go on alone.
@@ -79,7 +79,7 @@ impl MembershipLoop {
             biased;
             Some(address) = replacement => {
                 let message = replaced_message(&self.identity, &self.data_directory, &address);
-                self.ending.send_replace(Some(Ending::Removed(message)));
+                self.ending.send_replace(Some(ServerStop::Removed(message)));
             }
             Some(address) = revival => {
                 let message = yielded_message(&self.identity, &self.data_directory, &address);
@@ -252,6 +252,6 @@ impl MembershipLoop {
         if let Err(error) = written {
             tracing::error!(%error, "cannot save why this server must not start again");
         }
-        self.ending.send_replace(Some(Ending::Removed(message)));
+        self.ending.send_replace(Some(ServerStop::Removed(message)));
     }
 }

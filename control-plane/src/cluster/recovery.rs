@@ -21,7 +21,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::data_keys::ServerDataKeys;
 use super::identity::{LeftCluster, ServerIdentity, Stage};
-use super::membership_loop::{Ending, MembershipLoop};
+use super::membership_loop::{MembershipLoop, ServerStop};
 use super::recovery_rules::{self, Claim, OtherAnswer, OtherServer, Survivor};
 use super::replaced_cluster::{replaced_message, replaces};
 use super::{server_client, startup};
@@ -36,7 +36,7 @@ const ANSWER_TIME: Duration = Duration::from_millis(500);
 const ASK_PAUSE: Duration = Duration::from_secs(1);
 
 /// What a running server needs for this.
-pub(crate) struct Recovery {
+pub(crate) struct ServerRecovery {
     host: Host,
     replica: Replica,
     identity: ServerIdentity,
@@ -46,10 +46,10 @@ pub(crate) struct Recovery {
     data_directory: PathBuf,
     /// For how long the server answers nobody when it starts.
     pause: Duration,
-    ending: watch::Sender<Option<Ending>>,
+    ending: watch::Sender<Option<ServerStop>>,
 }
 
-impl Recovery {
+impl ServerRecovery {
     pub(crate) fn new(host: &Host, config: &Config, membership_loop: &MembershipLoop) -> Self {
         Self {
             host: host.clone(),
@@ -117,7 +117,7 @@ impl Recovery {
         let ending = self.ending.clone();
         bosun_host::spawn(async move {
             sleep(ANSWER_TIME).await;
-            ending.send_replace(Some(Ending::Restart));
+            ending.send_replace(Some(ServerStop::Restart));
         });
         Ok(())
     }

@@ -15,7 +15,7 @@ use tonic::Code;
 use tonic::transport::Channel;
 
 use super::{JobRecords, LATEST_WAIT_MAX};
-use crate::record_files::{Record, RecordFiles};
+use crate::record_files::{FileRecord, RecordFiles};
 
 /// How often the other servers are asked if none answers. Without any of them, there is no leader either, and no Job ends.
 const ROUNDS_MAX: u32 = 60;

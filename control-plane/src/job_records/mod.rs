@@ -23,7 +23,7 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::record_files::{Record, RecordStore, Retention, hash};
+use crate::record_files::{FileRecord, RecordStore, Retention, hash};
 use crate::replica::Replica;
 use crate::retained_logs::PeerServers;
 pub(crate) use service::JobRecordsService;
@@ -38,7 +38,7 @@ const REST: Duration = Duration::from_millis(100);
 /// How long an answer waits for the latest records.
 const LATEST_WAIT_MAX: Duration = Duration::from_secs(3);
 
-impl Record for JobRecord {
+impl FileRecord for JobRecord {
     const SUFFIX: &'static str = ".jobs";
     /// They take little room, and people need them after a disk was full.
     const GIVES_WAY: bool = false;

@@ -20,7 +20,7 @@ use super::frame::{self, RecordPosition};
 use super::retention::{FREE_BYTES_MIN, FileExtent, Retention};
 
 /// A message that files hold.
-pub(crate) trait Record: Message + Default + 'static {
+pub(crate) trait FileRecord: Message + Default + 'static {
     /// The end of file names. Before it are a number and the time of the first record, in seconds.
     const SUFFIX: &'static str;
     /// Whether the oldest records are removed, and no new ones are kept, while the disk has less than [`FREE_BYTES_MIN`] left.
@@ -58,7 +58,7 @@ struct StoredRecord {
     position: RecordPosition,
 }
 
-/// The hash of some names, for [`Record::keys`].
+/// The hash of some names, for [`FileRecord::keys`].
 pub(crate) fn hash(names: &[&str]) -> u64 {
     let mut hasher = DefaultHasher::new();
     names.hash(&mut hasher);
@@ -66,7 +66,7 @@ pub(crate) fn hash(names: &[&str]) -> u64 {
 }
 
 impl StoredRecord {
-    fn of(record: &impl Record, position: RecordPosition) -> Self {
+    fn of(record: &impl FileRecord, position: RecordPosition) -> Self {
         Self {
             keys: record.keys(),
             position,
@@ -84,7 +84,7 @@ impl RecordFile {
     }
 }
 
-impl<R: Record> RecordFiles<R> {
+impl<R: FileRecord> RecordFiles<R> {
     /// Reads the existing files. Skips and logs what cannot be read.
     pub(crate) fn open(disk: Arc<dyn Disk>, directory: &Path, limits: Retention) -> Self {
         let mut store = Self {

@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use bosun_host::Host;
 use tokio::sync::Semaphore;
 
-pub(crate) use files::{Record, RecordFiles, hash};
+pub(crate) use files::{FileRecord, RecordFiles, hash};
 pub(crate) use frame::RECORD_BYTES_MAX;
 pub(crate) use retention::FREE_BYTES_MIN;
 pub use retention::Retention;
@@ -29,7 +29,7 @@ pub(crate) struct RecordStore<R> {
     turn: Semaphore,
 }
 
-impl<R: Record> RecordStore<R> {
+impl<R: FileRecord> RecordStore<R> {
     /// Uses the files below `directory`. Reads nothing yet.
     pub(crate) fn new(host: &Host, directory: PathBuf, limits: Retention) -> Self {
         Self {

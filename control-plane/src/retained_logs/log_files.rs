@@ -6,12 +6,12 @@ use bosun_proto::api::{FindTailsRequest, FindTailsResponse, Tail};
 use prost::Message as _;
 
 use super::selection::{FOUND_BYTES_MAX, is_selected};
-use crate::record_files::{Record, RecordFiles, hash};
+use crate::record_files::{FileRecord, RecordFiles, hash};
 
 /// The files with retained logs.
 pub(super) type LogFiles = RecordFiles<Tail>;
 
-impl Record for Tail {
+impl FileRecord for Tail {
     const SUFFIX: &'static str = ".tails";
     const GIVES_WAY: bool = true;
 

@@ -27,7 +27,7 @@ use crate::api::operations::Api;
 use crate::api::registration::Registration;
 use crate::api::web_sockets::StreamsByWebSocket;
 use crate::cluster::membership_loop::MembershipLoop;
-use crate::cluster::recovery::Recovery;
+use crate::cluster::recovery::ServerRecovery;
 use crate::config::Config;
 use crate::metrics::{AboutServer, Metrics};
 use crate::nodes::{AgentTimeouts, NodeAgentsService, Sessions};
@@ -107,7 +107,7 @@ pub(super) fn cluster(
         identity: membership_loop.identity.clone(),
         data_keys: membership_loop.data_keys.clone(),
         backups: Backups::new(replica, host, &membership_loop.data_keys),
-        recovery: Recovery::new(host, config, membership_loop),
+        recovery: ServerRecovery::new(host, config, membership_loop),
         address: membership_loop.server.address.clone(),
         servers: membership_loop.servers.clone(),
     }

@@ -14,27 +14,27 @@ const ERROR: u64 = 2;
 
 /// The body of a request with these spans. `resource` describes the server.
 pub(super) fn request(resource: &[(String, String)], spans: &[Span]) -> Vec<u8> {
-    let mut described = Message::default();
+    let mut described = EncodedMessage::default();
     for (name, value) in resource {
         described.message(1, &attribute(name, &Attribute::Text(value.clone())));
     }
-    let mut of_scope = Message::default();
-    let mut scope = Message::default();
+    let mut of_scope = EncodedMessage::default();
+    let mut scope = EncodedMessage::default();
     scope.text(1, SCOPE);
     of_scope.message(1, &scope);
     for span in spans {
         of_scope.message(2, &encoded(span));
     }
-    let mut of_resource = Message::default();
+    let mut of_resource = EncodedMessage::default();
     of_resource.message(1, &described);
     of_resource.message(2, &of_scope);
-    let mut request = Message::default();
+    let mut request = EncodedMessage::default();
     request.message(1, &of_resource);
     request.0
 }
 
-fn encoded(span: &Span) -> Message {
-    let mut message = Message::default();
+fn encoded(span: &Span) -> EncodedMessage {
+    let mut message = EncodedMessage::default();
     message.bytes(1, &span.trace_id.to_be_bytes());
     message.bytes(2, &span.id.to_be_bytes());
     if let Some(parent) = span.parent {
@@ -52,7 +52,7 @@ fn encoded(span: &Span) -> Message {
         message.message(9, &attribute(name, value));
     }
     if let Some(failure) = &span.failure {
-        let mut status = Message::default();
+        let mut status = EncodedMessage::default();
         status.text(2, failure);
         status.number(3, ERROR);
         message.message(15, &status);
@@ -60,13 +60,13 @@ fn encoded(span: &Span) -> Message {
     message
 }
 
-fn attribute(name: &str, value: &Attribute) -> Message {
-    let mut any = Message::default();
+fn attribute(name: &str, value: &Attribute) -> EncodedMessage {
+    let mut any = EncodedMessage::default();
     match value {
         Attribute::Text(text) => any.text(1, text),
         Attribute::Number(number) => any.number(3, number.cast_unsigned()),
     }
-    let mut attribute = Message::default();
+    let mut attribute = EncodedMessage::default();
     attribute.text(1, name);
     attribute.message(2, &any);
     attribute
@@ -81,9 +81,9 @@ fn nanos(time: Time) -> u64 {
 
 /// The fields of a message that are written already.
 #[derive(Default)]
-struct Message(Vec<u8>);
+struct EncodedMessage(Vec<u8>);
 
-impl Message {
+impl EncodedMessage {
     fn bytes(&mut self, field: u32, content: &[u8]) {
         encode_key(field, WireType::LengthDelimited, &mut self.0);
         encode_varint(content.len() as u64, &mut self.0);

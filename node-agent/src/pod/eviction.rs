@@ -93,7 +93,7 @@ pub fn requested(record: &PodRecord, scarce: ScarceResource) -> u64 {
 mod tests {
     use super::*;
     use crate::pod::testing::{at, pod};
-    use crate::pod::{Cause, ContainerState, Ending, lifecycle, new_record};
+    use crate::pod::{Cause, ContainerState, PodTermination, lifecycle, new_record};
 
     /// Running pods: name, priority, requested memory and used memory.
     fn running(pods: &[(&str, i32, &str, u64)]) -> (BTreeMap<Arc<str>, PodRecord>, BTreeMap<Arc<str>, u64>) {
@@ -139,7 +139,7 @@ mod tests {
         let (mut records, takes) = running(&[("a", 0, "0", 2), ("b", 0, "0", 1)]);
         let first = pod_to_evict(&records, ScarceResource::Memory, &takes, 1).unwrap();
         // It may be stopping already, with a very long grace period.
-        records.get_mut(&first).unwrap().ending = Some(Ending {
+        records.get_mut(&first).unwrap().ending = Some(PodTermination {
             cause: Cause::Deleted,
             kill_at: at(999),
             at_once: false,

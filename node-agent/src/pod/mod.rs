@@ -134,7 +134,7 @@ pub enum Cause {
 
 /// How a pod is being stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Ending {
+pub struct PodTermination {
     /// The first cause.
     pub cause: Cause,
     /// When containers that still run get SIGKILL.
@@ -318,7 +318,7 @@ pub struct PodRecord {
     /// Its phase.
     pub phase: Phase,
     /// Whether and how it is being stopped.
-    pub ending: Option<Ending>,
+    pub ending: Option<PodTermination>,
     /// It was evicted. It may also be stopping for another reason.
     pub is_evicted: bool,
     /// All containers have ended, and none will be started.

@@ -10,7 +10,7 @@ use super::eviction::ScarceResource;
 use super::lifecycle::{Advance, Note, Step};
 use super::probes_and_hooks::{Hook, HookCall};
 use super::{
-    Cause, ContainerRecord, ContainerState, Ending, HookState, NodeFacts, PodRecord, Role, Signalled,
+    Cause, ContainerRecord, ContainerState, HookState, NodeFacts, PodRecord, PodTermination, Role, Signalled,
 };
 use crate::runtime::StopSignal;
 
@@ -25,7 +25,7 @@ const AFTER_HOOK_MIN: TimeDelta = TimeDelta::seconds(2);
 
 /// Stops a pod that the control plane does not know any more.
 pub fn remove(record: &mut PodRecord, now: WallTime) {
-    record.ending = Some(Ending {
+    record.ending = Some(PodTermination {
         cause: Cause::Removed,
         kill_at: now,
         at_once: true,
@@ -100,12 +100,12 @@ pub(super) fn check_deadline(record: &mut PodRecord, now: WallTime, advance: &mu
 /// Stops a pod. If it is being stopped already, the reason stays, and the deadline can only get earlier.
 pub(super) fn begin_stop(record: &mut PodRecord, cause: Cause, kill_at: WallTime) {
     record.ending = Some(match record.ending {
-        None => Ending {
+        None => PodTermination {
             cause,
             kill_at,
             at_once: false,
         },
-        Some(ending) => Ending {
+        Some(ending) => PodTermination {
             kill_at: ending.kill_at.min(kill_at),
             ..ending
         },

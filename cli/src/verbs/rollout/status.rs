@@ -7,7 +7,7 @@ use crate::target::reference;
 use crate::verbs::ownership::{pod_controllers, pods_of};
 use anyhow::{Result, bail};
 use bosun_client::{ApiError, ChangeKind, Client, Query, Step};
-use bosun_core::kinds::daemon_set::{self, UpdateBudget};
+use bosun_core::kinds::daemon_set::{self, DaemonSetBudget};
 use bosun_core::kinds::{deployment, pod, stateful_set};
 use bosun_proto::apps_v1::{DaemonSet, Deployment, StatefulSet};
 use bosun_proto::core_v1::Pod;
@@ -179,7 +179,7 @@ fn of_daemon_set(set: &DaemonSet) -> Progress {
     in_place(
         (status.updated_number_scheduled, wanted),
         (status.number_available, wanted),
-        budget == UpdateBudget::OnDelete,
+        budget == DaemonSetBudget::OnDelete,
     )
 }
 

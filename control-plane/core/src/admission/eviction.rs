@@ -12,7 +12,7 @@ use bosun_proto::scalars::Time;
 
 use super::disruption::{self, reason};
 use super::{Admitted, DeleteRequest, deletion};
-use crate::disruption_budgets::{PodCounts, budgets_of};
+use crate::disruption_budgets::{BudgetCounts, budgets_of};
 use crate::kinds::{pod, pod_disruption_budget as rules};
 use crate::refusal::Refusal;
 use crate::state::{Snapshot, Write};
@@ -67,7 +67,7 @@ fn take_from_budgets(snapshot: &Snapshot, stored: &Arc<Pod>) -> Result<Vec<Write
             return refuse("has changed and is being looked at".into());
         }
         // The pods may have become fewer since the status was written.
-        let healthy_now = PodCounts::of(snapshot, budget).map_or(0, |counts| counts.healthy);
+        let healthy_now = BudgetCounts::of(snapshot, budget).map_or(0, |counts| counts.healthy);
         let allowed = status
             .disruptions_allowed
             .min(healthy_now - status.desired_healthy);

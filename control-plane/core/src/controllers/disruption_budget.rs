@@ -11,7 +11,7 @@ use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Kind, Object, Resource};
 
 use super::Controller;
-use crate::disruption_budgets::{PodCounts, budgets_of};
+use crate::disruption_budgets::{BudgetCounts, budgets_of};
 use crate::kinds::pod_disruption_budget::status;
 use crate::kinds::{deployment, pod, replica_set, stateful_set};
 use crate::plan::Plan;
@@ -71,7 +71,7 @@ impl Controller for DisruptionBudgetController {
         let mut plan = Plan::default();
         let metadata = budget.metadata();
         let mut counted = status(budget).clone();
-        match PodCounts::of(snapshot, budget) {
+        match BudgetCounts::of(snapshot, budget) {
             Ok(counts) => write_counts(&mut counted, &counts, metadata.generation, now),
             Err(why) => {
                 counted.disruptions_allowed = 0;
@@ -104,7 +104,7 @@ fn replicas(object: Option<&Object>) -> Option<i32> {
     }
 }
 
-fn write_counts(status: &mut PodDisruptionBudgetStatus, counts: &PodCounts, generation: i64, now: Time) {
+fn write_counts(status: &mut PodDisruptionBudgetStatus, counts: &BudgetCounts, generation: i64, now: Time) {
     status.observed_generation = generation;
     status.expected_pods = counts.expected;
     status.current_healthy = counts.healthy;

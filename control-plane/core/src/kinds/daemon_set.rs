@@ -101,7 +101,7 @@ pub fn status(set: &DaemonSet) -> &DaemonSetStatus {
 
 /// On how many nodes an update may go on at the same time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum UpdateBudget {
+pub enum DaemonSetBudget {
     /// Nothing replaces the pods.
     OnDelete,
     /// The old pod ends first. The number is that of the nodes on which the pod may be missing or not available.
@@ -111,11 +111,11 @@ pub enum UpdateBudget {
 }
 
 /// What `spec.updateStrategy` allows. `nodes` is the number of nodes that should have a pod.
-pub fn update_budget(spec: &DaemonSetSpec, nodes: usize) -> UpdateBudget {
+pub fn update_budget(spec: &DaemonSetSpec, nodes: usize) -> DaemonSetBudget {
     let nodes = i32::try_from(nodes).unwrap_or(i32::MAX);
     let strategy = spec.update_strategy.as_ref();
     if strategy.is_some_and(|strategy| strategy.r#type == ON_DELETE) {
-        return UpdateBudget::OnDelete;
+        return DaemonSetBudget::OnDelete;
     }
     let rolling = strategy.and_then(|strategy| strategy.rolling_update.as_ref());
     let resolved = |count: Option<&IntOrString>| {
@@ -125,9 +125,9 @@ pub fn update_budget(spec: &DaemonSetSpec, nodes: usize) -> UpdateBudget {
     match resolved(rolling.and_then(|rolling| rolling.max_surge.as_ref())) {
         0 => {
             let unavailable = resolved(rolling.and_then(|rolling| rolling.max_unavailable.as_ref()));
-            UpdateBudget::Unavailable(unavailable.max(1))
+            DaemonSetBudget::Unavailable(unavailable.max(1))
         }
-        surge => UpdateBudget::Surge(surge),
+        surge => DaemonSetBudget::Surge(surge),
     }
 }
 

@@ -69,23 +69,23 @@ fn changes_and_row() {
 fn budgets() {
     let stored = created(object(GOOD));
     for (changes, nodes, budget) in [
-        ("", 5, UpdateBudget::Unavailable(1)),
+        ("", 5, DaemonSetBudget::Unavailable(1)),
         (
             r#"spec.updateStrategy.rollingUpdate.maxUnavailable = "30%""#,
             5,
-            UpdateBudget::Unavailable(2),
+            DaemonSetBudget::Unavailable(2),
         ),
         (
             r#"spec.updateStrategy.rollingUpdate = {"maxSurge":"10%","maxUnavailable":0}"#,
             5,
-            UpdateBudget::Surge(1),
+            DaemonSetBudget::Surge(1),
         ),
         (
             r#"spec.updateStrategy = {"type":"OnDelete"}"#,
             5,
-            UpdateBudget::OnDelete,
+            DaemonSetBudget::OnDelete,
         ),
-        ("", 0, UpdateBudget::Unavailable(1)),
+        ("", 0, DaemonSetBudget::Unavailable(1)),
     ] {
         let object = changed(&stored, changes);
         let set = DaemonSet::from_object(&object).expect("it is one");

@@ -7,7 +7,7 @@ use bosun_proto::scalars::Time;
 use bosun_proto::{Kind, Resource};
 
 use super::check::Check;
-use super::workload::{self, PodCounts};
+use super::workload::{self, StatusCounts};
 use super::{Column, Rules, age, unenforced};
 use crate::refusal::FieldError;
 
@@ -94,7 +94,7 @@ fn check_spec(check: &mut Check, spec: &ReplicaSetSpec) {
 }
 
 fn check_status(check: &mut Check, status: &ReplicaSetStatus) {
-    let counts = PodCounts {
+    let counts = StatusCounts {
         replicas: status.replicas,
         ready: status.ready_replicas,
         available: status.available_replicas,

@@ -96,7 +96,7 @@ fn check_selector(check: &mut Check, selector: &LabelSelector, template: &PodTem
 }
 
 /// The counts that the status of several kinds has.
-pub(super) struct PodCounts {
+pub(super) struct StatusCounts {
     pub(super) replicas: i32,
     pub(super) ready: i32,
     pub(super) available: i32,
@@ -104,8 +104,8 @@ pub(super) struct PodCounts {
 
 /// Checks the counts of pods in a status, at the current field of `check`. `others` are parts of `replicas` that only
 /// some kinds count, with the names of their fields.
-pub(super) fn check_counts(check: &mut Check, counts: &PodCounts, others: &[(&str, i32)]) {
-    let PodCounts {
+pub(super) fn check_counts(check: &mut Check, counts: &StatusCounts, others: &[(&str, i32)]) {
+    let StatusCounts {
         replicas,
         ready,
         available,

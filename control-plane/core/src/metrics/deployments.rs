@@ -5,7 +5,7 @@ use bosun_proto::apps_v1::Deployment;
 
 use super::text::push_label;
 use super::{Measured, Metric, add_condition, add_time, gauge};
-use crate::kinds::deployment::{RECREATE, UpdateBudget, spec, status};
+use crate::kinds::deployment::{DeploymentBudget, RECREATE, spec, status};
 
 impl Measured for Deployment {
     const METRICS: &'static [Metric<Self>] = &[
@@ -96,8 +96,8 @@ impl Measured for Deployment {
 }
 
 /// `None` if all old pods end before new ones start.
-fn budget(deployment: &Deployment) -> Option<UpdateBudget> {
+fn budget(deployment: &Deployment) -> Option<DeploymentBudget> {
     let spec = spec(deployment);
     let strategy = spec.strategy.as_ref()?;
-    (strategy.r#type != RECREATE).then(|| UpdateBudget::of(spec))
+    (strategy.r#type != RECREATE).then(|| DeploymentBudget::of(spec))
 }

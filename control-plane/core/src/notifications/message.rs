@@ -20,7 +20,7 @@ const TEXT_BYTES_MAX: usize = 3_500;
 
 /// What a Notification has to tell at one moment.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Message {
+pub struct NotificationMessage {
     /// The generation of the Notification. If its spec has changed meanwhile, the new address gets a first message, too.
     generation: i64,
     pub(super) namespace: String,
@@ -55,7 +55,7 @@ fn pause_seconds(recent_messages: i32) -> i64 {
 }
 
 /// Takes in that a message was sent.
-pub(super) fn mark_sent(status: &mut NotificationStatus, message: &Message, now: Time) {
+pub(super) fn mark_sent(status: &mut NotificationStatus, message: &NotificationMessage, now: Time) {
     let last = status.last_message_time.map(|last| now.millis_since(last));
     let is_recent = last.is_some_and(|millis| (0..QUIET_SECONDS * 1_000).contains(&millis));
     let recent = if is_recent { status.recent_messages } else { 0 };
@@ -68,7 +68,7 @@ pub(super) fn mark_sent(status: &mut NotificationStatus, message: &Message, now:
     problems::mark_told(status, &message.problems, now);
 }
 
-impl Message {
+impl NotificationMessage {
     /// What the Notification has to tell when this is its status.
     pub(super) fn new(notification: &Notification, status: &NotificationStatus) -> Self {
         let metadata = notification.metadata();

@@ -8,7 +8,7 @@ use bosun_proto::notifications_v1::{Notification, NotificationStatus};
 use bosun_proto::scalars::Time;
 use bosun_proto::{Kind, Object, Resource};
 
-use super::message::{self, Message};
+use super::message::{self, NotificationMessage};
 use super::news::NOTIFICATION_ANNOTATION;
 use crate::kinds::job::retry::INSTANTIATE;
 use crate::kinds::notification::spec;
@@ -39,7 +39,7 @@ pub(super) fn send(
         plan.requeue_at(due);
         return;
     }
-    let message = Message::new(notification, status);
+    let message = NotificationMessage::new(notification, status);
     match new_job(snapshot, notification, &message) {
         Ok(job) => {
             let text = format!("Created job {}", job.metadata().name);
@@ -54,7 +54,11 @@ pub(super) fn send(
     }
 }
 
-fn new_job(snapshot: &Snapshot, notification: &Notification, message: &Message) -> Result<Object, String> {
+fn new_job(
+    snapshot: &Snapshot,
+    notification: &Notification,
+    message: &NotificationMessage,
+) -> Result<Object, String> {
     let (metadata, name) = (notification.metadata(), &spec(notification).cron_job_name);
     let Some(cron_job) = snapshot.find::<CronJob>(&metadata.namespace, name) else {
         return Err(format!(
@@ -84,7 +88,7 @@ fn new_job(snapshot: &Snapshot, notification: &Notification, message: &Message) 
 }
 
 /// The template with the text of the message in the variables of its containers.
-fn with_variables(mut template: JobTemplateSpec, message: &Message) -> JobTemplateSpec {
+fn with_variables(mut template: JobTemplateSpec, message: &NotificationMessage) -> JobTemplateSpec {
     // In the value of a variable, $$ stands for one $, and $(NAME) for another variable.
     let variable = |name: &str, text: String| EnvVar {
         name: name.to_owned(),

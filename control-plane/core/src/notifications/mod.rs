@@ -25,7 +25,7 @@ use bosun_proto::notifications_v1::{Notification, NotificationStatus};
 use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Kind, Object, Resource};
 
-pub use message::Message;
+pub use message::NotificationMessage;
 pub use webhook::WebhookRequest;
 
 use crate::controllers::Controller;
@@ -33,7 +33,7 @@ use crate::kinds::node;
 use crate::kinds::notification::{spec, status};
 use crate::plan::Plan;
 use crate::state::{Change, Snapshot, Write};
-use subject::Subject;
+use subject::ProblemSubject;
 
 /// Notifications in this namespace are about the whole cluster. As a rule, only people with all rights may write there.
 pub const CENTRAL_NAMESPACE: &str = "kube-system";
@@ -68,7 +68,7 @@ impl Controller for NotificationController {
         if change.key.kind == Kind::Notification {
             return vec![change.key.clone()];
         }
-        let Some(subject) = Subject::of(change.object()) else {
+        let Some(subject) = ProblemSubject::of(change.object()) else {
             return Vec::new();
         };
         let is_news = match &change.new {
@@ -163,7 +163,7 @@ fn observe_nodes(snapshot: &Snapshot, status: &mut NotificationStatus, now: Time
         let Some(ready) = node::condition(found, "Ready") else {
             continue;
         };
-        let subject = Subject::node(&found.metadata().name);
+        let subject = ProblemSubject::node(&found.metadata().name);
         let since = ready.last_transition_time.unwrap_or(now);
         let due = since.plus_seconds(NODE_SECONDS);
         if ready.status == "True" {

@@ -9,7 +9,7 @@ use bosun_proto::notifications_v1::NotificationStatus;
 use bosun_proto::scalars::Time;
 use bosun_proto::{Kind, Object, Resource};
 
-use super::subject::Subject;
+use super::subject::ProblemSubject;
 use crate::job_records;
 use crate::kinds::cron_job;
 use crate::kinds::deployment::conditions::{COMPLETE, PROGRESSING, TIMED_OUT};
@@ -38,7 +38,7 @@ const CLOCKS_DIFFER_SECONDS: i64 = 60;
 /// Something that has happened to a Job, a CronJob or a Deployment.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct News {
-    pub(super) subject: Subject,
+    pub(super) subject: ProblemSubject,
     pub(super) time: Time,
     pub(super) what: What,
 }
@@ -68,7 +68,7 @@ pub(super) fn of_change(snapshot: &Snapshot, old: Option<&Object>, new: &Object)
         _ => return None,
     };
     Some(News {
-        subject: Subject::of(new)?,
+        subject: ProblemSubject::of(new)?,
         time,
         what,
     })
@@ -177,7 +177,7 @@ fn before_history(
 /// Whether a problem is known already, or was over before now because a later run has succeeded. A Job that had failed long before may
 /// have changed since, for example by a new label.
 fn is_old(snapshot: &Snapshot, status: &NotificationStatus, news: &News) -> bool {
-    let Subject { namespace, name, .. } = &news.subject;
+    let ProblemSubject { namespace, name, .. } = &news.subject;
     let known = status.problems.iter().find(|problem| news.subject.has(problem));
     let known = known.and_then(|problem| problem.latest_time);
     let cron_job = snapshot.find::<CronJob>(namespace, name);

@@ -4,7 +4,7 @@ use bosun_proto::notifications_v1::Notification;
 use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Resource};
 
-use super::message::{self, Message};
+use super::message::{self, NotificationMessage};
 use super::webhook::{self, WebhookRequest};
 use super::{address, replace};
 use crate::kinds::notification::{spec, status};
@@ -14,7 +14,7 @@ use crate::state::{Snapshot, Write};
 #[derive(Clone, Debug)]
 pub struct Post {
     /// What is told.
-    pub message: Message,
+    pub message: NotificationMessage,
     /// The request, or why there is none.
     pub request: Result<WebhookRequest, String>,
 }
@@ -30,7 +30,7 @@ pub fn due_at(notification: &Notification, now: Time) -> Option<Time> {
 /// What a Notification has to tell now. `None` if it is gone.
 pub fn prepare(snapshot: &Snapshot, key: &Key, now: Time) -> Option<Post> {
     let notification = snapshot.find_key::<Notification>(key)?;
-    let message = Message::new(notification, status(notification));
+    let message = NotificationMessage::new(notification, status(notification));
     let spec = spec(notification);
     let address = address::of_secret(snapshot, &key.namespace, &spec.secret_name);
     let request = address.map(|address| webhook::request(address, &spec.format, &message, now));
@@ -38,7 +38,12 @@ pub fn prepare(snapshot: &Snapshot, key: &Key, now: Time) -> Option<Post> {
 }
 
 /// The write that records that a message was sent. `None` if the Notification is gone.
-pub fn record_sent(snapshot: &Snapshot, key: &Key, message: &Message, now: Time) -> Option<Write> {
+pub fn record_sent(
+    snapshot: &Snapshot,
+    key: &Key,
+    message: &NotificationMessage,
+    now: Time,
+) -> Option<Write> {
     let notification = snapshot.find_key::<Notification>(key)?;
     let mut wanted = status(notification).clone();
     message::mark_sent(&mut wanted, message, now);

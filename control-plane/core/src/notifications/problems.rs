@@ -4,7 +4,7 @@ use bosun_proto::notifications_v1::{NotificationStatus, Problem};
 use bosun_proto::scalars::Time;
 
 use super::news::{News, What};
-use super::subject::{SERVER, Subject};
+use super::subject::{ProblemSubject, SERVER};
 
 /// The most problems in the list, besides those of servers. Each change of the status writes the whole list.
 pub(super) const PROBLEMS_MAX: usize = 50;
@@ -31,7 +31,7 @@ pub(super) fn note(status: &mut NotificationStatus, news: &News, now: Time) {
 /// Takes in that a node or a server is in a bad state since this time. Says it once, however long it lasts.
 pub(super) fn begin(
     status: &mut NotificationStatus,
-    subject: &Subject,
+    subject: &ProblemSubject,
     message: &str,
     since: Time,
     now: Time,
@@ -53,7 +53,7 @@ pub(super) fn begin(
 }
 
 /// Ends the problem of this subject, if it has one that began before `time`.
-pub(super) fn end(status: &mut NotificationStatus, subject: &Subject, time: Time, now: Time) {
+pub(super) fn end(status: &mut NotificationStatus, subject: &ProblemSubject, time: Time, now: Time) {
     let open = find(status, subject).filter(|known| known.end_time.is_none());
     if let Some(problem) = open.filter(|open| open.latest_time <= Some(time)) {
         problem.end_time = Some(time);
@@ -80,11 +80,11 @@ pub(super) fn mark_told(status: &mut NotificationStatus, told: &[Problem], now: 
     });
 }
 
-fn find<'a>(status: &'a mut NotificationStatus, subject: &Subject) -> Option<&'a mut Problem> {
+fn find<'a>(status: &'a mut NotificationStatus, subject: &ProblemSubject) -> Option<&'a mut Problem> {
     status.problems.iter_mut().find(|problem| subject.has(problem))
 }
 
-fn new_problem(subject: &Subject, message: &str, job: &str, time: Time, now: Time) -> Problem {
+fn new_problem(subject: &ProblemSubject, message: &str, job: &str, time: Time, now: Time) -> Problem {
     Problem {
         kind: subject.kind.to_owned(),
         namespace: subject.namespace.clone(),

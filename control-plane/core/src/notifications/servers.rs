@@ -7,7 +7,7 @@ use bosun_proto::Resource;
 use bosun_proto::notifications_v1::Notification;
 use bosun_proto::scalars::Time;
 
-use super::subject::{SERVER, Subject};
+use super::subject::{ProblemSubject, SERVER};
 use super::{CENTRAL_NAMESPACE, problems, replace};
 use crate::kinds::notification::status;
 use crate::plan::PLAN_OBJECTS_MAX;
@@ -27,7 +27,7 @@ pub fn record(snapshot: &Snapshot, silences: &BTreeMap<String, Duration>, now: T
     let changed = notifications.filter_map(|notification| {
         let mut wanted = status(notification).clone();
         for (name, silence) in silences {
-            let subject = Subject::server(name);
+            let subject = ProblemSubject::server(name);
             if *silence < ANSWERED_WITHIN {
                 problems::end(&mut wanted, &subject, now, now);
             } else if *silence >= SILENCE_MAX {

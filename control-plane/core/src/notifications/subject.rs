@@ -16,13 +16,13 @@ pub(super) const SERVER: &str = "Server";
 /// The object or server that has a problem. A Job that a CronJob controls is a run of it, so its problem is that of the CronJob: a later
 /// run can end it. In the same way, the problem of a retry is that of the first Job.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Subject {
+pub(super) struct ProblemSubject {
     pub(super) kind: &'static str,
     pub(super) namespace: String,
     pub(super) name: String,
 }
 
-impl Subject {
+impl ProblemSubject {
     /// Whose problem a change of this object may be; `None` for kinds that have none.
     pub(super) fn of(object: &Object) -> Option<Self> {
         let metadata = object.metadata();

@@ -7,7 +7,7 @@ use bosun_proto::scalars::Time;
 use serde_json::{Value, json};
 
 use super::address::Address;
-use super::message::{Message, detail, headline};
+use super::message::{NotificationMessage, detail, headline};
 
 const JSON: &str = "application/json";
 const TEXT: &str = "text/plain; charset=utf-8";
@@ -53,7 +53,12 @@ impl fmt::Debug for WebhookRequest {
 }
 
 /// The request that delivers a message. `format` is that of the spec; if it is empty, the address decides.
-pub(super) fn request(address: Address, format: &str, message: &Message, now: Time) -> WebhookRequest {
+pub(super) fn request(
+    address: Address,
+    format: &str,
+    message: &NotificationMessage,
+    now: Time,
+) -> WebhookRequest {
     let format = if format.is_empty() {
         format_of(&address.url)
     } else {
@@ -101,7 +106,7 @@ fn escaped(text: &str) -> String {
 }
 
 /// An Adaptive Card, as the Workflows of Teams take it.
-fn teams_card(message: &Message) -> Value {
+fn teams_card(message: &NotificationMessage) -> Value {
     let text = message.text();
     let blocks = text.lines().enumerate().map(|(number, line)| {
         let weight = if number == 0 { "Bolder" } else { "Default" };
@@ -147,7 +152,7 @@ fn start(problem: &Problem) -> String {
 }
 
 /// What clients of Alertmanager post to `/api/v2/alerts`.
-fn alerts(message: &Message, now: Time) -> Value {
+fn alerts(message: &NotificationMessage, now: Time) -> Value {
     let problems = message.problems.iter().map(|problem| {
         let end = problem.end_time.unwrap_or(now.plus_seconds(ALERT_SECONDS));
         json!({
@@ -161,7 +166,7 @@ fn alerts(message: &Message, now: Time) -> Value {
 }
 
 /// What Alertmanager posts to its webhooks, version 4, with the message as a text besides. Mattermost and others show the text.
-fn webhook(message: &Message) -> Value {
+fn webhook(message: &NotificationMessage) -> Value {
     let status = |is_over: bool| if is_over { "resolved" } else { "firing" };
     let alerts = message.problems.iter().map(|problem| {
         let end = problem.end_time.map(|end| end.to_string());

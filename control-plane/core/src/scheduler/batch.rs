@@ -9,7 +9,7 @@ use bosun_proto::scalars::Time;
 use super::anti_affinity::AntiAffinity;
 use super::budgets::Budgets;
 use super::domains::Placed;
-use super::filters::{self, Reason};
+use super::filters::{self, Objection};
 use super::group::{Fit, Group};
 use super::node_info::{self, NodeInfo};
 use super::pod_requirements::PodRequirements;
@@ -313,7 +313,7 @@ fn explain_topology(
     anti_affinity: &AntiAffinity<'_>,
     group: &Group<'_>,
     node_info: &NodeInfo<'_>,
-) -> Option<Reason> {
+) -> Option<Objection> {
     let topology_counts = group.topology_counts.as_ref();
     topology_counts
         .and_then(|topology_counts| filters::explain_topology(topology_counts, node_info.node))

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 
 use super::domains::Placed;
-use super::filters::{self, Reason};
+use super::filters::{self, Objection};
 use super::node_info::{self, NodeInfo};
 use super::pod_requirements::PodRequirements;
 use super::scores;
@@ -18,7 +18,7 @@ pub(super) struct Group<'a> {
     /// The nodes that can only be ruled out by a lack of room or by other pods.
     pub(super) fits: Vec<Fit>,
     /// Why the other nodes are not suitable, and how many for each reason.
-    pub(super) objections: BTreeMap<Reason, usize>,
+    pub(super) objections: BTreeMap<Objection, usize>,
     /// The counts for the affinity and spread rules, if the pods have any.
     pub(super) topology_counts: Option<TopologyCounts<'a>>,
     /// Why no node is suitable, and how many pods the batch had assigned when this was found.
@@ -60,7 +60,7 @@ impl<'a> Group<'a> {
     ) -> Self {
         let possible = possible_nodes(node_infos, &requirements);
         let mut fits = Vec::with_capacity(possible.len());
-        let mut objections: BTreeMap<Reason, usize> = BTreeMap::new();
+        let mut objections: BTreeMap<Objection, usize> = BTreeMap::new();
         if possible.len() < node_infos.len() {
             objections.insert(filters::NOT_SELECTED, node_infos.len() - possible.len());
         }

@@ -8,7 +8,7 @@ use bosun_proto::core_v1::{Pod, PodCondition};
 use bosun_proto::scalars::Time;
 use bosun_proto::{Object, Resource};
 
-use super::filters::Reason;
+use super::filters::Objection;
 use super::preemption;
 use crate::admission::disruption::{disrupt, reason};
 use crate::admission::missing_account;
@@ -106,7 +106,7 @@ pub(super) fn preempt(plan: &mut Plan, pod: &Pod, node: &str, victims: &[&Arc<Po
 }
 
 /// The number of nodes, and how many each reason rules out, in Kubernetes' words.
-pub(super) fn message(nodes: usize, reasons: &BTreeMap<Reason, usize>) -> String {
+pub(super) fn message(nodes: usize, reasons: &BTreeMap<Objection, usize>) -> String {
     if nodes == 0 {
         return "no nodes available to schedule pods".into();
     }
@@ -132,7 +132,7 @@ mod tests {
         let reasons = |reasons: &[(&'static str, usize)]| {
             reasons
                 .iter()
-                .map(|(reason, count)| (Reason::Borrowed(*reason), *count))
+                .map(|(reason, count)| (Objection::Borrowed(*reason), *count))
                 .collect()
         };
         let two = reasons(&[
@@ -143,7 +143,7 @@ mod tests {
         assert_eq!(message(3, &two), expected);
         assert_eq!(message(0, &reasons(&[])), "no nodes available to schedule pods");
         let many = (0..25)
-            .map(|number| (Reason::Owned(format!("Insufficient r{number:02}")), 1))
+            .map(|number| (Objection::Owned(format!("Insufficient r{number:02}")), 1))
             .collect();
         let said = message(25, &many);
         assert!(

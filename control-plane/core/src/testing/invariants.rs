@@ -11,7 +11,7 @@ use bosun_proto::{Kind, Object, Resource, Time};
 use super::placement;
 use crate::cron::{Schedule, TimeZones, Zone};
 use crate::kinds::cron_job::{CatchUp, Options};
-use crate::kinds::deployment::{self, UpdateBudget};
+use crate::kinds::deployment::{self, DeploymentBudget};
 use crate::kinds::job::pods::TRACKING_FINALIZER;
 use crate::kinds::{self, job, pod, pod_disruption_budget};
 use crate::state::{Change, Snapshot};
@@ -342,7 +342,7 @@ pub(super) fn check_rest(snapshot: &Snapshot, now: Time) -> Result<(), String> {
     }
     for deployment in snapshot.all::<Deployment>(None) {
         let spec = deployment::spec(deployment);
-        let most = spec.replicas.unwrap_or(1) + UpdateBudget::of(spec).surge;
+        let most = spec.replicas.unwrap_or(1) + DeploymentBudget::of(spec).surge;
         let sets = snapshot.controlled_by::<ReplicaSet>(&deployment.metadata().uid);
         let pods = sets.flat_map(|set| snapshot.controlled_by::<Pod>(&set.metadata().uid));
         let count = pods.filter(|pod| pod::is_active(pod)).count();

@@ -50,11 +50,11 @@ struct WaitingBundle {
 struct WaitingAgent {
     /// The version of the list of servers that the agent has.
     servers_version: u64,
-    answer: oneshot::Sender<Answer>,
+    answer: oneshot::Sender<HeartbeatResult>,
 }
 
 /// The leader's answer to one heartbeat; `None` if its session is over.
-type Answer = Result<Option<HeartbeatResponse>, Status>;
+type HeartbeatResult = Result<Option<HeartbeatResponse>, Status>;
 
 impl HeartbeatRelay {
     /// A relay for the server with this number.
@@ -67,7 +67,7 @@ impl HeartbeatRelay {
 
     /// Has the leader record a heartbeat, and returns its answer; `None` if the session is over. `caller` is who has sent the heartbeat, as
     /// in the header of forwarded requests. Fails with `UNIMPLEMENTED` if the leader is too old for bundles.
-    pub(crate) async fn send(&self, caller: &HeaderValue, heartbeat: HeartbeatRequest) -> Answer {
+    pub(crate) async fn send(&self, caller: &HeaderValue, heartbeat: HeartbeatRequest) -> HeartbeatResult {
         let (answer, answered) = oneshot::channel();
         self.add(caller, heartbeat, answer);
         let stopped = |_| Err(Status::unavailable("this server is shutting down"));
@@ -75,7 +75,12 @@ impl HeartbeatRelay {
     }
 
     /// Adds a heartbeat to the bundle. The first one sees to it that the bundle is sent.
-    fn add(&self, caller: &HeaderValue, heartbeat: HeartbeatRequest, answer: oneshot::Sender<Answer>) {
+    fn add(
+        &self,
+        caller: &HeaderValue,
+        heartbeat: HeartbeatRequest,
+        answer: oneshot::Sender<HeartbeatResult>,
+    ) {
         let mut waiting = self.lock();
         let is_first = waiting.agents.is_empty();
         waiting.agents.push(WaitingAgent {

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use super::Forwarder;
 use super::leader_calls::leader_call;
 use crate::api::caller::CallerRequest;
-use crate::api::interceptor::{Answer, CallerRoutes, Intercepted, Interceptor};
+use crate::api::interceptor::{CallerRoutes, Intercepted, Interceptor, PendingResponse};
 
 /// Routes that pass requests on to the leader if only the leader can answer them.
 pub(crate) type Forwarding<S> = Intercepted<Forwarder, S>;
@@ -15,7 +15,7 @@ impl Interceptor for Forwarder {
         &self,
         routes: &S,
         request: CallerRequest,
-    ) -> ControlFlow<Answer, CallerRequest> {
+    ) -> ControlFlow<PendingResponse, CallerRequest> {
         let Some(call) = leader_call(request.request.method(), request.request.uri().path()) else {
             return ControlFlow::Continue(request);
         };

@@ -16,7 +16,7 @@ use crate::api::requester::Requester;
 use crate::cluster::data_keys::ServerDataKeys;
 use crate::cluster::identity::ServerIdentity;
 use crate::cluster::membership_changes::{self, JoinOutcome, MembershipError};
-use crate::cluster::recovery::Recovery;
+use crate::cluster::recovery::ServerRecovery;
 use crate::cluster::{key_rotation, server_client};
 use crate::headers;
 use crate::raft::{Leader, Member, ServerAddress};
@@ -31,7 +31,7 @@ pub(crate) struct ClusterService {
     pub(crate) identity: ServerIdentity,
     pub(crate) data_keys: ServerDataKeys,
     pub(crate) backups: Backups,
-    pub(crate) recovery: Recovery,
+    pub(crate) recovery: ServerRecovery,
     /// Where the other servers reach it.
     pub(crate) address: String,
     /// The list of servers it was started with.

@@ -39,7 +39,7 @@ const IDLE_MAX: Duration = Duration::from_secs(30);
 const FAREWELL_MAX: Duration = Duration::from_secs(1);
 
 /// What happened on a connection. Sent with the number of the connection.
-enum Message {
+enum ConnectionEvent {
     /// An agent has connected. It gets a reply once events are sent to it.
     Agent(Agent, oneshot::Sender<()>),
     Request(Box<Request>),
@@ -194,13 +194,13 @@ impl<R: Backend> Supervisor<R> {
         self.runtime.journal()
     }
 
-    fn handle(&mut self, connection: u64, message: Message) -> Next {
+    fn handle(&mut self, connection: u64, message: ConnectionEvent) -> Next {
         let is_current = self
             .agent
             .as_ref()
             .is_some_and(|agent| agent.connection == connection);
         match message {
-            Message::Agent(agent, registered) => {
+            ConnectionEvent::Agent(agent, registered) => {
                 tracing::info!(agent.ends_containers, "an agent has taken over");
                 self.end_with_agent = agent.ends_containers;
                 self.agent = Some(agent);
@@ -209,16 +209,16 @@ impl<R: Backend> Supervisor<R> {
                     tracing::debug!("it has disconnected already");
                 }
             }
-            Message::Closed if is_current => {
+            ConnectionEvent::Closed if is_current => {
                 tracing::info!(self.end_with_agent, "the agent has disconnected");
                 self.agent = None;
                 if self.end_with_agent {
                     return Next::Stop;
                 }
             }
-            Message::Request(request) if is_current => return self.carry_out(*request),
+            ConnectionEvent::Request(request) if is_current => return self.carry_out(*request),
             // From an agent that was replaced.
-            Message::Closed | Message::Request(_) => {}
+            ConnectionEvent::Closed | ConnectionEvent::Request(_) => {}
         }
         Next::GoOn
     }
@@ -306,7 +306,7 @@ impl<R: Backend> Supervisor<R> {
     async fn stop(
         mut self,
         events: &mut mpsc::Receiver<RuntimeEvent>,
-        mut inbox: mpsc::Receiver<(u64, Message)>,
+        mut inbox: mpsc::Receiver<(u64, ConnectionEvent)>,
     ) {
         let runtime = self.runtime.clone();
         {
@@ -346,7 +346,7 @@ struct Connection<R> {
     stream: MessageStream,
     runtime: R,
     welcome: Welcome,
-    inbox: mpsc::Sender<(u64, Message)>,
+    inbox: mpsc::Sender<(u64, ConnectionEvent)>,
 }
 
 impl<R: Backend> Connection<R> {
@@ -410,7 +410,7 @@ impl<R: Backend> Connection<R> {
         let (register, registered) = oneshot::channel();
         let sent = self
             .inbox
-            .send((self.number, Message::Agent(agent, register)))
+            .send((self.number, ConnectionEvent::Agent(agent, register)))
             .await;
         if sent.is_err() || registered.await.is_err() {
             return;
@@ -441,16 +441,16 @@ impl<R: Backend> Connection<R> {
                 }
                 request = self.stream.get::<FromAgent>() => {
                     let message = match request {
-                        Ok(Some(FromAgent { request: Some(request) })) => Message::Request(Box::new(request)),
+                        Ok(Some(FromAgent { request: Some(request) })) => ConnectionEvent::Request(Box::new(request)),
                         // From a newer agent.
                         Ok(Some(FromAgent { request: None })) => continue,
-                        Ok(None) => Message::Closed,
+                        Ok(None) => ConnectionEvent::Closed,
                         Err(error) => {
                             tracing::debug!(%error, "the connection to the agent broke");
-                            Message::Closed
+                            ConnectionEvent::Closed
                         }
                     };
-                    let is_closed = matches!(message, Message::Closed);
+                    let is_closed = matches!(message, ConnectionEvent::Closed);
                     let is_stopping = self.inbox.send((self.number, message)).await.is_err();
                     if is_closed {
                         return;

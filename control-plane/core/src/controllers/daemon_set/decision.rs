@@ -19,7 +19,7 @@ use crate::controllers::pod_names::{self, NewNames};
 use crate::controllers::revisions::{self, RevisionOwner, Revisions, revision_of};
 use crate::controllers::{availability, pod_changes};
 use crate::kinds::controller_revision::REVISION_LABEL;
-use crate::kinds::daemon_set::{self, UpdateBudget, update_budget};
+use crate::kinds::daemon_set::{self, DaemonSetBudget, update_budget};
 use crate::kinds::{named_node, pod};
 use crate::plan::{Plan, objects_in_plan};
 use crate::state::{Snapshot, Write};
@@ -31,7 +31,7 @@ pub(super) fn reconcile(
     selector: &LabelSelector,
     now: Time,
 ) -> Plan {
-    let Some(mut decision) = Decision::begin(snapshot, set, selector, now) else {
+    let Some(mut decision) = DaemonSetDecision::begin(snapshot, set, selector, now) else {
         return Plan::default();
     };
     for node in 0..decision.nodes.len() {
@@ -41,13 +41,13 @@ pub(super) fn reconcile(
     decision.finish()
 }
 
-pub(super) struct Decision<'a> {
+pub(super) struct DaemonSetDecision<'a> {
     snapshot: &'a Snapshot,
     set: &'a Arc<DaemonSet>,
     spec: &'a DaemonSetSpec,
     now: Time,
     pub(super) nodes: Vec<NodePods>,
-    pub(super) budget: UpdateBudget,
+    pub(super) budget: DaemonSetBudget,
     revisions: Revisions<'a>,
     /// The template with what all pods of DaemonSets have.
     template: PodTemplateSpec,
@@ -58,7 +58,7 @@ pub(super) struct Decision<'a> {
     plan: Plan,
 }
 
-impl<'a> Decision<'a> {
+impl<'a> DaemonSetDecision<'a> {
     /// `None` without a template, which validation refuses.
     fn begin(
         snapshot: &'a Snapshot,
@@ -128,7 +128,7 @@ impl<'a> Decision<'a> {
                 self.plan.requeue_at(until);
             } else {
                 // A new pod may start beside the old one, if the update strategy says so.
-                let is_beside = matches!(self.budget, UpdateBudget::Surge(_)) && self.is_new(pod);
+                let is_beside = matches!(self.budget, DaemonSetBudget::Surge(_)) && self.is_new(pod);
                 if kept.contains(&is_beside) {
                     surplus.push(pod.clone());
                 }

@@ -2,18 +2,18 @@
 
 use bosun_proto::core_v1::Pod;
 
-use super::decision::Decision;
+use super::decision::DaemonSetDecision;
 use super::node_pods::{Eligibility, NodePods};
-use crate::kinds::daemon_set::UpdateBudget;
+use crate::kinds::daemon_set::DaemonSetBudget;
 use crate::kinds::pod;
 use crate::scheduler::PROCESS_PORT_TAKEN;
 
-impl Decision<'_> {
+impl DaemonSetDecision<'_> {
     pub(super) fn update(&mut self) {
         match self.budget {
-            UpdateBudget::OnDelete => {}
-            UpdateBudget::Unavailable(most) => self.replace_old(most),
-            UpdateBudget::Surge(most) => self.start_new(most),
+            DaemonSetBudget::OnDelete => {}
+            DaemonSetBudget::Unavailable(most) => self.replace_old(most),
+            DaemonSetBudget::Surge(most) => self.start_new(most),
         }
     }
 

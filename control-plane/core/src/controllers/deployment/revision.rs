@@ -12,7 +12,7 @@ use crate::kinds::deployment::revision::{
     DESIRED_ANNOTATION, EARLIER_REVISIONS_ANNOTATION, HASH_LABEL, MAX_ANNOTATION, REVISION_ANNOTATION,
     is_same, is_shared, number,
 };
-use crate::kinds::deployment::{UpdateBudget, spec};
+use crate::kinds::deployment::{DeploymentBudget, spec};
 use crate::kinds::{self, replica_set};
 use crate::stamp::letters_of;
 use crate::state::{Snapshot, Write};
@@ -216,7 +216,10 @@ fn replicas(set: &ReplicaSet) -> i32 {
 fn size(deployment: &Deployment) -> (i32, i32) {
     let spec = spec(deployment);
     let replicas = spec.replicas.unwrap_or(1);
-    (replicas, replicas.saturating_add(UpdateBudget::of(spec).surge))
+    (
+        replicas,
+        replicas.saturating_add(DeploymentBudget::of(spec).surge),
+    )
 }
 
 /// Ten letters that follow from the template.

@@ -7,7 +7,7 @@ use bosun_proto::apps_v1::Deployment;
 
 use super::revision::Revision;
 use super::rollout::Rollout;
-use crate::kinds::deployment::{RECREATE, UpdateBudget, spec, status};
+use crate::kinds::deployment::{DeploymentBudget, RECREATE, spec, status};
 
 /// Whether `replicas` has changed since the revisions with pods got theirs.
 pub(super) fn is_due(rollout: &Rollout<'_>) -> bool {
@@ -60,7 +60,7 @@ fn share(mut revisions: Vec<&mut Revision<'_>>, deployment: &Deployment) {
     let wanted = i64::from(spec.replicas.unwrap_or(1));
     let most = match wanted {
         0 => 0,
-        _ => wanted + i64::from(UpdateBudget::of(spec).surge),
+        _ => wanted + i64::from(DeploymentBudget::of(spec).surge),
     };
     let present: i64 = revisions.iter().map(|it| i64::from(it.replicas())).sum();
     let missing = most - present;

@@ -7,7 +7,7 @@ use super::conditions::{self, Said};
 use super::revision::Revision;
 use super::rollout::Rollout;
 use crate::kinds::deployment::conditions::{AVAILABLE, REPLICA_FAILURE};
-use crate::kinds::deployment::{UpdateBudget, spec};
+use crate::kinds::deployment::{DeploymentBudget, spec};
 
 /// Brings the numbers up to date, and the conditions that follow from them.
 pub(super) fn count(rollout: &mut Rollout<'_>) {
@@ -48,7 +48,7 @@ pub(super) fn is_complete(deployment: &Deployment, status: &DeploymentStatus) ->
 
 fn set_availability(status: &mut DeploymentStatus, rollout: &Rollout<'_>) {
     let spec = spec(rollout.deployment);
-    let least = spec.replicas.unwrap_or(1) - UpdateBudget::of(spec).unavailable;
+    let least = spec.replicas.unwrap_or(1) - DeploymentBudget::of(spec).unavailable;
     let available = status.available_replicas;
     let said = if available >= least {
         Said {

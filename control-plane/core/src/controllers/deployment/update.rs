@@ -5,7 +5,7 @@ use bosun_proto::apps_v1::Deployment;
 use super::ports;
 use super::revision::Revision;
 use super::rollout::Rollout;
-use crate::kinds::deployment::{UpdateBudget, spec};
+use crate::kinds::deployment::{DeploymentBudget, spec};
 
 /// The strategy RollingUpdate: starts as many new pods as may be surplus, and deletes as many old ones as may be missing.
 /// The pods that exist afterwards count in the next decision.
@@ -38,7 +38,7 @@ fn add_new_pods(rollout: &mut Rollout<'_>) {
         .revisions()
         .map(|revision| i64::from(revision.pods_max()))
         .sum::<i64>();
-    let most = i64::from(wanted) + i64::from(UpdateBudget::of(spec).surge);
+    let most = i64::from(wanted) + i64::from(DeploymentBudget::of(spec).surge);
     let room = i32::try_from((most - present).max(0)).unwrap_or(i32::MAX);
     let current = rollout.current_or_new();
     let replicas = current.replicas().saturating_add(room).min(wanted);
@@ -50,9 +50,9 @@ fn remove_old_pods(rollout: &mut Rollout<'_>) {
     let spec = spec(deployment);
     let Some(current) = &rollout.current else { return };
     let budget = if ports::block(rollout) {
-        UpdateBudget::without_surplus(spec)
+        DeploymentBudget::without_surplus(spec)
     } else {
-        UpdateBudget::of(spec)
+        DeploymentBudget::of(spec)
     };
     let least = i64::from(spec.replicas.unwrap_or(1) - budget.unavailable);
     let (mut present, mut available) = (0, 0);

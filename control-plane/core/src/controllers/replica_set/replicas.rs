@@ -23,7 +23,7 @@ const FINISHED_KEPT_MAX: usize = 10;
 
 /// The plan that brings a ReplicaSet closer to its spec.
 pub(super) fn reconcile(snapshot: &Snapshot, set: &Arc<ReplicaSet>, now: Time) -> Plan {
-    let mut decision = Decision::begin(snapshot, set, now);
+    let mut decision = ReplicaSetDecision::begin(snapshot, set, now);
     if ownership::is_in_charge(snapshot, set.metadata()) {
         decision.release();
         decision.balance();
@@ -32,7 +32,7 @@ pub(super) fn reconcile(snapshot: &Snapshot, set: &Arc<ReplicaSet>, now: Time) -
     decision.finish()
 }
 
-struct Decision<'a> {
+struct ReplicaSetDecision<'a> {
     snapshot: &'a Snapshot,
     set: &'a Arc<ReplicaSet>,
     now: Time,
@@ -45,7 +45,7 @@ struct Decision<'a> {
     plan: Plan,
 }
 
-impl<'a> Decision<'a> {
+impl<'a> ReplicaSetDecision<'a> {
     fn begin(snapshot: &'a Snapshot, set: &'a Arc<ReplicaSet>, now: Time) -> Self {
         let mut counts = ReplicaCounts {
             active: Vec::new(),

@@ -30,7 +30,7 @@ pub(super) fn reconcile(
     selector: &LabelSelector,
     now: Time,
 ) -> Plan {
-    let Some(mut decision) = Decision::begin(snapshot, set, selector, now) else {
+    let Some(mut decision) = StatefulSetDecision::begin(snapshot, set, selector, now) else {
         return Plan::default();
     };
     // A step returns false when those after it have to wait.
@@ -40,7 +40,7 @@ pub(super) fn reconcile(
     decision.finish()
 }
 
-pub(super) struct Decision<'a> {
+pub(super) struct StatefulSetDecision<'a> {
     snapshot: &'a Snapshot,
     set: &'a Arc<StatefulSet>,
     pub(super) spec: &'a StatefulSetSpec,
@@ -56,7 +56,7 @@ pub(super) struct Decision<'a> {
     plan: Plan,
 }
 
-impl<'a> Decision<'a> {
+impl<'a> StatefulSetDecision<'a> {
     /// `None` without a template, which validation refuses.
     fn begin(
         snapshot: &'a Snapshot,

@@ -3,14 +3,14 @@
 use bosun_proto::Resource;
 use bosun_proto::core_v1::{ContainerStatus, Pod};
 
-use super::decision::Decision;
+use super::decision::StatefulSetDecision;
 use crate::controllers::revisions::revision_of;
 use crate::kinds::{pod, stateful_set};
 
 /// Containers that wait for one of these reasons are about to start.
 const STARTING: [&str; 3] = ["", "ContainerCreating", "PodInitializing"];
 
-impl Decision<'_> {
+impl StatefulSetDecision<'_> {
     /// Deletes outdated pods, as many as may be missing. The next decisions create them again.
     ///
     /// An outdated pod that is not available can be replaced although others are not either. But when as many new pods as

@@ -7,14 +7,14 @@ use crate::kinds::pod_count::{percentage, rounded_down, rounded_up};
 
 /// What `spec.strategy` allows, as numbers of pods.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct UpdateBudget {
+pub struct DeploymentBudget {
     /// How many pods may exist beyond `replicas`.
     pub surge: i32,
     /// How many of the `replicas` may be unavailable.
     pub unavailable: i32,
 }
 
-impl UpdateBudget {
+impl DeploymentBudget {
     /// Shares of surplus pods are rounded up, and those of missing ones down. If both come to 0, one pod may be missing,
     /// because nothing could be replaced otherwise. Source: Kubernetes.
     pub fn of(spec: &DeploymentSpec) -> Self {

@@ -4,7 +4,7 @@ use bosun_proto::Resource;
 use bosun_proto::apps_v1::Deployment;
 use serde_json::json;
 
-use super::{UpdateBudget, revision, spec};
+use super::{DeploymentBudget, revision, spec};
 use crate::kinds;
 use crate::kinds::fixtures::{
     NOW, changed, check, check_rows, check_status_update, check_update, created, object,
@@ -106,16 +106,16 @@ fn budgets_of_updates() {
         let change = format!("spec.replicas = {replicas}\nspec.strategy.rollingUpdate = {strategy}");
         let deployment = created(changed(&object(GOOD), &change));
         let spec = spec(Deployment::from_object(&deployment).unwrap());
-        let budget = UpdateBudget::of(spec);
+        let budget = DeploymentBudget::of(spec);
         assert_eq!((budget.surge, budget.unavailable), expected, "{change}");
         assert_eq!(
-            UpdateBudget::without_surplus(spec).unavailable,
+            DeploymentBudget::without_surplus(spec).unavailable,
             without_surplus,
             "{change}"
         );
     }
     let recreated = created(changed(&object(GOOD), r#"spec.strategy = {"type":"Recreate"}"#));
-    let budget = UpdateBudget::without_surplus(spec(Deployment::from_object(&recreated).unwrap()));
+    let budget = DeploymentBudget::without_surplus(spec(Deployment::from_object(&recreated).unwrap()));
     assert_eq!((budget.surge, budget.unavailable), (0, 0));
 }
 

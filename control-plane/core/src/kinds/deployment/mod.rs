@@ -1,5 +1,5 @@
 //! Deployments: defaults, checks, columns. How many pods may be missing or surplus during an update is in
-//! [`UpdateBudget`], and what tells the revisions of a Deployment apart in [`revision`].
+//! [`DeploymentBudget`], and what tells the revisions of a Deployment apart in [`revision`].
 
 mod budget;
 pub mod revision;
@@ -13,11 +13,11 @@ use bosun_proto::apps_v1::{
 use bosun_proto::scalars::{IntOrString, Time};
 use bosun_proto::{Kind, Resource};
 
-pub use budget::UpdateBudget;
+pub use budget::DeploymentBudget;
 
 use super::check::Check;
 use super::pod_count::{check_pod_count, percentage};
-use super::workload::{self, DEFAULT_REVISIONS, PodCounts, ROLLING_UPDATE};
+use super::workload::{self, DEFAULT_REVISIONS, ROLLING_UPDATE, StatusCounts};
 use super::{Column, Rules, age, unenforced};
 use crate::refusal::FieldError;
 
@@ -201,7 +201,7 @@ fn check_strategy(check: &mut Check, strategy: &DeploymentStrategy) {
 
 fn check_status(check: &mut Check, status: &DeploymentStatus, old: &DeploymentStatus) {
     check.not_negative("observedGeneration", status.observed_generation);
-    let counts = PodCounts {
+    let counts = StatusCounts {
         replicas: status.replicas,
         ready: status.ready_replicas,
         available: status.available_replicas,

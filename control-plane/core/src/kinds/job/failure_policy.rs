@@ -21,7 +21,7 @@ pub enum Action {
 
 /// The first rule that matches a failed pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Decision {
+pub struct MatchedRule {
     /// The rule's action.
     pub action: Action,
     /// For the Job's condition: the pod, why it matched, and the rule.
@@ -29,7 +29,7 @@ pub struct Decision {
 }
 
 /// The first rule that matches; `None` when none does. Rules apply to pods of phase Failed only.
-pub fn decide(job: &Job, failed: &Pod) -> Option<Decision> {
+pub fn decide(job: &Job, failed: &Pod) -> Option<MatchedRule> {
     if pod::status(failed).phase != pod::phase::FAILED {
         return None;
     }
@@ -41,7 +41,7 @@ pub fn decide(job: &Job, failed: &Pod) -> Option<Decision> {
             "{why} of pod {}/{}: rule {place} of spec.podFailurePolicy says {}",
             metadata.namespace, metadata.name, rule.action
         );
-        Some(Decision {
+        Some(MatchedRule {
             action: action(&rule.action),
             message,
         })

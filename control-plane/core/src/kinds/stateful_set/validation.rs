@@ -10,7 +10,7 @@ use bosun_proto::{Kind, Resource};
 use super::{DELETE, ORDERED_READY, PARALLEL, RETAIN, identity, spec};
 use crate::kinds::check::Check;
 use crate::kinds::pod_count::check_pod_count;
-use crate::kinds::workload::{self, ON_DELETE, PodCounts, ROLLING_UPDATE};
+use crate::kinds::workload::{self, ON_DELETE, ROLLING_UPDATE, StatusCounts};
 use crate::kinds::{Rules, names};
 
 /// The most claims of a pod. One transaction creates the pod and all of them.
@@ -147,7 +147,7 @@ fn claims(spec: &StatefulSetSpec) -> Vec<PersistentVolumeClaim> {
 
 pub(super) fn check_status(check: &mut Check, status: &StatefulSetStatus) {
     check.not_negative("observedGeneration", status.observed_generation);
-    let counts = PodCounts {
+    let counts = StatusCounts {
         replicas: status.replicas,
         ready: status.ready_replicas,
         available: status.available_replicas,

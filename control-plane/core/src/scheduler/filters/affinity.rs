@@ -6,14 +6,14 @@ use bosun_proto::Resource;
 use bosun_proto::core_v1::{Node, NodeAffinity};
 
 use super::super::pod_requirements::PodRequirements;
-use super::Reason;
+use super::Objection;
 use crate::kinds::node::selector_terms::term_matches;
 
 /// One reason for both, in Kubernetes' words.
-pub(in crate::scheduler) const NOT_SELECTED: Reason =
-    Reason::Borrowed("node(s) didn't match Pod's node affinity/selector");
+pub(in crate::scheduler) const NOT_SELECTED: Objection =
+    Objection::Borrowed("node(s) didn't match Pod's node affinity/selector");
 
-pub(super) fn explain(requirements: &PodRequirements<'_>, node: &Node) -> Option<Reason> {
+pub(super) fn explain(requirements: &PodRequirements<'_>, node: &Node) -> Option<Objection> {
     let is_selected = selects(requirements.node_selector, requirements.node_affinity, node);
     (!is_selected).then_some(NOT_SELECTED)
 }

@@ -2,14 +2,14 @@
 
 use super::super::node_info::NodeInfo;
 use super::super::pod_requirements::PodRequirements;
-use super::Reason;
+use super::Objection;
 
 /// Part of the message about a pod that waits because another one has its containerPort.
 pub(crate) const PROCESS_PORT_TAKEN: &str =
     "node(s) ran pods as processes, and another pod had one of the containerPorts";
 
 /// One reason, however many ports collide.
-pub(super) fn explain(requirements: &PodRequirements<'_>, node_info: &NodeInfo<'_>) -> Option<Reason> {
+pub(super) fn explain(requirements: &PodRequirements<'_>, node_info: &NodeInfo<'_>) -> Option<Objection> {
     // Collecting the ports in use costs time, so it is left out for pods without host ports.
     let mut wanted = requirements
         .host_ports
@@ -21,7 +21,7 @@ pub(super) fn explain(requirements: &PodRequirements<'_>, node_info: &NodeInfo<'
             .iter()
             .any(|taken| taken.collides_with(port))
     })?;
-    Some(Reason::Borrowed(if port.is_of_process() {
+    Some(Objection::Borrowed(if port.is_of_process() {
         PROCESS_PORT_TAKEN
     } else {
         "node(s) didn't have free ports for the requested pod ports"

@@ -3,13 +3,13 @@
 use bosun_proto::core_v1::Node;
 
 use super::super::pod_requirements::PodRequirements;
-use super::Reason;
+use super::Objection;
 use crate::kinds::node;
 
 /// Names the label, because users of a namespace may not know of it.
-pub(super) fn explain(requirements: &PodRequirements<'_>, node: &Node) -> Option<Reason> {
+pub(super) fn explain(requirements: &PodRequirements<'_>, node: &Node) -> Option<Objection> {
     let is_unsuitable = requirements.needs_isolation && !node::isolates_pods(node);
-    is_unsuitable.then_some(Reason::Borrowed(
+    is_unsuitable.then_some(Objection::Borrowed(
         "node(s) did not isolate pods (the namespace's label pod-security.kubernetes.io/enforce needs Docker, or containerd with \
          CNI)",
     ))

@@ -26,10 +26,10 @@ pub(crate) use host_ports::PROCESS_PORT_TAKEN;
 pub(super) use taints::tolerates;
 
 /// Why a node is not suitable. Follows a number, as in "2 node(s) ...".
-pub(super) type Reason = Cow<'static, str>;
+pub(super) type Objection = Cow<'static, str>;
 
 /// The filters whose result cannot change during a batch: evaluated once for all pods with equal requirements.
-const LASTING: &[fn(&PodRequirements<'_>, &Node) -> Option<Reason>] = &[
+const LASTING: &[fn(&PodRequirements<'_>, &Node) -> Option<Objection>] = &[
     readiness::explain_unschedulable,
     taints::explain,
     affinity::explain,
@@ -40,7 +40,7 @@ const LASTING: &[fn(&PodRequirements<'_>, &Node) -> Option<Reason>] = &[
 ];
 
 /// Why a node is not suitable for any pod with these requirements during the batch. The first reason counts.
-pub(super) fn explain_lasting(requirements: &PodRequirements<'_>, node: &Node) -> Option<Reason> {
+pub(super) fn explain_lasting(requirements: &PodRequirements<'_>, node: &Node) -> Option<Objection> {
     LASTING.iter().find_map(|explain| explain(requirements, node))
 }
 
@@ -61,12 +61,12 @@ pub(super) fn is_untainted(requirements: &PodRequirements<'_>, node: &Node) -> b
 }
 
 /// Why the positions of other pods rule the node out now.
-pub(super) fn explain_topology(topology_counts: &TopologyCounts<'_>, node: &Node) -> Option<Reason> {
+pub(super) fn explain_topology(topology_counts: &TopologyCounts<'_>, node: &Node) -> Option<Objection> {
     topology_spread::explain(topology_counts, node).or_else(|| pod_affinity::explain(topology_counts, node))
 }
 
 /// Why a node has no room now. Names every resource that is short.
-pub(super) fn explain_room(requirements: &PodRequirements<'_>, node_info: &NodeInfo<'_>) -> Vec<Reason> {
+pub(super) fn explain_room(requirements: &PodRequirements<'_>, node_info: &NodeInfo<'_>) -> Vec<Objection> {
     match host_ports::explain(requirements, node_info) {
         Some(reason) => vec![reason],
         None => resources::explain(requirements, node_info),

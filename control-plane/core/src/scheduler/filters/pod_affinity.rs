@@ -3,10 +3,10 @@
 use bosun_proto::core_v1::Node;
 
 use super::super::topology_counts::TopologyCounts;
-use super::Reason;
+use super::Objection;
 
 /// The first of affinity and anti-affinity that the node does not meet.
-pub(super) fn explain(topology_counts: &TopologyCounts<'_>, node: &Node) -> Option<Reason> {
+pub(super) fn explain(topology_counts: &TopologyCounts<'_>, node: &Node) -> Option<Objection> {
     let affinity_terms = &topology_counts.affinity_terms;
     let has_company = affinity_terms
         .iter()

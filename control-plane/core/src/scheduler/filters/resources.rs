@@ -2,10 +2,10 @@
 
 use super::super::node_info::NodeInfo;
 use super::super::pod_requirements::PodRequirements;
-use super::Reason;
+use super::Objection;
 
 /// Each resource that is short.
-pub(super) fn explain(requirements: &PodRequirements<'_>, node_info: &NodeInfo<'_>) -> Vec<Reason> {
+pub(super) fn explain(requirements: &PodRequirements<'_>, node_info: &NodeInfo<'_>) -> Vec<Objection> {
     node_info
         .unavailable_to(requirements.priority)
         .lacking(node_info.allocatable, &requirements.requests)

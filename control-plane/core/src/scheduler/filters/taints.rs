@@ -3,13 +3,13 @@
 use bosun_proto::core_v1::{Node, Taint, Toleration};
 
 use super::super::pod_requirements::PodRequirements;
-use super::Reason;
+use super::Objection;
 use crate::kinds::node::taints::UNSCHEDULABLE;
 use crate::kinds::{node, toleration};
 
 /// The first taint that keeps the pod away. That of a cordoned node does not count: it goes a moment after the node was
 /// uncordoned, and [`super::readiness`] looks at the spec.
-pub(super) fn explain(requirements: &PodRequirements<'_>, node: &Node) -> Option<Reason> {
+pub(super) fn explain(requirements: &PodRequirements<'_>, node: &Node) -> Option<Objection> {
     let taints = node::spec(node).taints.iter();
     let mut keeping_away = taints.filter(|taint| {
         taint.key != UNSCHEDULABLE && (taint.effect == "NoSchedule" || taint.effect == "NoExecute")

@@ -3,10 +3,10 @@
 use bosun_proto::core_v1::Node;
 
 use super::super::topology_counts::TopologyCounts;
-use super::Reason;
+use super::Objection;
 
 /// The first topology spread constraint that forbids the node.
-pub(super) fn explain(topology_counts: &TopologyCounts<'_>, node: &Node) -> Option<Reason> {
+pub(super) fn explain(topology_counts: &TopologyCounts<'_>, node: &Node) -> Option<Objection> {
     let mut required = topology_counts
         .spread
         .iter()

@@ -3,8 +3,8 @@
 use bosun_proto::core_v1::Node;
 
 use super::super::pod_requirements::PodRequirements;
-use super::Reason;
+use super::Objection;
 
-pub(super) fn explain(requirements: &PodRequirements<'_>, node: &Node) -> Option<Reason> {
+pub(super) fn explain(requirements: &PodRequirements<'_>, node: &Node) -> Option<Objection> {
     requirements.volumes.objection(node)
 }

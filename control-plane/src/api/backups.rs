@@ -221,7 +221,7 @@ mod tests {
             (acting_as("reader"), false),
             (acting_as("nobody"), false),
             (requester(program), false),
-            (requester(Caller::Stranger(KeyDigest([1; 32]))), false),
+            (requester(Caller::UnknownKey(KeyDigest([1; 32]))), false),
         ] {
             assert_eq!(
                 check_rights(&snapshot, &requester).is_ok(),

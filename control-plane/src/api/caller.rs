@@ -51,7 +51,7 @@ pub(crate) enum Caller {
         key: KeyDigest,
     },
     /// Somebody with a key that the cluster does not know. May only use an invitation.
-    Stranger(KeyDigest),
+    UnknownKey(KeyDigest),
 }
 
 impl Caller {
@@ -63,7 +63,7 @@ impl Caller {
             Self::Owner => return HeaderValue::from_static("owner"),
             Self::Anybody => return HeaderValue::from_static("anybody"),
             Self::Server(number) => format!("server/{number}"),
-            Self::User { name: _, key } | Self::Node { name: _, key } | Self::Stranger(key) => {
+            Self::User { name: _, key } | Self::Node { name: _, key } | Self::UnknownKey(key) => {
                 format!("key/{key}")
             }
             Self::ServiceAccount(BoundObjects {
@@ -89,14 +89,14 @@ impl Caller {
         match kind {
             "server" => name.parse().ok().map(Self::Server),
             "serviceaccount" => bound_objects(name).map(Self::ServiceAccount),
-            "key" => name.parse().ok().map(Self::Stranger),
+            "key" => name.parse().ok().map(Self::UnknownKey),
             _ => None,
         }
     }
 
     /// The same caller, with the name of the person or node if it is known whose key it is.
     pub(crate) fn recognised(self, snapshot: &Snapshot) -> Self {
-        let Self::Stranger(key) = self else {
+        let Self::UnknownKey(key) = self else {
             return self;
         };
         match owner_of_key(snapshot, &key.to_string()) {
@@ -113,7 +113,7 @@ impl Caller {
     pub(super) fn may_do_everything(&self) -> bool {
         match self {
             Self::Owner | Self::Anybody | Self::Server(_) => true,
-            Self::User { .. } | Self::ServiceAccount(_) | Self::Node { .. } | Self::Stranger(_) => false,
+            Self::User { .. } | Self::ServiceAccount(_) | Self::Node { .. } | Self::UnknownKey(_) => false,
         }
     }
 }
@@ -260,7 +260,7 @@ mod tests {
             Caller::Server(3),
             program(None),
             program(Some(object("p"))),
-            Caller::Stranger(key),
+            Caller::UnknownKey(key),
         ] {
             assert_eq!(Caller::from_header(&caller.to_header()), Some(caller));
         }
@@ -274,7 +274,7 @@ mod tests {
         ] {
             assert_eq!(
                 Caller::from_header(&caller.to_header()),
-                Some(Caller::Stranger(key))
+                Some(Caller::UnknownKey(key))
             );
         }
         for unknown in [

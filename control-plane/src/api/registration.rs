@@ -19,7 +19,7 @@ use crate::replica::Replica;
 
 /// How often this is decided again because the state has changed.
 const DECISIONS_MAX: usize = 16;
-/// How many invitations are checked at once. The others wait, so that strangers cannot keep the leader busy.
+/// How many invitations are checked at once. The others wait, so that unknown callers cannot keep the leader busy.
 const CHECKS_MAX: usize = 32;
 
 /// Writes registrations on the leader.

@@ -24,7 +24,7 @@ const PREFIX: &str = "impersonate-";
 /// The header of each further thing that is known of them, before its name.
 const EXTRA: &str = "extra-";
 
-/// What agents and strangers are told. They do not get as far as this, because the guard keeps them away from the API.
+/// What agents and callers with unknown keys are told. They do not get as far as this, because the guard keeps them away from the API.
 const NOT_FOR_AGENTS: &str =
     "the agents of nodes cannot use the API; use the credentials of a person, which `bosun login` makes";
 
@@ -149,7 +149,7 @@ pub(crate) fn user_name(caller: &Caller) -> String {
             Subject::of_service_account(&bound_to.namespace, &bound_to.account.name).name
         }
         Caller::Node { name, key: _ } => format!("system:node:{name}"),
-        Caller::Stranger(_) => String::new(),
+        Caller::UnknownKey(_) => String::new(),
     }
 }
 
@@ -169,7 +169,7 @@ fn subject_of(caller: &Caller, snapshot: &Snapshot) -> Result<Subject, Refusal> 
                 "the token of ServiceAccount {namespace}/{name} is not valid: {why}"
             ))
         }),
-        Caller::Node { .. } | Caller::Stranger(_) => Err(denied(NOT_FOR_AGENTS.to_owned())),
+        Caller::Node { .. } | Caller::UnknownKey(_) => Err(denied(NOT_FOR_AGENTS.to_owned())),
     }
 }
 
@@ -240,7 +240,7 @@ mod tests {
                 name: "n1".to_owned(),
                 key,
             },
-            Caller::Stranger(key),
+            Caller::UnknownKey(key),
         ] {
             let requester = requester(caller, &[]);
             assert!(!requester.may_do_everything());

@@ -17,10 +17,10 @@ use futures::{StreamExt, stream};
 use http::HeaderValue;
 use tonic::{Request, Response, Status, Streaming};
 
+use super::agent_caller::AgentCaller;
 use super::agent_timeouts::AgentTimeouts;
 use super::service::milliseconds;
 use super::sessions::Sessions;
-use super::speaker::Speaker;
 use crate::api::caller::{Caller, caller_of};
 use crate::api::forward::HeartbeatRelay;
 use crate::api::registration::unknown_agent;
@@ -52,7 +52,7 @@ impl Heartbeats {
         request: Request<Streaming<HeartbeatRequest>>,
     ) -> Result<BoxStream<'static, Result<HeartbeatResponse, Status>>, Status> {
         let caller = caller_of(&request)?;
-        Speaker::of_caller(caller)?;
+        AgentCaller::of_caller(caller)?;
         let state = (Arc::clone(self), caller.to_header(), request.into_inner());
         let answers = stream::unfold(Some(state), |state| async move {
             let (this, caller, mut heartbeats) = state?;
@@ -174,7 +174,7 @@ fn check_sender(
     heartbeat: &HeartbeatRequest,
 ) -> Result<(), Status> {
     let caller = Caller::from_header(caller).ok_or_else(unknown_agent)?;
-    Speaker::of_caller(&caller.recognised(snapshot))?.check(snapshot, heartbeat)
+    AgentCaller::of_caller(&caller.recognised(snapshot))?.check(snapshot, heartbeat)
 }
 
 pub(super) fn session_over() -> Status {

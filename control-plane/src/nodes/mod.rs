@@ -1,10 +1,11 @@
 //! What agents talk to. Agents connect to servers; servers never connect to agents.
 //!
-//! [`service`] is the gRPC service. [`speaker`] refuses what agents say about other nodes. [`heartbeats`] answers heartbeats.
+//! [`service`] is the gRPC service. [`agent_caller`] refuses what agents say about other nodes. [`heartbeats`] answers heartbeats.
 //! [`node_changes`] finds the sessions that a change concerns, and [`session_events`] sends their agents the assignments.
 //! [`report`] processes the status of pods, [`log_relay`] passes container output to clients, and [`rendezvous`] connects
 //! clients with pods. [`rejoining`] says how fast agents come back after a change of leader.
 
+mod agent_caller;
 mod agent_timeouts;
 mod assignments;
 mod claimed_volumes;
@@ -19,8 +20,8 @@ mod service;
 mod session_events;
 mod sessions;
 mod settings;
-mod speaker;
 
+pub(crate) use agent_caller::{AgentCaller, receive};
 pub(crate) use agent_timeouts::AgentTimeouts;
 pub(crate) use heartbeats::Heartbeats;
 pub(crate) use log_relay::LogRelays;
@@ -30,4 +31,3 @@ pub(crate) use rejoining::rejoin_time;
 pub(crate) use rendezvous::Rendezvous;
 pub(crate) use service::NodeAgentsService;
 pub(crate) use sessions::Sessions;
-pub(crate) use speaker::{Speaker, receive};

@@ -13,7 +13,7 @@ use futures::future::try_join_all;
 use futures::{StreamExt, stream};
 use tonic::Status;
 
-use super::speaker::Speaker;
+use super::agent_caller::AgentCaller;
 use crate::api::grpc::status_of;
 use crate::api::object_operations::refusal_of;
 use crate::replica::Replica;
@@ -32,13 +32,13 @@ const COMPONENT: &str = "bosun-agent";
 /// the node. It is called for each decision, because a newer session may have begun.
 pub(super) async fn process(
     replica: &Replica,
-    speaker: &Speaker,
+    agent_caller: &AgentCaller,
     request: ReportRequest,
     check_session: impl Fn() -> Result<(), Status>,
 ) -> Result<Vec<String>, Status> {
     let node = request.node_name.as_str();
     // Before this report removes any pod.
-    let events = allowed_events(speaker, &replica.snapshot(), request.events);
+    let events = allowed_events(agent_caller, &replica.snapshot(), request.events);
     let pods = request
         .pods
         .into_iter()
@@ -135,9 +135,13 @@ async fn apply<T>(
 }
 
 /// The events without those about pods of other nodes. These do not fail the report, because the agent would repeat it.
-fn allowed_events(speaker: &Speaker, snapshot: &Snapshot, mut events: Vec<EventReport>) -> Vec<EventReport> {
+fn allowed_events(
+    agent_caller: &AgentCaller,
+    snapshot: &Snapshot,
+    mut events: Vec<EventReport>,
+) -> Vec<EventReport> {
     events.retain(|event| {
-        let checked = speaker.check(snapshot, event);
+        let checked = agent_caller.check(snapshot, event);
         if let Err(refused) = &checked {
             tracing::warn!(
                 refusal = refused.message(),

@@ -18,6 +18,7 @@ use futures::stream::BoxStream;
 use futures::{Stream, StreamExt, stream};
 use tonic::{Request, Response, Status, Streaming};
 
+use super::agent_caller::{AgentCaller, receive};
 use super::agent_timeouts::AgentTimeouts;
 use super::heartbeats::{Heartbeats, session_over};
 use super::log_relay::LogRelays;
@@ -28,7 +29,6 @@ use super::rendezvous::Rendezvous;
 use super::report;
 use super::session_events::SessionEvents;
 use super::sessions::Sessions;
-use super::speaker::{Speaker, receive};
 use crate::api::caller::{Caller, caller_of};
 use crate::api::grpc::status_of;
 use crate::api::registration::Registration;
@@ -114,7 +114,7 @@ impl NodeAgents for NodeAgentsService {
         let caller = caller_of(&request)?.clone();
         let proof = request.get_ref().proof.clone();
         // An agent with an invitation and a new key has no node yet. Registration decides which one it gets.
-        let (invitation, request) = if let (Caller::Stranger(key), Some(proof)) = (&caller, proof) {
+        let (invitation, request) = if let (Caller::UnknownKey(key), Some(proof)) = (&caller, proof) {
             (Some((*key, proof)), request.into_inner())
         } else {
             (None, receive(request, &self.replica)?.1)
@@ -215,11 +215,11 @@ impl NodeAgents for NodeAgentsService {
     }
 
     async fn report(&self, request: Request<ReportRequest>) -> Result<Response<ReportResponse>, Status> {
-        let (speaker, request) = receive(request, &self.replica)?;
+        let (agent_caller, request) = receive(request, &self.replica)?;
         let (node, session_id) = (request.node_name.clone(), request.session_id.clone());
         let check_session = || self.require_session(&node, &session_id);
         check_session()?;
-        let unknown_uids = report::process(&self.replica, &speaker, request, check_session).await?;
+        let unknown_uids = report::process(&self.replica, &agent_caller, request, check_session).await?;
         Ok(Response::new(ReportResponse { unknown_uids }))
     }
 
@@ -227,12 +227,12 @@ impl NodeAgents for NodeAgentsService {
         &self,
         request: Request<Streaming<LogRelay>>,
     ) -> Result<Response<SendLogsResponse>, Status> {
-        let speaker = Speaker::of(&request)?;
+        let agent_caller = AgentCaller::of(&request)?;
         let mut chunks = request.into_inner();
         let Some(first) = chunks.message().await? else {
             return Ok(Response::new(SendLogsResponse {}));
         };
-        speaker.check(&self.replica.snapshot(), &first)?;
+        agent_caller.check(&self.replica.snapshot(), &first)?;
         let Some(client) = self.log_relays.connect(&first.relay_id) else {
             return Err(Status::not_found("no client waits for this output any more"));
         };
@@ -265,10 +265,10 @@ impl NodeAgents for NodeAgentsService {
         &self,
         request: Request<Streaming<DialogueRelay>>,
     ) -> Result<Response<Self::DialogueStream>, Status> {
-        let speaker = Speaker::of(&request)?;
+        let agent_caller = AgentCaller::of(&request)?;
         let mut output = request.into_inner();
         let first = output.message().await?.unwrap_or_default();
-        speaker.check(&self.replica.snapshot(), &first)?;
+        agent_caller.check(&self.replica.snapshot(), &first)?;
         match self.rendezvous.connect(&first.relay_id, output.boxed()) {
             Some(input) => Ok(Response::new(input.boxed())),
             None => Err(Status::not_found("no client waits for this stream any more")),

@@ -17,7 +17,7 @@ use super::selection::FOUND_BYTES_MAX;
 use crate::api::grpc::status_of;
 use crate::api::operations::Api;
 use crate::api::requester::Requester;
-use crate::nodes::{Speaker, receive};
+use crate::nodes::{AgentCaller, receive};
 use crate::record_files::RECORD_BYTES_MAX;
 use crate::replica::Replica;
 
@@ -32,7 +32,7 @@ pub(crate) struct RetainedLogsService {
 #[tonic::async_trait]
 impl tails_server::Tails for RetainedLogsService {
     async fn keep(&self, request: Request<KeepTailsRequest>) -> Result<Response<KeepTailsResponse>, Status> {
-        let (speaker, request) = receive(request, &self.replica)?;
+        let (agent_caller, request) = receive(request, &self.replica)?;
         let KeepTailsRequest { mut tails, local } = request;
         if tails.len() > RETAINED_LOGS_MAX {
             return Err(Status::invalid_argument(format!(
@@ -46,7 +46,7 @@ impl tails_server::Tails for RetainedLogsService {
                 "tails: each may have {RETAINED_LOG_BYTES_MAX} bytes of lines and be {RECORD_BYTES_MAX} bytes long in all"
             )));
         }
-        if let Speaker::Agent(node) = &speaker {
+        if let AgentCaller::Agent(node) = &agent_caller {
             // Of a deleted pod, nobody else knows where it was.
             for tail in &mut tails {
                 tail.node.clone_from(node);
@@ -60,10 +60,10 @@ impl tails_server::Tails for RetainedLogsService {
         &self,
         request: Request<Streaming<WholeOutput>>,
     ) -> Result<Response<KeepWholeResponse>, Status> {
-        let speaker = Speaker::of(&request)?;
+        let agent_caller = AgentCaller::of(&request)?;
         let mut pieces = request.into_inner();
         let first = pieces.message().await?.unwrap_or_default();
-        speaker.check(&self.replica.snapshot(), &first)?;
+        agent_caller.check(&self.replica.snapshot(), &first)?;
         let required = || Status::invalid_argument("tail: required in the first message");
         let tail = first.tail.ok_or_else(required)?;
         let _turn = self.logs.whole_turn().await;

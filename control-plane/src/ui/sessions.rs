@@ -67,7 +67,7 @@ impl PageSessions {
         };
         // Of a person, only the key is kept. The cluster looks up for each request whose it is, so a deletion counts at once.
         let caller = match caller {
-            Caller::User { name: _, key } => Caller::Stranger(*key),
+            Caller::User { name: _, key } => Caller::UnknownKey(*key),
             other => other.clone(),
         };
         let mut grants = self.lock();
@@ -148,7 +148,7 @@ mod tests {
         let link = sessions.create_link(&alice, 60, entropy).unwrap().reveal();
         let token = sessions.sign_in(&link, entropy).unwrap();
         assert_eq!(sessions.sign_in(&link, entropy), None, "it is used up");
-        assert_eq!(sessions.caller(&token), Some(Caller::Stranger(key)));
+        assert_eq!(sessions.caller(&token), Some(Caller::UnknownKey(key)));
         for other in ["", "x", TOKEN_PREFIX, &link, &format!("{TOKEN_PREFIX}{link}")] {
             assert_eq!(sessions.caller(other), None, "{other}");
         }
@@ -171,7 +171,7 @@ mod tests {
         let (host, _) = bosun_host_testing::host(1, WallTime::UNIX_EPOCH);
         let entropy = &*host.entropy;
         let sessions = PageSessions::default();
-        let bob = Caller::Stranger(KeyDigest([2; 32]));
+        let bob = Caller::UnknownKey(KeyDigest([2; 32]));
         let create = || sessions.create_link(&bob, 0, entropy);
         let used = create().unwrap().reveal();
         assert!(sessions.sign_in(&used, entropy).is_some());

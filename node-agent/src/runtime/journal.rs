@@ -28,7 +28,7 @@ const RUNS_KEPT: usize = 2;
 
 /// The process that wrote the journal before this one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Earlier {
+pub(super) struct PreviousWriter {
     /// The machine was not restarted since. If it was, no process in the journal exists any more.
     pub same_boot: bool,
     /// The session in which every container was started, if there was one.
@@ -124,14 +124,18 @@ fn is_zero(number: &i32) -> bool {
 impl Journal {
     /// Reads the journal at `path`, if there is one, and returns what is known of its writer. Writes nothing before
     /// [`Journal::begin`].
-    pub(super) fn read(host: &Host, path: &Path, boot_id: &str) -> Result<(Self, Earlier), RuntimeError> {
+    pub(super) fn read(
+        host: &Host,
+        path: &Path,
+        boot_id: &str,
+    ) -> Result<(Self, PreviousWriter), RuntimeError> {
         let bytes = match host.disk.read(path) {
             Ok(bytes) => bytes,
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             Err(source) => return Err(file_error(path, source)),
         };
         let (content, header) = parse(path, &bytes)?;
-        let earlier = header.map_or_else(Earlier::default, |header| Earlier {
+        let previous_writer = header.map_or_else(PreviousWriter::default, |header| PreviousWriter {
             same_boot: header.boot_id == boot_id,
             session: header.session,
         });
@@ -148,7 +152,7 @@ impl Journal {
                 session: None,
             }),
         };
-        Ok((journal, earlier))
+        Ok((journal, previous_writer))
     }
 
     /// Rewrites the file and appends to it from now on. Every container will be started in `session`, if there is one.

@@ -38,7 +38,7 @@ fn host() -> Host {
     host
 }
 
-fn open(host: &Host, boot: &str) -> (Journal, Earlier) {
+fn open(host: &Host, boot: &str) -> (Journal, PreviousWriter) {
     Journal::read(host, Path::new(PATH), boot).unwrap()
 }
 
@@ -59,8 +59,8 @@ async fn what_was_recorded_is_read_back() {
     journal.finished(&"q".into());
     journal.started(&id("r", "c", 0), mark(13));
     journal.removed(&"r".into());
-    let (again, earlier) = open(&host, "boot");
-    assert!(earlier.same_boot && earlier.session.is_none());
+    let (again, previous_writer) = open(&host, "boot");
+    assert!(previous_writer.same_boot && previous_writer.session.is_none());
     assert_eq!(again.content(), journal.content());
     let content = again.content();
     let runs = &content.pods["p"]["c"];
@@ -75,8 +75,8 @@ async fn the_session_of_the_previous_run_is_read_also_after_a_rewrite() {
     let host = host();
     let session = SessionMark { pid: 40, ticks: 7 };
     open(&host, "boot").0.begin(Some(session)).unwrap();
-    let (again, earlier) = open(&host, "boot");
-    assert_eq!(earlier.session, Some(session));
+    let (again, previous_writer) = open(&host, "boot");
+    assert_eq!(previous_writer.session, Some(session));
     again.begin(None).unwrap();
     assert_eq!(open(&host, "boot").1.session, None);
 }

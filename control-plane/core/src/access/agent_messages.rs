@@ -23,7 +23,7 @@ const DEFAULT_NAMESPACE: &str = "default";
 
 /// What a message of an agent is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum About<'a> {
+pub enum MessageTopic<'a> {
     /// The node with this name.
     Node(&'a str),
     /// A client that waits for the agent of this node.
@@ -52,16 +52,16 @@ pub enum About<'a> {
 /// it names a node or a pod.
 pub trait AgentMessage {
     /// What the message is about; empty if it concerns no node.
-    fn about(&self) -> Vec<About<'_>>;
+    fn topics(&self) -> Vec<MessageTopic<'_>>;
 }
 
 /// Refuses a message of the agent of the node `own` that is about another node. Returns the reason, for people.
 pub fn check_message(snapshot: &Snapshot, own: &str, message: &dyn AgentMessage) -> Result<(), String> {
-    for about in message.about() {
-        if let Some(node) = node_of(snapshot, about)
+    for topic in message.topics() {
+        if let Some(node) = node_of(snapshot, topic)
             && node != own
         {
-            return Err(reason(about, node, own));
+            return Err(reason(topic, node, own));
         }
     }
     Ok(())
@@ -73,14 +73,14 @@ pub fn relay_id(node: &str, random: &str) -> String {
 }
 
 /// The node that this concerns; empty for a pod without a node. `None` if the state does not know it.
-fn node_of<'a>(snapshot: &'a Snapshot, about: About<'a>) -> Option<&'a str> {
-    match about {
-        About::Node(node) | About::Client(node) => Some(node),
-        About::Pod { namespace, name } => {
+fn node_of<'a>(snapshot: &'a Snapshot, topic: MessageTopic<'a>) -> Option<&'a str> {
+    match topic {
+        MessageTopic::Node(node) | MessageTopic::Client(node) => Some(node),
+        MessageTopic::Pod { namespace, name } => {
             let stored = snapshot.find::<Pod>(namespace, name)?;
             Some(pod::spec(stored).node_name.as_str())
         }
-        About::EndedPod { namespace, name, uid } => {
+        MessageTopic::EndedPod { namespace, name, uid } => {
             let stored = snapshot.find::<Pod>(namespace, name)?;
             let node = pod::spec(stored).node_name.as_str();
             // Any server takes output, and this one may not have heard yet which node the pod has.
@@ -89,18 +89,18 @@ fn node_of<'a>(snapshot: &'a Snapshot, about: About<'a>) -> Option<&'a str> {
     }
 }
 
-fn reason(about: About<'_>, node: &str, own: &str) -> String {
-    match about {
-        About::Node(_) => format!(
+fn reason(topic: MessageTopic<'_>, node: &str, own: &str) -> String {
+    match topic {
+        MessageTopic::Node(_) => format!(
             "the key of this agent is that of node \"{own}\", and not of \"{node}\": start it with --node-name {own}, or with \
              another data directory and a new invitation"
         ),
-        About::Client(_) => {
+        MessageTopic::Client(_) => {
             format!(
                 "the client waits for the agent of node \"{node}\", and this is the agent of node \"{own}\""
             )
         }
-        About::Pod { namespace, name } | About::EndedPod { namespace, name, .. } => {
+        MessageTopic::Pod { namespace, name } | MessageTopic::EndedPod { namespace, name, .. } => {
             let place = if node.is_empty() {
                 "has no node yet".to_owned()
             } else {
@@ -113,44 +113,44 @@ fn reason(about: About<'_>, node: &str, own: &str) -> String {
 
 impl AgentMessage for JoinRequest {
     /// The labels of the node are checked when it is written.
-    fn about(&self) -> Vec<About<'_>> {
+    fn topics(&self) -> Vec<MessageTopic<'_>> {
         let Self {
             node,
             boot_id: _,
             proof: _,
         } = self;
         let name = node.as_ref().map_or("", |node| node.metadata().name.as_str());
-        vec![About::Node(name)]
+        vec![MessageTopic::Node(name)]
     }
 }
 
 impl AgentMessage for SessionRequest {
-    fn about(&self) -> Vec<About<'_>> {
+    fn topics(&self) -> Vec<MessageTopic<'_>> {
         let Self {
             node_name,
             session_id: _,
         } = self;
-        vec![About::Node(node_name)]
+        vec![MessageTopic::Node(node_name)]
     }
 }
 
 impl AgentMessage for HeartbeatRequest {
     /// Of the usage, servers read only that of pods on this node.
-    fn about(&self) -> Vec<About<'_>> {
+    fn topics(&self) -> Vec<MessageTopic<'_>> {
         let Self {
             node_name,
             session_id: _,
             servers_version: _,
             usage: _,
         } = self;
-        vec![About::Node(node_name)]
+        vec![MessageTopic::Node(node_name)]
     }
 }
 
 impl AgentMessage for ReportRequest {
     /// A report may name pods and volumes that the node does not have any more. So each of them is looked up when its status is written,
     /// and each event is a message of its own.
-    fn about(&self) -> Vec<About<'_>> {
+    fn topics(&self) -> Vec<MessageTopic<'_>> {
         let Self {
             node_name,
             session_id: _,
@@ -159,12 +159,12 @@ impl AgentMessage for ReportRequest {
             conditions: _,
             volumes: _,
         } = self;
-        vec![About::Node(node_name)]
+        vec![MessageTopic::Node(node_name)]
     }
 }
 
 impl AgentMessage for EventReport {
-    fn about(&self) -> Vec<About<'_>> {
+    fn topics(&self) -> Vec<MessageTopic<'_>> {
         let Self {
             namespace,
             pod,
@@ -179,19 +179,19 @@ impl AgentMessage for EventReport {
             "" => DEFAULT_NAMESPACE,
             namespace => namespace,
         };
-        vec![About::Pod { namespace, name: pod }]
+        vec![MessageTopic::Pod { namespace, name: pod }]
     }
 }
 
 impl AgentMessage for LeaderContactRequest {
-    fn about(&self) -> Vec<About<'_>> {
+    fn topics(&self) -> Vec<MessageTopic<'_>> {
         let Self { round_ms: _ } = self;
         Vec::new()
     }
 }
 
 impl AgentMessage for LogRelay {
-    fn about(&self) -> Vec<About<'_>> {
+    fn topics(&self) -> Vec<MessageTopic<'_>> {
         let Self {
             relay_id,
             data: _,
@@ -204,7 +204,7 @@ impl AgentMessage for LogRelay {
 }
 
 impl AgentMessage for DialogueRelay {
-    fn about(&self) -> Vec<About<'_>> {
+    fn topics(&self) -> Vec<MessageTopic<'_>> {
         let Self {
             relay_id,
             output: _,
@@ -215,13 +215,16 @@ impl AgentMessage for DialogueRelay {
 }
 
 /// The client with this [`relay_id`]. Nobody waits under an id of another form.
-fn client_of(relay_id: &str) -> Vec<About<'_>> {
+fn client_of(relay_id: &str) -> Vec<MessageTopic<'_>> {
     let parts = relay_id.split_once('/');
-    parts.map(|(node, _)| About::Client(node)).into_iter().collect()
+    parts
+        .map(|(node, _)| MessageTopic::Client(node))
+        .into_iter()
+        .collect()
 }
 
 impl AgentMessage for Tail {
-    fn about(&self) -> Vec<About<'_>> {
+    fn topics(&self) -> Vec<MessageTopic<'_>> {
         let Self {
             namespace,
             pod,
@@ -241,7 +244,7 @@ impl AgentMessage for Tail {
             lines: _,
             cut: _,
         } = self;
-        vec![About::EndedPod {
+        vec![MessageTopic::EndedPod {
             namespace,
             name: pod,
             uid: pod_uid,
@@ -250,14 +253,14 @@ impl AgentMessage for Tail {
 }
 
 impl AgentMessage for KeepTailsRequest {
-    fn about(&self) -> Vec<About<'_>> {
+    fn topics(&self) -> Vec<MessageTopic<'_>> {
         let Self { tails, local: _ } = self;
         tails.iter().flat_map(AgentMessage::about).collect()
     }
 }
 
 impl AgentMessage for WholeOutput {
-    fn about(&self) -> Vec<About<'_>> {
+    fn topics(&self) -> Vec<MessageTopic<'_>> {
         let Self {
             tail,
             data: _,

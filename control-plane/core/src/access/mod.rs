@@ -15,7 +15,7 @@ pub mod rights;
 pub use account_token::{
     BoundObject, BoundObjects, CLOCK_DIFFERENCE_MAX, TOKEN_AUDIENCE, TokenClaims, TokenError, issue_token,
 };
-pub use agent_messages::{About, AgentMessage, check_message, relay_id};
+pub use agent_messages::{AgentMessage, MessageTopic, check_message, relay_id};
 pub(crate) use deletion::{end_access, lasting_bindings};
 pub use founding::{bootstrap, is_founded};
 pub use invitation::{InvitationError, KeyRegistration, admit_node, admit_user};

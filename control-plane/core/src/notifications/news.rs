@@ -40,11 +40,11 @@ const CLOCKS_DIFFER_SECONDS: i64 = 60;
 pub(super) struct News {
     pub(super) subject: ProblemSubject,
     pub(super) time: Time,
-    pub(super) what: What,
+    pub(super) news_kind: NewsKind,
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum What {
+pub(super) enum NewsKind {
     /// A Job has failed. Or a run was missed, or a rollout hangs; then `job` is empty.
     Problem { message: String, job: String },
     /// A Job or a rollout is complete.
@@ -53,7 +53,7 @@ pub(super) enum What {
 
 /// The news in one change, if there is any.
 pub(super) fn of_change(snapshot: &Snapshot, old: Option<&Object>, new: &Object) -> Option<News> {
-    let (time, what) = match new {
+    let (time, news_kind) = match new {
         Object::Job(job) => {
             let had_ended = old
                 .and_then(Job::from_object)
@@ -70,19 +70,19 @@ pub(super) fn of_change(snapshot: &Snapshot, old: Option<&Object>, new: &Object)
     Some(News {
         subject: ProblemSubject::of(new)?,
         time,
-        what,
+        news_kind,
     })
 }
 
-fn end_of(snapshot: &Snapshot, job: &Job) -> Option<(Time, What)> {
-    let what = match job::outcome_of(job)? {
-        JobOutcome::Complete => What::Success,
-        JobOutcome::Failed => What::Problem {
+fn end_of(snapshot: &Snapshot, job: &Job) -> Option<(Time, NewsKind)> {
+    let news_kind = match job::outcome_of(job)? {
+        JobOutcome::Complete => NewsKind::Success,
+        JobOutcome::Failed => NewsKind::Problem {
             message: failure_of(snapshot, job)?,
             job: job.metadata().name.clone(),
         },
     };
-    Some((job::finished_at(job::status(job)).unwrap_or_default(), what))
+    Some((job::finished_at(job::status(job)).unwrap_or_default(), news_kind))
 }
 
 /// Why a Job has failed; `None` if it has not.
@@ -98,33 +98,33 @@ pub(super) fn failure_of(snapshot: &Snapshot, job: &Job) -> Option<String> {
     Some(format!("{}: {}{exit}", failed.reason, failed.message))
 }
 
-fn missed_run(event: &Event) -> Option<(Time, What)> {
+fn missed_run(event: &Event) -> Option<(Time, NewsKind)> {
     let is_missed = event.r#type == "Warning" && MISSED.contains(&event.reason.as_str());
     is_missed.then(|| {
-        let what = What::Problem {
+        let news_kind = NewsKind::Problem {
             message: event.message.clone(),
             job: String::new(),
         };
-        (event.last_timestamp.unwrap_or_default(), what)
+        (event.last_timestamp.unwrap_or_default(), news_kind)
     })
 }
 
 /// That a rollout has begun to hang, or has come to its end.
-fn rollout(old: Option<&Arc<Deployment>>, new: &Deployment) -> Option<(Time, What)> {
+fn rollout(old: Option<&Arc<Deployment>>, new: &Deployment) -> Option<(Time, NewsKind)> {
     let present = progressing(new)?;
     let before = old.and_then(|old| progressing(old));
     if before.is_some_and(|before| before.reason == present.reason) {
         return None;
     }
-    let what = match present.reason.as_str() {
-        TIMED_OUT => What::Problem {
+    let news_kind = match present.reason.as_str() {
+        TIMED_OUT => NewsKind::Problem {
             message: present.message.clone(),
             job: String::new(),
         },
-        COMPLETE => What::Success,
+        COMPLETE => NewsKind::Success,
         _ => return None,
     };
-    Some((present.last_update_time.unwrap_or_default(), what))
+    Some((present.last_update_time.unwrap_or_default(), news_kind))
 }
 
 fn progressing(deployment: &Deployment) -> Option<&DeploymentCondition> {
@@ -186,8 +186,8 @@ fn is_old(snapshot: &Snapshot, status: &NotificationStatus, news: &News) -> bool
     let observed = status
         .observed_time
         .map(|time| time.plus_seconds(-CLOCKS_DIFFER_SECONDS));
-    match news.what {
-        What::Problem { .. } => known.max(succeeded).max(observed) >= Some(news.time),
-        What::Success => false,
+    match news.news_kind {
+        NewsKind::Problem { .. } => known.max(succeeded).max(observed) >= Some(news.time),
+        NewsKind::Success => false,
     }
 }

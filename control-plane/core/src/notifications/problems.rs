@@ -3,7 +3,7 @@
 use bosun_proto::notifications_v1::{NotificationStatus, Problem};
 use bosun_proto::scalars::Time;
 
-use super::news::{News, What};
+use super::news::{News, NewsKind};
 use super::subject::{ProblemSubject, SERVER};
 
 /// The most problems in the list, besides those of servers. Each change of the status writes the whole list.
@@ -16,9 +16,9 @@ const REPEAT_MILLIS: i64 = 4 * 3_600_000;
 
 /// Takes in what has happened to a Job, a CronJob or a Deployment.
 pub(super) fn note(status: &mut NotificationStatus, news: &News, now: Time) {
-    match &news.what {
-        What::Success => end(status, &news.subject, news.time, now),
-        What::Problem { message, job } => {
+    match &news.news_kind {
+        NewsKind::Success => end(status, &news.subject, news.time, now),
+        NewsKind::Problem { message, job } => {
             let problem = new_problem(&news.subject, message, job, news.time, now);
             match find(status, &news.subject) {
                 Some(known) => happen_again(known, problem, now),
@@ -39,14 +39,14 @@ pub(super) fn begin(
     let is_known = find(status, subject).is_some_and(|known| known.end_time.is_none());
     if !is_known {
         let message = message.to_owned();
-        let what = What::Problem {
+        let news_kind = NewsKind::Problem {
             message,
             job: String::new(),
         };
         let news = News {
             subject: subject.clone(),
             time: since,
-            what,
+            news_kind,
         };
         note(status, &news, now);
     }

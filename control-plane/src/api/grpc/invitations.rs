@@ -72,7 +72,7 @@ impl Invitations for InvitationsService {
         let audited = AuditedRequest::of(request.extensions());
         let proof = request.into_inner().proof.unwrap_or_default();
         let user = match caller {
-            Caller::Stranger(key) => {
+            Caller::UnknownKey(key) => {
                 let credential = Key::new(Kind::Credential, "", key.to_string());
                 let wanted = AccessRequest::on_object("create", &credential);
                 let note = |user: &str| audited.decided(&wanted, Ok(INVITED), || Identity::named(user));
@@ -114,7 +114,7 @@ impl Invitations for InvitationsService {
                     "this server answers everybody, so no link is needed: open http://HOST:PORT/ui with its address",
                 ));
             }
-            Caller::Server(_) | Caller::ServiceAccount(_) | Caller::Node { .. } | Caller::Stranger(_) => {
+            Caller::Server(_) | Caller::ServiceAccount(_) | Caller::Node { .. } | Caller::UnknownKey(_) => {
                 return Err(Status::failed_precondition(
                     "only people can make a link for a browser; use the credentials of a person, which `bosun login` makes",
                 ));

@@ -15,7 +15,7 @@ use crate::headers::{CLIENT, FORWARDED_BY};
 impl Guard {
     /// The record of a request that the guard lets through. It stays empty for servers and agents.
     pub(super) fn audit(&self, peer: &Peer, caller: &Caller, request: &Request<Body>) -> AuditedRequest {
-        // Everybody may send these, also with POST. If they had lines, strangers could fill the log until older lines are removed.
+        // Everybody may send these, also with POST. If they had lines, unknown callers could fill the log until older lines are removed.
         if is_for_everybody(request.uri().path()) {
             return AuditedRequest::default();
         }
@@ -29,7 +29,7 @@ impl Guard {
             | Caller::Anybody
             | Caller::User { .. }
             | Caller::ServiceAccount(_)
-            | Caller::Stranger(_) => self.begin(peer, request, is_forwarded),
+            | Caller::UnknownKey(_) => self.begin(peer, request, is_forwarded),
         }
     }
 
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn strangers_who_ask_if_the_server_is_well_get_no_line() {
+    async fn unknown_callers_who_ask_if_the_server_is_well_get_no_line() {
         for path in ["/livez", "/readyz", "/healthz"] {
             let found = logged(path, PeerIdentity::Unknown, Version::HTTP_11, &[]).await;
             assert_eq!(found, "", "{path}");

@@ -85,7 +85,7 @@ async fn status(guard: Guard, identity: PeerIdentity) -> StatusCode {
     let request = Request::get("/api/v1/namespaces")
         .version(Version::HTTP_2)
         .header(headers::FORWARDED_BY, "2")
-        .header(headers::CALLER, Caller::Stranger(KEY).to_header());
+        .header(headers::CALLER, Caller::UnknownKey(KEY).to_header());
     let request = request.body(Body::empty()).unwrap();
     guard
         .protect(peer, routes)

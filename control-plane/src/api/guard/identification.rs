@@ -19,7 +19,7 @@ const ROOT: u32 = 0;
 /// In this header, a proxy adds the address of its client to those that other proxies have named.
 const X_FORWARDED_FOR: &str = "x-forwarded-for";
 
-/// Who sends a request with these headers over a connection from `peer`. A client with a key is a [`Caller::Stranger`] here:
+/// Who sends a request with these headers over a connection from `peer`. A client with a key is a [`Caller::UnknownKey`] here:
 /// only the state knows whose key it is.
 pub(super) fn identify(peer: &Peer, headers: &HeaderMap, answered: Answered) -> Result<Caller, BlockReason> {
     match (&peer.identity, answered) {
@@ -29,7 +29,7 @@ pub(super) fn identify(peer: &Peer, headers: &HeaderMap, answered: Answered) -> 
         (PeerIdentity::Key(_), _) if headers.contains_key(header::AUTHORIZATION) => {
             Err(BlockReason::UnknownCredential)
         }
-        (PeerIdentity::Key(key), _) => Ok(Caller::Stranger(*key)),
+        (PeerIdentity::Key(key), _) => Ok(Caller::UnknownKey(*key)),
         (PeerIdentity::LocalUser { .. } | PeerIdentity::UnidentifiedUser { .. }, Answered::LocalUsers)
         | (_, Answered::Everybody) => Ok(Caller::Anybody),
         (_, Answered::Owner | Answered::LocalUsers) => check_owner(peer, headers).map(|()| Caller::Owner),
@@ -193,7 +193,7 @@ mod tests {
         for (identity, encryption, expected) in [
             (PeerIdentity::Unknown, Encryption::None, "bosun invite user"),
             (PeerIdentity::Unknown, Encryption::Tls, "certificate"),
-            (PeerIdentity::Key(key), Encryption::Tls, "Stranger"),
+            (PeerIdentity::Key(key), Encryption::Tls, "UnknownKey"),
             (
                 PeerIdentity::Server { number: 3, key },
                 Encryption::Tls,
@@ -233,7 +233,7 @@ mod tests {
                 key,
             },
             Caller::Node { name, key },
-            Caller::Stranger(key),
+            Caller::UnknownKey(key),
         ] {
             let mut request = Request::new(());
             *request.version_mut() = Version::HTTP_2;

@@ -149,7 +149,7 @@ impl Guard {
         let request = Request::new(());
         let caller = check_request(peer, &request, |_| false)
             .and_then(|()| identify(peer, request.headers(), self.answered));
-        caller.is_ok_and(|caller| !matches!(self.recognise(caller), Caller::Stranger(_)))
+        caller.is_ok_and(|caller| !matches!(self.recognise(caller), Caller::UnknownKey(_)))
     }
 
     /// The same, after this server has caught up with the leader if it does not know a key.
@@ -281,7 +281,7 @@ impl Guard {
     /// Replaces a key by its owner, if the cluster knows it. Asked for each request, so that a deletion counts at once.
     fn recognise(&self, caller: Caller) -> Caller {
         match (&caller, &self.replica) {
-            (Caller::Stranger(_), Some(replica)) => caller.recognised(&replica.snapshot()),
+            (Caller::UnknownKey(_), Some(replica)) => caller.recognised(&replica.snapshot()),
             _ => caller,
         }
     }

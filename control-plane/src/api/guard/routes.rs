@@ -107,9 +107,9 @@ pub(super) fn check_route(caller: &Caller, path: &str) -> Result<(), BlockReason
             matches!(route, Route::Agents | Route::Join),
             format!("node {name}"),
         ),
-        // Only these two take invitations. At all others, a stranger would cost the server and the leader something.
-        Caller::Stranger(_) if matches!(route, Route::Join | Route::Invited) => return Ok(()),
-        Caller::Stranger(key) => return Err(BlockReason::UnknownKey(*key)),
+        // Only these two take invitations. At all others, a caller with an unknown key would cost the server and the leader something.
+        Caller::UnknownKey(_) if matches!(route, Route::Join | Route::Invited) => return Ok(()),
+        Caller::UnknownKey(key) => return Err(BlockReason::UnknownKey(*key)),
     };
     if is_allowed {
         return Ok(());
@@ -149,7 +149,7 @@ mod tests {
                 pod: None,
             }),
             Caller::Node { name, key },
-            Caller::Stranger(key),
+            Caller::UnknownKey(key),
         ];
         // In the order of the callers: + is let through, - is not.
         for (path, expected) in [

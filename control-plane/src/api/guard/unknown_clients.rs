@@ -163,7 +163,7 @@ impl UnknownClient {
             | Caller::Server(_)
             | Caller::Owner => self.lift_limits(),
             // Anybody may ask whether a server is well.
-            Caller::Anybody | Caller::Stranger(_) => {}
+            Caller::Anybody | Caller::UnknownKey(_) => {}
         }
     }
 
@@ -267,7 +267,7 @@ mod tests {
         for (caller, is_limited) in [
             (user, false),
             (Caller::Node { name, key }, false),
-            (Caller::Stranger(key), true),
+            (Caller::UnknownKey(key), true),
             // It has asked whether the server is well.
             (Caller::Anybody, true),
         ] {

@@ -195,8 +195,8 @@ impl Runtime for ProcessRuntime {
             path: directory.display().to_string(),
             source,
         })?;
-        let (journal, earlier) = Journal::read(host, &shared.journal_path, &boot_id(&*host.disk))?;
-        let inventory = recovery::recover(host, &journal, earlier, &shared.logs_root).await;
+        let (journal, previous_writer) = Journal::read(host, &shared.journal_path, &boot_id(&*host.disk))?;
+        let inventory = recovery::recover(host, &journal, previous_writer, &shared.logs_root).await;
         journal.begin(shared.session())?;
         let launchers = Launchers::new(host)
             .map_err(|error| RuntimeError::Unfit(format!("cannot start a thread: {error}")))?;

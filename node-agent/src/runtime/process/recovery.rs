@@ -8,14 +8,19 @@ use bosun_host::Host;
 
 use crate::linux::escaped_processes;
 use crate::linux::leftovers::kill_leftovers;
-use crate::runtime::journal::{Earlier, Journal, RunRecord};
+use crate::runtime::journal::{Journal, PreviousWriter, RunRecord};
 use crate::runtime::{ContainerId, Ended, Inventory, RunState};
 
 /// The message of a container that ran when its supervisor exited.
 const LOST: &str = "the supervisor exited while the container ran; the rest of the container was killed";
 
 /// Kills what still runs and completes the journal, so that every run in it has ended.
-pub(super) async fn recover(host: &Host, journal: &Journal, earlier: Earlier, logs_root: &Path) -> Inventory {
+pub(super) async fn recover(
+    host: &Host,
+    journal: &Journal,
+    previous_writer: PreviousWriter,
+    logs_root: &Path,
+) -> Inventory {
     let content = journal.content();
     let mut containers = Vec::new();
     let mut marks = BTreeMap::new();
@@ -39,8 +44,8 @@ pub(super) async fn recover(host: &Host, journal: &Journal, earlier: Earlier, lo
             }
         }
     }
-    if earlier.same_boot {
-        let sessions: Vec<_> = earlier.session.into_iter().collect();
+    if previous_writer.same_boot {
+        let sessions: Vec<_> = previous_writer.session.into_iter().collect();
         kill_leftovers(&*host.disk, &marks, &sessions).await;
         escaped_processes::kill_of_previous_run(&*host.disk, logs_root).await;
     }

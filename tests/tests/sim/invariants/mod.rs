@@ -12,7 +12,7 @@ mod linearizable;
 mod once;
 mod one_node;
 mod replicas;
-mod strangers;
+mod unknown_keys;
 mod versions;
 mod volume_data;
 mod volume_nodes;
@@ -30,7 +30,7 @@ pub(crate) const ALL: [(&str, Check); 17] = [
     ("a claim has one volume at a time", claim_users::check),
     ("replicas are equal at equal versions", replicas::check),
     ("versions grow", versions::check),
-    ("nobody is served without a key", strangers::check),
+    ("nobody is served without a key", unknown_keys::check),
     ("a deleted person is not served", ended_access::check),
     ("what clients write is encrypted", encrypted::check),
     ("a pod has one node", one_node::check),

@@ -189,7 +189,7 @@ fn tell_skipped(context: &mut CronJobContext<'_>, table: &Timetable, started: Da
 
 /// Notes starts that are not made up for. This is a warning if they were missed against the will of the CronJob's author.
 fn note_skipped(context: &mut CronJobContext<'_>, message: String, is_missed: bool) {
-    let note = context.about_it("SkippedSchedule", message, is_missed);
+    let note = context.new_note("SkippedSchedule", message, is_missed);
     context.plan.notes.push(note);
 }
 

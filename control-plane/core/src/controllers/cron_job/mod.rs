@@ -125,7 +125,7 @@ impl<'a> CronJobContext<'a> {
 
     /// Adds a note about a state that lasts, not about an action: once, and again only after its Event has expired.
     fn note_state(&mut self, reason: &str, message: String, warning: bool) {
-        let note = self.about_it(reason, message, warning);
+        let note = self.new_note(reason, message, warning);
         if !event::is_recorded(self.snapshot, &note, NAME) {
             self.plan.notes.push(note);
         }
@@ -133,10 +133,10 @@ impl<'a> CronJobContext<'a> {
 
     /// Whether there is an Event with this note.
     fn is_recorded(&self, reason: &str, message: String) -> bool {
-        event::is_recorded(self.snapshot, &self.about_it(reason, message, false), NAME)
+        event::is_recorded(self.snapshot, &self.new_note(reason, message, false), NAME)
     }
 
-    fn about_it(&self, reason: &str, message: String, warning: bool) -> Note {
+    fn new_note(&self, reason: &str, message: String, warning: bool) -> Note {
         Note {
             about: self.cron_job.key(),
             uid: self.cron_job.metadata().uid.clone(),

@@ -13,8 +13,8 @@ use crate::kinds::pod;
 /// The reason while the Deployment is paused.
 const PAUSED: &str = "DeploymentPaused";
 
-/// What a condition has to say.
-pub(super) struct Said {
+/// A condition as it should be, without its times.
+pub(super) struct WantedCondition {
     pub(super) condition: &'static str,
     pub(super) status: &'static str,
     pub(super) reason: &'static str,
@@ -22,30 +22,33 @@ pub(super) struct Said {
 }
 
 /// Sets a condition, unless it has this status for this reason already.
-pub(super) fn set(status: &mut DeploymentStatus, said: Said, now: Time) {
-    let present = condition(status, said.condition);
-    if present.is_some_and(|present| present.status == said.status && present.reason == said.reason) {
+pub(super) fn set(status: &mut DeploymentStatus, wanted_condition: WantedCondition, now: Time) {
+    let present = condition(status, wanted_condition.condition);
+    if present.is_some_and(|present| {
+        present.status == wanted_condition.status && present.reason == wanted_condition.reason
+    }) {
         return;
     }
-    replace(status, said, now);
+    replace(status, wanted_condition, now);
 }
 
 /// Sets a condition. Its lastTransitionTime stays the same while its status does.
-fn replace(status: &mut DeploymentStatus, said: Said, now: Time) {
-    let present = condition(status, said.condition).filter(|present| present.status == said.status);
+fn replace(status: &mut DeploymentStatus, wanted_condition: WantedCondition, now: Time) {
+    let present = condition(status, wanted_condition.condition)
+        .filter(|present| present.status == wanted_condition.status);
     let since = present.and_then(|present| present.last_transition_time);
-    let wanted = DeploymentCondition {
-        r#type: said.condition.to_owned(),
-        status: said.status.to_owned(),
-        reason: said.reason.to_owned(),
-        message: said.message,
+    let updated = DeploymentCondition {
+        r#type: wanted_condition.condition.to_owned(),
+        status: wanted_condition.status.to_owned(),
+        reason: wanted_condition.reason.to_owned(),
+        message: wanted_condition.message,
         last_update_time: Some(now),
         last_transition_time: Some(since.unwrap_or(now)),
     };
     let mut conditions = status.conditions.iter_mut();
-    match conditions.find(|present| present.r#type == said.condition) {
-        Some(present) => *present = wanted,
-        None => status.conditions.push(wanted),
+    match conditions.find(|present| present.r#type == wanted_condition.condition) {
+        Some(present) => *present = updated,
+        None => status.conditions.push(updated),
     }
 }
 
@@ -58,13 +61,13 @@ fn deadline_seconds(rollout: &Rollout<'_>) -> Option<i64> {
 /// Notes that a rollout begins, so that its deadline counts from now.
 pub(super) fn begin_progress(rollout: &mut Rollout<'_>, reason: &'static str, message: &str) {
     if deadline_seconds(rollout).is_some() {
-        let said = Said {
+        let wanted_condition = WantedCondition {
             condition: PROGRESSING,
             status: "True",
             reason,
             message: message.to_owned(),
         };
-        replace(&mut rollout.status, said, rollout.now);
+        replace(&mut rollout.status, wanted_condition, rollout.now);
     }
 }
 
@@ -79,13 +82,13 @@ pub(super) fn follow_pause(rollout: &mut Rollout<'_>) {
         (false, true) => ("DeploymentResumed", "somebody has resumed it"),
         _ => return,
     };
-    let said = Said {
+    let wanted_condition = WantedCondition {
         condition: PROGRESSING,
         status: "Unknown",
         reason,
         message: message.to_owned(),
     };
-    set(&mut rollout.status, said, rollout.now);
+    set(&mut rollout.status, wanted_condition, rollout.now);
 }
 
 /// Says whether the rollout has come to its end, gets ahead, or hangs.
@@ -106,14 +109,14 @@ pub(super) fn estimate_progress(rollout: &mut Rollout<'_>) {
         Some(current) => format!("ReplicaSet {}", current.metadata().name),
         None => "the Deployment".to_owned(),
     };
-    let said = |status: &'static str, reason: &'static str, message: String| Said {
+    let progressing = |status: &'static str, reason: &'static str, message: String| WantedCondition {
         condition: PROGRESSING,
         status,
         reason,
         message,
     };
     if is_complete(rollout.deployment, status) {
-        let done = said(
+        let done = progressing(
             "True",
             COMPLETE,
             format!("{name} has all pods, and they are available"),
@@ -121,7 +124,7 @@ pub(super) fn estimate_progress(rollout: &mut Rollout<'_>) {
         return set(&mut rollout.status, done, now);
     }
     if has_got_ahead(deployment::status(rollout.deployment), status) {
-        let ahead = said(
+        let ahead = progressing(
             "True",
             "ReplicaSetUpdated",
             format!("{name} gets more pods ready"),
@@ -137,7 +140,7 @@ pub(super) fn estimate_progress(rollout: &mut Rollout<'_>) {
     }
     let why = obstacle(rollout).map_or_else(String::new, |why| format!(": {why}"));
     let message = format!("{name} has got no further for {seconds} s{why}");
-    set(&mut rollout.status, said("False", TIMED_OUT, message), now);
+    set(&mut rollout.status, progressing("False", TIMED_OUT, message), now);
 }
 
 /// Whether there are more new pods than before, fewer old ones, or more that are ready or available.

@@ -3,7 +3,7 @@
 use bosun_proto::Resource;
 use bosun_proto::apps_v1::{Deployment, DeploymentStatus};
 
-use super::conditions::{self, Said};
+use super::conditions::{self, WantedCondition};
 use super::revision::Revision;
 use super::rollout::Rollout;
 use crate::kinds::deployment::conditions::{AVAILABLE, REPLICA_FAILURE};
@@ -50,22 +50,22 @@ fn set_availability(status: &mut DeploymentStatus, rollout: &Rollout<'_>) {
     let spec = spec(rollout.deployment);
     let least = spec.replicas.unwrap_or(1) - DeploymentBudget::of(spec).unavailable;
     let available = status.available_replicas;
-    let said = if available >= least {
-        Said {
+    let wanted_condition = if available >= least {
+        WantedCondition {
             condition: AVAILABLE,
             status: "True",
             reason: "MinimumReplicasAvailable",
             message: "enough pods are available".to_owned(),
         }
     } else {
-        Said {
+        WantedCondition {
             condition: AVAILABLE,
             status: "False",
             reason: "MinimumReplicasUnavailable",
             message: "too few pods are available".to_owned(),
         }
     };
-    conditions::set(status, said, rollout.now);
+    conditions::set(status, wanted_condition, rollout.now);
 }
 
 /// Takes over from the ReplicaSets why pods cannot be created. That of the present template comes first.
@@ -76,13 +76,13 @@ fn set_failure(status: &mut DeploymentStatus, rollout: &Rollout<'_>) {
         .find(|condition| condition.r#type == REPLICA_FAILURE);
     match failure {
         Some(failure) => {
-            let said = Said {
+            let wanted_condition = WantedCondition {
                 condition: REPLICA_FAILURE,
                 status: "True",
                 reason: "FailedCreate",
                 message: failure.message.clone(),
             };
-            conditions::set(status, said, rollout.now);
+            conditions::set(status, wanted_condition, rollout.now);
         }
         None => status
             .conditions

@@ -92,8 +92,8 @@ impl Summary {
         };
         let is_initialized =
             condition(pod, "Initialized").is_some_and(|condition| condition.status == "True");
-        if !summary.look_at_init_containers(pod) || is_initialized {
-            summary.look_at_containers(pod);
+        if !summary.add_init_containers(pod) || is_initialized {
+            summary.add_containers(pod);
         }
         if status.reason == "NodeLost" {
             // The containers' last reported states are out of date.
@@ -110,7 +110,7 @@ impl Summary {
     }
 
     /// True while an init container has not completed.
-    fn look_at_init_containers(&mut self, pod: &Pod) -> bool {
+    fn add_init_containers(&mut self, pod: &Pod) -> bool {
         let containers = &spec(pod).init_containers;
         for (index, status) in status(pod).init_container_statuses.iter().enumerate() {
             self.count_restarts(status);
@@ -125,7 +125,7 @@ impl Summary {
                     self.ready += usize::from(status.ready);
                     (true, String::new())
                 }
-                Some(end) => (false, format!("Init:{}", word_of_end(&end))),
+                Some(end) => (false, format!("Init:{}", termination_reason(&end))),
                 None if !waits_for.is_empty() && waits_for != "PodInitializing" => {
                     (false, format!("Init:{waits_for}"))
                 }
@@ -139,7 +139,7 @@ impl Summary {
         false
     }
 
-    fn look_at_containers(&mut self, pod: &Pod) {
+    fn add_containers(&mut self, pod: &Pod) {
         // Restarts of init containers no longer count once they have completed.
         (self.restarts, self.last_restart) = (0, None);
         let init = &spec(pod).init_containers;
@@ -159,7 +159,7 @@ impl Summary {
             if !waits_for.is_empty() {
                 self.word = waits_for;
             } else if let Some(end) = state.terminated {
-                self.word = word_of_end(&end);
+                self.word = termination_reason(&end);
             } else if status.ready && state.running.is_some() {
                 any_runs = true;
                 self.ready += 1;
@@ -180,7 +180,7 @@ impl Summary {
     }
 }
 
-fn word_of_end(end: &ContainerStateTerminated) -> String {
+fn termination_reason(end: &ContainerStateTerminated) -> String {
     match (end.reason.as_str(), end.signal) {
         ("", 0) => format!("ExitCode:{}", end.exit_code),
         ("", signal) => format!("Signal:{signal}"),

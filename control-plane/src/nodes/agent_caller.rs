@@ -10,14 +10,14 @@ use crate::replica::Replica;
 
 /// Somebody who may send the messages of agents.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Speaker {
+pub(crate) enum AgentCaller {
     /// A caller who may do everything, and so speaks for any node. Without keys, nothing tells agents from other clients.
     AnyNode,
     /// The agent of this node, known by its key.
     Agent(String),
 }
 
-impl Speaker {
+impl AgentCaller {
     /// The sender of a request. Refuses callers that are no agents.
     pub(crate) fn of<T>(request: &Request<T>) -> Result<Self, Status> {
         Self::of_caller(caller_of(request)?)
@@ -28,7 +28,7 @@ impl Speaker {
         match caller {
             Caller::Owner | Caller::Anybody | Caller::Server(_) => Ok(Self::AnyNode),
             Caller::Node { name, key: _ } => Ok(Self::Agent(name.clone())),
-            Caller::User { .. } | Caller::ServiceAccount(_) | Caller::Stranger(_) => Err(unknown_agent()),
+            Caller::User { .. } | Caller::ServiceAccount(_) | Caller::UnknownKey(_) => Err(unknown_agent()),
         }
     }
 
@@ -45,11 +45,11 @@ impl Speaker {
 pub(crate) fn receive<T: AgentMessage>(
     request: Request<T>,
     replica: &Replica,
-) -> Result<(Speaker, T), Status> {
-    let speaker = Speaker::of(&request)?;
+) -> Result<(AgentCaller, T), Status> {
+    let agent_caller = AgentCaller::of(&request)?;
     let message = request.into_inner();
-    speaker.check(&replica.snapshot(), &message)?;
-    Ok((speaker, message))
+    agent_caller.check(&replica.snapshot(), &message)?;
+    Ok((agent_caller, message))
 }
 
 #[cfg(test)]
@@ -67,8 +67,8 @@ mod tests {
             ..SessionRequest::default()
         });
         request.extensions_mut().insert(caller);
-        let speaker = Speaker::of(&request).map_err(|status| status.code())?;
-        let checked = speaker.check(&Snapshot::default(), request.get_ref());
+        let agent_caller = AgentCaller::of(&request).map_err(|status| status.code())?;
+        let checked = agent_caller.check(&Snapshot::default(), request.get_ref());
         checked.map_err(|status| status.code())
     }
 
@@ -90,7 +90,7 @@ mod tests {
             (node("n2"), Ok(())),
             (node("n1"), Err(Code::PermissionDenied)),
             (user, Err(Code::Unauthenticated)),
-            (Caller::Stranger(key), Err(Code::Unauthenticated)),
+            (Caller::UnknownKey(key), Err(Code::Unauthenticated)),
         ] {
             assert_eq!(check(caller.clone()), expected, "{caller:?}");
         }

@@ -64,7 +64,7 @@ fn take_from_budgets(snapshot: &Snapshot, stored: &Arc<Pod>) -> Result<Vec<Write
         };
         let status = rules::status(budget);
         if status.observed_generation < budget.metadata().generation {
-            return refuse("has changed and is being looked at".into());
+            return refuse("has changed, and its controller has not counted its pods yet".into());
         }
         // The pods may have become fewer since the status was written.
         let healthy_now = BudgetCounts::of(snapshot, budget).map_or(0, |counts| counts.healthy);

@@ -94,7 +94,7 @@ fn ready_event(snapshot: &Snapshot, node: &Node, now: Time) -> Write {
         about: node.key(),
         uid: node.metadata().uid.clone(),
         reason: "NodeReady".to_owned(),
-        message: "the node's agent is heard".to_owned(),
+        message: "the node sends heartbeats".to_owned(),
         warning: false,
     };
     event::record(snapshot, &note, EVENT_SOURCE, now)

@@ -169,7 +169,7 @@ const IN_PODS: &[Field<PodSpec>] = &[
     Field {
         path: "hostUsers",
         is_set: |spec| spec.host_users == Some(false),
-        effect: "is ignored: there are no user name spaces",
+        effect: "is ignored: there are no user namespaces",
     },
     Field {
         path: "tolerations",

@@ -13,10 +13,10 @@ use crate::admission::pod_status;
 use crate::kinds::pod;
 use crate::state::{Snapshot, Write};
 
-/// Why a pod is not ready while its node is not heard. Its agent never gives this reason.
+/// Why a pod is not ready while its node sends no heartbeats. Its agent never gives this reason.
 const NODE_NOT_READY: &str = "NodeNotReady";
 
-/// True for a pod that is not ready because its node was not heard. Its agent has to report it again: only the agent
+/// True for a pod that is not ready because its node sent no heartbeats. Its agent has to report it again: only the agent
 /// knows whether the pod is ready.
 pub fn awaits_report(pod: &Pod) -> bool {
     pod::condition(pod, "Ready").is_some_and(|ready| ready.reason == NODE_NOT_READY)
@@ -49,7 +49,7 @@ pub(super) fn writes_for_lost_node(snapshot: &Snapshot, node: &str, now: Time) -
         .collect()
 }
 
-/// The pods of a lost node that the state still shows as if it were heard.
+/// The pods of a lost node that the state still shows as if the node were alive.
 pub(super) fn given_up<'a>(snapshot: &'a Snapshot, node: &'a str) -> impl Iterator<Item = &'a Arc<Pod>> {
     unfinished(snapshot, node).filter(|pod| !stays(pod) || pod::is_ready(pod))
 }
@@ -67,7 +67,7 @@ fn unfinished<'a>(snapshot: &'a Snapshot, node: &'a str) -> impl Iterator<Item =
 /// The pod fails, and its Job counts it in the same transaction. A pod that was being deleted is removed: no agent is
 /// left to confirm that it has stopped.
 fn fail_for_replacement(snapshot: &Snapshot, pod: &Arc<Pod>, now: Time) -> Vec<Write> {
-    let message = format!("node {} is not heard any more", pod::spec(pod).node_name);
+    let message = format!("node {} stopped sending heartbeats", pod::spec(pod).node_name);
     let failed = failed_by_disruption(pod, NODE_LOST, &message, reason::TAINT, now);
     pod_status::transition(snapshot, pod, failed, now)
 }
@@ -81,7 +81,7 @@ fn not_ready(pod: &Arc<Pod>, now: Time) -> Option<Write> {
         &mut changed,
         "Ready",
         "False",
-        (NODE_NOT_READY, "its node is not heard any more"),
+        (NODE_NOT_READY, "its node stopped sending heartbeats"),
         now,
     );
     Some(Write::replace(&Object::from(pod.clone()), changed))

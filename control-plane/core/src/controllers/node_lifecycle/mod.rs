@@ -131,13 +131,8 @@ fn node_plan(stored: &Arc<Node>, health: NodeHealth, now: Time) -> Plan {
     }
     let (key, uid) = (stored.key(), &stored.metadata().uid);
     match (node::is_ready(stored), node::is_ready(&changed)) {
-        (false, true) => plan.note(&key, uid, "NodeReady", "the node's agent is heard"),
-        (true, false) => plan.warn(
-            &key,
-            uid,
-            "NodeNotReady",
-            "the node's agent is not heard any more",
-        ),
+        (false, true) => plan.note(&key, uid, "NodeReady", "the node sends heartbeats"),
+        (true, false) => plan.warn(&key, uid, "NodeNotReady", "the node stopped sending heartbeats"),
         (true, true) | (false, false) => {}
     }
     plan.writes

@@ -53,9 +53,9 @@ pub fn set_pressure(node: &mut Node, said: &[NodeCondition], now: Time) {
 pub fn set_unreachable(node: &mut Node, now: Time) {
     for condition_type in KNOWN_BY_THE_AGENT {
         let told = match node::condition(node, condition_type) {
-            Some(_) => ("NodeStatusUnknown", "the node's agent is not heard any more"),
+            Some(_) => ("NodeStatusUnknown", "the node stopped sending heartbeats"),
             None if condition_type == "Ready" => {
-                ("NodeStatusNeverUpdated", "the node's agent was never heard")
+                ("NodeStatusNeverUpdated", "the node has never sent a heartbeat")
             }
             None => continue,
         };

@@ -10,7 +10,7 @@ use crate::kinds::names;
 
 /// The numbers a port may have.
 pub(super) const PORTS: (i64, i64) = (1, 65_535);
-/// Where containers share the process's own name space; mount paths hold it as a separator elsewhere.
+/// A mount path must not contain this: Docker's notation for mounts, `source:target:options`, separates its parts with it.
 const SEPARATOR: char = ':';
 /// The most restartPolicyRules of a container, and the most exit codes of one of them. Source: Kubernetes.
 const RESTART_RULES_MAX: usize = 20;

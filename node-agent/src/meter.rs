@@ -11,7 +11,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use crate::node_object::{number_after, read_text};
+use crate::linux::machine;
 use crate::runtime::{ContainerId, Runtime, Usage};
 
 /// How often to measure. Source: the metrics server of Kubernetes.
@@ -60,7 +60,7 @@ async fn read<R: Runtime>(host: &Host, runtime: &R, last: Option<&Reading>) -> O
         totals: add_up(last, &containers),
         containers,
         at: host.clock.instant(),
-        cpu: processor_time(&read_text(&*host.disk, "/proc/stat").unwrap_or_default()),
+        cpu: machine::cpu_time(&*host.disk),
     })
 }
 
@@ -110,30 +110,11 @@ fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// The CPU time of all processors, in clock ticks, from a line such as `cpu  user nice system idle iowait irq
-/// softirq steal ...`. Idle time and waiting for I/O do not count.
-fn processor_time(stat: &str) -> Duration {
-    let line = stat.lines().next().unwrap_or_default();
-    let numbers: Vec<u64> = line
-        .split_whitespace()
-        .skip(1)
-        .map_while(|text| text.parse().ok())
-        .collect();
-    let worked = numbers
-        .iter()
-        .take(7)
-        .enumerate()
-        .filter(|(place, _)| !matches!(place, 3 | 4));
-    let ticks: u64 = worked.map(|(_, ticks)| ticks).sum();
-    Duration::from_millis(ticks.saturating_mul(1000) / rustix::param::clock_ticks_per_second())
-}
-
 /// Memory in use that cannot be reclaimed, in bytes.
 fn memory(disk: &dyn Disk) -> u64 {
-    let text = read_text(disk, "/proc/meminfo").unwrap_or_default();
-    let kibibytes = |label: &str| number_after(&text, label).unwrap_or(0);
-    let used = kibibytes("MemTotal:").saturating_sub(kibibytes("MemAvailable:"));
-    u64::try_from(used).unwrap_or(0).saturating_mul(1024)
+    let memory = machine::memory(disk);
+    let total = memory.total_bytes.unwrap_or(0);
+    u64::try_from(total.saturating_sub(memory.available_bytes.unwrap_or(0))).unwrap_or(0)
 }
 
 #[cfg(test)]
@@ -185,13 +166,5 @@ mod tests {
         };
         assert_eq!(totals(&second, &third), [13, 2]);
         assert_eq!(totals(&third, &fourth), [15, 2]);
-    }
-
-    #[test]
-    fn idle_time_does_not_count() {
-        let ticks = rustix::param::clock_ticks_per_second();
-        let stat = format!("cpu  {ticks} {ticks} {ticks} 999 999 {ticks} {ticks} {ticks} 7 7\ncpu0 1\n");
-        assert_eq!(processor_time(&stat), Duration::from_secs(5));
-        assert_eq!(processor_time(""), Duration::ZERO);
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::Path;
 
-use bosun_host::{Disk, OpenMode, read_fully};
+use bosun_host::Disk;
 use bosun_proto::core_v1::{Node, NodeAddress, NodeCondition, NodeSpec, NodeStatus, NodeSystemInfo};
 use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::scalars::{Amount, Quantity};
@@ -12,14 +12,14 @@ use bosun_proto::volumes::CLAIMED_VOLUMES;
 use bosun_proto::{KUBERNETES_RELEASE, POD_ISOLATION};
 
 use crate::config::Config;
+use crate::linux::machine::{kernel_release, memory, possible_processes};
+use crate::linux::proc::{boot_id, read_proc};
 use crate::own_address::OwnAddress;
 use crate::pod::NodeFacts;
 use crate::pod::settings::KnownSettings;
 use crate::pressure;
 use crate::runtime::Recovery;
 
-/// The files that are read here are shorter than this, in bytes.
-const FILE_BYTES_MAX: usize = 16 << 10;
 /// The type of the address by which others reach the node.
 const INTERNAL_IP: &str = "InternalIP";
 
@@ -42,40 +42,22 @@ pub(crate) struct MachineInfo {
 impl MachineInfo {
     /// Inspects the machine. Unknown properties are empty or 0.
     pub(crate) fn inspect(disk: &dyn Disk, data_directory: &Path) -> Self {
-        let read = |path: &str| read_text(disk, path).unwrap_or_default();
+        let read = |path: &str| read_proc(disk, path).unwrap_or_default();
         let cpus = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
         Self {
             cpus: i64::try_from(cpus).unwrap_or(1),
-            memory_bytes: memory_bytes(&read("/proc/meminfo")),
+            memory_bytes: memory(disk).total_bytes.unwrap_or(0),
             disk_bytes: disk
                 .space(data_directory)
                 .map_or(0, |space| i64::try_from(space.total).unwrap_or(i64::MAX)),
             id: read("/etc/machine-id").trim().to_owned(),
-            boot_id: read("/proc/sys/kernel/random/boot_id").trim().to_owned(),
-            kernel: read("/proc/sys/kernel/osrelease").trim().to_owned(),
+            boot_id: boot_id(disk),
+            kernel: kernel_release(disk),
             os_image: os_image(&read("/etc/os-release")),
-            processes: pressure::possible_processes(disk),
+            processes: possible_processes(disk),
             pressure: pressure::at_start(disk, data_directory),
         }
     }
-}
-
-/// The whole content of a short file. Files in /proc do not report their length.
-pub(crate) fn read_text(disk: &dyn Disk, path: &str) -> Option<String> {
-    let file = disk.open(Path::new(path), OpenMode::Read).ok()?;
-    let mut buffer = vec![0_u8; FILE_BYTES_MAX];
-    let length = read_fully(&*file, 0, &mut buffer).ok()?;
-    Some(String::from_utf8_lossy(&buffer[..length]).into_owned())
-}
-
-fn memory_bytes(meminfo: &str) -> i64 {
-    number_after(meminfo, "MemTotal:").map_or(0, |kibibytes| kibibytes.saturating_mul(1024))
-}
-
-/// The number of KiB in a line of /proc/meminfo.
-pub(crate) fn number_after(meminfo: &str, label: &str) -> Option<i64> {
-    let rest = meminfo.lines().find_map(|line| line.strip_prefix(label))?;
-    rest.trim().strip_suffix(" kB")?.trim().parse().ok()
 }
 
 fn os_image(os_release: &str) -> String {
@@ -297,12 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn files_in_proc_are_parsed() {
-        assert_eq!(
-            memory_bytes("MemTotal:       24684084 kB\nMemFree: 1 kB\n"),
-            24_684_084 * 1024
-        );
-        assert_eq!(memory_bytes("nothing"), 0);
+    fn the_name_of_the_system_is_found() {
         assert_eq!(os_image("NAME=x\nPRETTY_NAME=\"Debian 12\"\n"), "Debian 12");
         assert_eq!(os_image(""), "Linux");
     }

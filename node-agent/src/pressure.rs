@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
 use crate::health::Health;
-use crate::node_object::{number_after, read_text};
+use crate::linux::machine::{self, possible_processes, running_processes};
 use crate::pod::eviction::ScarceResource;
 use crate::report::Outbox;
 use crate::runtime::Runtime;
@@ -76,17 +76,16 @@ const RESOURCES: [Resource; 3] = [
 
 /// Which of [`RESOURCES`] are short now. One that cannot be measured is not.
 fn shortages(disk: &dyn Disk, directory: &Path) -> [bool; 3] {
-    let read = |path: &str| read_text(disk, path).unwrap_or_default();
-    let memory = number_after(&read("/proc/meminfo"), "MemAvailable:");
+    let memory = machine::memory(disk).available_bytes;
     let is_full = |Space {
                        total,
                        free,
                        names,
                        free_names,
                    }| is_nearly_used(total, free) || is_nearly_used(names, free_names);
-    let running = running_processes(&read("/proc/loadavg"));
+    let running = running_processes(disk);
     [
-        memory.is_some_and(|kibibytes| kibibytes.saturating_mul(1024) < MEMORY_KEPT_BYTES),
+        memory.is_some_and(|bytes| bytes < MEMORY_KEPT_BYTES),
         disk.space(directory).is_ok_and(is_full),
         running
             .zip(possible_processes(disk))
@@ -94,22 +93,8 @@ fn shortages(disk: &dyn Disk, directory: &Path) -> [bool; 3] {
     ]
 }
 
-/// How many processes and threads the machine can have.
-pub(crate) fn possible_processes(disk: &dyn Disk) -> Option<u64> {
-    let bounds = ["/proc/sys/kernel/pid_max", "/proc/sys/kernel/threads-max"];
-    let numbers = bounds
-        .iter()
-        .filter_map(|path| read_text(disk, path)?.trim().parse().ok());
-    numbers.min()
-}
-
 fn is_nearly_used(total: u64, left: u64) -> bool {
     left < total / PARTS
-}
-
-/// The number of processes and threads in a line such as `0.20 0.18 0.12 1/80 11206`: 80, of which 1 is runnable.
-fn running_processes(loadavg: &str) -> Option<u64> {
-    loadavg.split(' ').nth(3)?.split_once('/')?.1.parse().ok()
 }
 
 /// When each of [`RESOURCES`] was last short.
@@ -321,9 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn files_in_proc_are_parsed() {
-        assert_eq!(running_processes("0.20 0.18 0.12 1/80 11206\n"), Some(80));
-        assert_eq!(running_processes(""), None);
+    fn a_shortage_is_less_than_a_tenth_left() {
         assert!(is_nearly_used(100, 9) && !is_nearly_used(100, 10) && !is_nearly_used(0, 0));
         let here = shortages(&*Host::system().disk, Path::new("/nowhere/at/all"));
         assert!(!here[1], "what cannot be found out is no shortage");

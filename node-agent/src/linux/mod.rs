@@ -8,6 +8,7 @@ pub(crate) mod ignored_signals;
 pub(crate) mod init_process;
 pub(crate) mod join_program;
 pub(crate) mod leftovers;
+pub(crate) mod machine;
 pub(crate) mod mirror;
 pub(crate) mod mounts;
 pub(crate) mod namespaces;

@@ -93,7 +93,7 @@ pub(crate) fn children(disk: &dyn Disk) -> Vec<i32> {
     }
 }
 
-/// Reads a short file of /proc or /sys. Such files do not report their length.
+/// Reads a short file without asking for its length, which files of /proc and /sys do not report.
 pub(crate) fn read_proc(disk: &dyn Disk, path: &str) -> Option<String> {
     let mut buffer = vec![0_u8; FILE_BYTES_MAX];
     read_into(disk, path, &mut buffer)

@@ -79,7 +79,7 @@ impl Controller for NotificationController {
                 old.is_none_or(|old| node::is_ready(old) != node::is_ready(new))
             }
             Some(new) => match news::of_change(snapshot, change.old.as_ref(), new) {
-                Some(found) => found.news_kind != news::NewsKind::Success,
+                Some(found) => found.kind != news::NewsKind::Success,
                 None => return Vec::new(),
             },
         };

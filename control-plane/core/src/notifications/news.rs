@@ -40,7 +40,7 @@ const CLOCKS_DIFFER_SECONDS: i64 = 60;
 pub(super) struct News {
     pub(super) subject: ProblemSubject,
     pub(super) time: Time,
-    pub(super) news_kind: NewsKind,
+    pub(super) kind: NewsKind,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -53,7 +53,7 @@ pub(super) enum NewsKind {
 
 /// The news in one change, if there is any.
 pub(super) fn of_change(snapshot: &Snapshot, old: Option<&Object>, new: &Object) -> Option<News> {
-    let (time, news_kind) = match new {
+    let (time, kind) = match new {
         Object::Job(job) => {
             let had_ended = old
                 .and_then(Job::from_object)
@@ -70,19 +70,19 @@ pub(super) fn of_change(snapshot: &Snapshot, old: Option<&Object>, new: &Object)
     Some(News {
         subject: ProblemSubject::of(new)?,
         time,
-        news_kind,
+        kind,
     })
 }
 
 fn end_of(snapshot: &Snapshot, job: &Job) -> Option<(Time, NewsKind)> {
-    let news_kind = match job::outcome_of(job)? {
+    let kind = match job::outcome_of(job)? {
         JobOutcome::Complete => NewsKind::Success,
         JobOutcome::Failed => NewsKind::Problem {
             message: failure_of(snapshot, job)?,
             job: job.metadata().name.clone(),
         },
     };
-    Some((job::finished_at(job::status(job)).unwrap_or_default(), news_kind))
+    Some((job::finished_at(job::status(job)).unwrap_or_default(), kind))
 }
 
 /// Why a Job has failed; `None` if it has not.
@@ -101,11 +101,11 @@ pub(super) fn failure_of(snapshot: &Snapshot, job: &Job) -> Option<String> {
 fn missed_run(event: &Event) -> Option<(Time, NewsKind)> {
     let is_missed = event.r#type == "Warning" && MISSED.contains(&event.reason.as_str());
     is_missed.then(|| {
-        let news_kind = NewsKind::Problem {
+        let kind = NewsKind::Problem {
             message: event.message.clone(),
             job: String::new(),
         };
-        (event.last_timestamp.unwrap_or_default(), news_kind)
+        (event.last_timestamp.unwrap_or_default(), kind)
     })
 }
 
@@ -116,7 +116,7 @@ fn rollout(old: Option<&Arc<Deployment>>, new: &Deployment) -> Option<(Time, New
     if before.is_some_and(|before| before.reason == present.reason) {
         return None;
     }
-    let news_kind = match present.reason.as_str() {
+    let kind = match present.reason.as_str() {
         TIMED_OUT => NewsKind::Problem {
             message: present.message.clone(),
             job: String::new(),
@@ -124,7 +124,7 @@ fn rollout(old: Option<&Arc<Deployment>>, new: &Deployment) -> Option<(Time, New
         COMPLETE => NewsKind::Success,
         _ => return None,
     };
-    Some((present.last_update_time.unwrap_or_default(), news_kind))
+    Some((present.last_update_time.unwrap_or_default(), kind))
 }
 
 fn progressing(deployment: &Deployment) -> Option<&DeploymentCondition> {
@@ -186,7 +186,7 @@ fn is_old(snapshot: &Snapshot, status: &NotificationStatus, news: &News) -> bool
     let observed = status
         .observed_time
         .map(|time| time.plus_seconds(-CLOCKS_DIFFER_SECONDS));
-    match news.news_kind {
+    match news.kind {
         NewsKind::Problem { .. } => known.max(succeeded).max(observed) >= Some(news.time),
         NewsKind::Success => false,
     }

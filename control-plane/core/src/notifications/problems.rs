@@ -16,7 +16,7 @@ const REPEAT_MILLIS: i64 = 4 * 3_600_000;
 
 /// Takes in what has happened to a Job, a CronJob or a Deployment.
 pub(super) fn note(status: &mut NotificationStatus, news: &News, now: Time) {
-    match &news.news_kind {
+    match &news.kind {
         NewsKind::Success => end(status, &news.subject, news.time, now),
         NewsKind::Problem { message, job } => {
             let problem = new_problem(&news.subject, message, job, news.time, now);
@@ -39,14 +39,14 @@ pub(super) fn begin(
     let is_known = find(status, subject).is_some_and(|known| known.end_time.is_none());
     if !is_known {
         let message = message.to_owned();
-        let news_kind = NewsKind::Problem {
+        let kind = NewsKind::Problem {
             message,
             job: String::new(),
         };
         let news = News {
             subject: subject.clone(),
             time: since,
-            news_kind,
+            kind,
         };
         note(status, &news, now);
     }

@@ -9,7 +9,7 @@ use bosun_proto::notifications_v1::NotificationStatus;
 use bosun_proto::scalars::Time;
 use bosun_proto::{Kind, Object, Resource};
 
-use super::subject::Subject;
+use super::subject::ProblemSubject;
 use crate::job_records;
 use crate::kinds::cron_job;
 use crate::kinds::deployment::conditions::{COMPLETE, PROGRESSING, TIMED_OUT};
@@ -38,13 +38,13 @@ const CLOCKS_DIFFER_SECONDS: i64 = 60;
 /// Something that has happened to a Job, a CronJob or a Deployment.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct News {
-    pub(super) subject: Subject,
+    pub(super) subject: ProblemSubject,
     pub(super) time: Time,
-    pub(super) what: What,
+    pub(super) kind: NewsKind,
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum What {
+pub(super) enum NewsKind {
     /// A Job has failed. Or a run was missed, or a rollout hangs; then `job` is empty.
     Problem { message: String, job: String },
     /// A Job or a rollout is complete.
@@ -53,7 +53,7 @@ pub(super) enum What {
 
 /// The news in one change, if there is any.
 pub(super) fn of_change(snapshot: &Snapshot, old: Option<&Object>, new: &Object) -> Option<News> {
-    let (time, what) = match new {
+    let (time, kind) = match new {
         Object::Job(job) => {
             let had_ended = old
                 .and_then(Job::from_object)
@@ -68,21 +68,21 @@ pub(super) fn of_change(snapshot: &Snapshot, old: Option<&Object>, new: &Object)
         _ => return None,
     };
     Some(News {
-        subject: Subject::of(new)?,
+        subject: ProblemSubject::of(new)?,
         time,
-        what,
+        kind,
     })
 }
 
-fn end_of(snapshot: &Snapshot, job: &Job) -> Option<(Time, What)> {
-    let what = match job::outcome_of(job)? {
-        JobOutcome::Complete => What::Success,
-        JobOutcome::Failed => What::Problem {
+fn end_of(snapshot: &Snapshot, job: &Job) -> Option<(Time, NewsKind)> {
+    let kind = match job::outcome_of(job)? {
+        JobOutcome::Complete => NewsKind::Success,
+        JobOutcome::Failed => NewsKind::Problem {
             message: failure_of(snapshot, job)?,
             job: job.metadata().name.clone(),
         },
     };
-    Some((job::finished_at(job::status(job)).unwrap_or_default(), what))
+    Some((job::finished_at(job::status(job)).unwrap_or_default(), kind))
 }
 
 /// Why a Job has failed; `None` if it has not.
@@ -98,33 +98,33 @@ pub(super) fn failure_of(snapshot: &Snapshot, job: &Job) -> Option<String> {
     Some(format!("{}: {}{exit}", failed.reason, failed.message))
 }
 
-fn missed_run(event: &Event) -> Option<(Time, What)> {
+fn missed_run(event: &Event) -> Option<(Time, NewsKind)> {
     let is_missed = event.r#type == "Warning" && MISSED.contains(&event.reason.as_str());
     is_missed.then(|| {
-        let what = What::Problem {
+        let kind = NewsKind::Problem {
             message: event.message.clone(),
             job: String::new(),
         };
-        (event.last_timestamp.unwrap_or_default(), what)
+        (event.last_timestamp.unwrap_or_default(), kind)
     })
 }
 
 /// That a rollout has begun to hang, or has come to its end.
-fn rollout(old: Option<&Arc<Deployment>>, new: &Deployment) -> Option<(Time, What)> {
+fn rollout(old: Option<&Arc<Deployment>>, new: &Deployment) -> Option<(Time, NewsKind)> {
     let present = progressing(new)?;
     let before = old.and_then(|old| progressing(old));
     if before.is_some_and(|before| before.reason == present.reason) {
         return None;
     }
-    let what = match present.reason.as_str() {
-        TIMED_OUT => What::Problem {
+    let kind = match present.reason.as_str() {
+        TIMED_OUT => NewsKind::Problem {
             message: present.message.clone(),
             job: String::new(),
         },
-        COMPLETE => What::Success,
+        COMPLETE => NewsKind::Success,
         _ => return None,
     };
-    Some((present.last_update_time.unwrap_or_default(), what))
+    Some((present.last_update_time.unwrap_or_default(), kind))
 }
 
 fn progressing(deployment: &Deployment) -> Option<&DeploymentCondition> {
@@ -177,7 +177,7 @@ fn before_history(
 /// Whether a problem is known already, or was over before now because a later run has succeeded. A Job that had failed long before may
 /// have changed since, for example by a new label.
 fn is_old(snapshot: &Snapshot, status: &NotificationStatus, news: &News) -> bool {
-    let Subject { namespace, name, .. } = &news.subject;
+    let ProblemSubject { namespace, name, .. } = &news.subject;
     let known = status.problems.iter().find(|problem| news.subject.has(problem));
     let known = known.and_then(|problem| problem.latest_time);
     let cron_job = snapshot.find::<CronJob>(namespace, name);
@@ -186,8 +186,8 @@ fn is_old(snapshot: &Snapshot, status: &NotificationStatus, news: &News) -> bool
     let observed = status
         .observed_time
         .map(|time| time.plus_seconds(-CLOCKS_DIFFER_SECONDS));
-    match news.what {
-        What::Problem { .. } => known.max(succeeded).max(observed) >= Some(news.time),
-        What::Success => false,
+    match news.kind {
+        NewsKind::Problem { .. } => known.max(succeeded).max(observed) >= Some(news.time),
+        NewsKind::Success => false,
     }
 }

@@ -3,8 +3,8 @@
 use bosun_proto::notifications_v1::{NotificationStatus, Problem};
 use bosun_proto::scalars::Time;
 
-use super::news::{News, What};
-use super::subject::{SERVER, Subject};
+use super::news::{News, NewsKind};
+use super::subject::{ProblemSubject, SERVER};
 
 /// The most problems in the list, besides those of servers. Each change of the status writes the whole list.
 pub(super) const PROBLEMS_MAX: usize = 50;
@@ -16,9 +16,9 @@ const REPEAT_MILLIS: i64 = 4 * 3_600_000;
 
 /// Takes in what has happened to a Job, a CronJob or a Deployment.
 pub(super) fn note(status: &mut NotificationStatus, news: &News, now: Time) {
-    match &news.what {
-        What::Success => end(status, &news.subject, news.time, now),
-        What::Problem { message, job } => {
+    match &news.kind {
+        NewsKind::Success => end(status, &news.subject, news.time, now),
+        NewsKind::Problem { message, job } => {
             let problem = new_problem(&news.subject, message, job, news.time, now);
             match find(status, &news.subject) {
                 Some(known) => happen_again(known, problem, now),
@@ -31,7 +31,7 @@ pub(super) fn note(status: &mut NotificationStatus, news: &News, now: Time) {
 /// Takes in that a node or a server is in a bad state since this time. Says it once, however long it lasts.
 pub(super) fn begin(
     status: &mut NotificationStatus,
-    subject: &Subject,
+    subject: &ProblemSubject,
     message: &str,
     since: Time,
     now: Time,
@@ -39,21 +39,21 @@ pub(super) fn begin(
     let is_known = find(status, subject).is_some_and(|known| known.end_time.is_none());
     if !is_known {
         let message = message.to_owned();
-        let what = What::Problem {
+        let kind = NewsKind::Problem {
             message,
             job: String::new(),
         };
         let news = News {
             subject: subject.clone(),
             time: since,
-            what,
+            kind,
         };
         note(status, &news, now);
     }
 }
 
 /// Ends the problem of this subject, if it has one that began before `time`.
-pub(super) fn end(status: &mut NotificationStatus, subject: &Subject, time: Time, now: Time) {
+pub(super) fn end(status: &mut NotificationStatus, subject: &ProblemSubject, time: Time, now: Time) {
     let open = find(status, subject).filter(|known| known.end_time.is_none());
     if let Some(problem) = open.filter(|open| open.latest_time <= Some(time)) {
         problem.end_time = Some(time);
@@ -80,11 +80,11 @@ pub(super) fn mark_told(status: &mut NotificationStatus, told: &[Problem], now: 
     });
 }
 
-fn find<'a>(status: &'a mut NotificationStatus, subject: &Subject) -> Option<&'a mut Problem> {
+fn find<'a>(status: &'a mut NotificationStatus, subject: &ProblemSubject) -> Option<&'a mut Problem> {
     status.problems.iter_mut().find(|problem| subject.has(problem))
 }
 
-fn new_problem(subject: &Subject, message: &str, job: &str, time: Time, now: Time) -> Problem {
+fn new_problem(subject: &ProblemSubject, message: &str, job: &str, time: Time, now: Time) -> Problem {
     Problem {
         kind: subject.kind.to_owned(),
         namespace: subject.namespace.clone(),

@@ -10,16 +10,11 @@ use crate::kinds::names;
 
 /// The numbers a port may have.
 pub(super) const PORTS: (i64, i64) = (1, 65_535);
-/// Where containers share the process's own name space; mount paths hold it as a separator elsewhere.
+/// A mount path must not contain this: Docker's notation for mounts, `source:target:options`, separates its parts with it.
 const SEPARATOR: char = ':';
 /// The most restartPolicyRules of a container, and the most exit codes of one of them. Source: Kubernetes.
 const RESTART_RULES_MAX: usize = 20;
 const EXIT_CODES_MAX: usize = 255;
-
-/// True for an init container that keeps running beside the app containers.
-pub(super) fn is_sidecar(container: &Container) -> bool {
-    container.restart_policy.as_deref() == Some("Always")
-}
 
 /// Checks everything except the name, which must be unique in the pod.
 pub(super) fn check_container(
@@ -164,7 +159,7 @@ fn check_restart(check: &mut Check, container: &Container, is_init: bool) {
             "restartPolicyRules are exceptions to it: set it, too",
         );
     }
-    if !container.restart_policy_rules.is_empty() && is_init && is_sidecar(container) {
+    if !container.restart_policy_rules.is_empty() && is_init && container.is_sidecar() {
         check.forbidden(
             "restartPolicyRules",
             "a sidecar is always restarted: leave them out",

@@ -18,7 +18,7 @@ pub struct JoinResponse {
     /// To be named in every later call; a call of an older session is refused with FAILED_PRECONDITION.
     #[prost(string, tag = "2")]
     pub session_id: ::prost::alloc::string::String,
-    /// It grows with the number of nodes, so that the servers get no more heartbeats than they can answer.
+    /// How often the agent sends heartbeats until a HeartbeatResponse names another interval.
     #[prost(int64, tag = "3")]
     pub heartbeat_interval_ms: i64,
     /// How long after the sending of an acknowledged heartbeat the agent may run fenced pods.
@@ -284,7 +284,8 @@ pub struct HeartbeatResponse {
     pub servers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(uint64, tag = "2")]
     pub servers_version: u64,
-    /// How often the agent sends heartbeats from now on. 0 from older servers: as before.
+    /// How often the agent sends heartbeats from now on. It grows with the number of nodes, so that the servers get no
+    /// more heartbeats than they can answer. 0 from older servers: as before.
     #[prost(int64, tag = "3")]
     pub heartbeat_interval_ms: i64,
 }

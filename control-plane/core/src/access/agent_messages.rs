@@ -255,7 +255,7 @@ impl AgentMessage for Tail {
 impl AgentMessage for KeepTailsRequest {
     fn topics(&self) -> Vec<MessageTopic<'_>> {
         let Self { tails, local: _ } = self;
-        tails.iter().flat_map(AgentMessage::about).collect()
+        tails.iter().flat_map(AgentMessage::topics).collect()
     }
 }
 
@@ -266,7 +266,7 @@ impl AgentMessage for WholeOutput {
             data: _,
             last: _,
         } = self;
-        tail.iter().flat_map(AgentMessage::about).collect()
+        tail.iter().flat_map(AgentMessage::topics).collect()
     }
 }
 

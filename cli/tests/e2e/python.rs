@@ -31,7 +31,9 @@ fn the_python_client_works() {
     run("python3", &["-m", "venv", &environment]).succeeded();
     let python = format!("{environment}/bin/python");
     // Bounded below the deadline of all programs here: without a network this test is left out.
-    let install = "-m pip install --quiet --disable-pip-version-check --retries 1 --timeout 15 kubernetes";
+    // The package has thousands of modules, and Python compiles those that it imports anyway.
+    let install =
+        "-m pip install --quiet --no-compile --disable-pip-version-check --retries 1 --timeout 15 kubernetes";
     let words: Vec<_> = ["100", &python].into_iter().chain(install.split(' ')).collect();
     let installed = run("timeout", &words);
     if installed.code != Some(0) {

@@ -36,8 +36,9 @@ const COUNT: &str = "BOSUN_SIM_COUNT";
 const FIRST: &str = "BOSUN_SIM_FIRST";
 /// The same ones each time unless others are asked for: what fails then is a change, not bad luck.
 const FIRST_DEFAULT: u64 = 1_000;
-/// So many seeds belong to every `cargo test`, without optimisation 15 s each. `.ci/run` tries 200, with it.
-const COUNT_DEFAULT: u64 = 3;
+/// How many seeds every `cargo test` tries here, beside the four of the other tests. Without optimisation, each takes 10 s. `.ci/run`
+/// tries 200, with it.
+const COUNT_DEFAULT: u64 = 1;
 
 fn number(variable: &str) -> Option<u64> {
     let text = std::env::var(variable).ok()?;

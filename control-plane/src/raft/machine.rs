@@ -3,6 +3,7 @@
 
 use std::io::{self, Read};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use bosun_host::Host;
 use futures::{FutureExt, Stream, StreamExt};
@@ -18,6 +19,8 @@ use super::{SnapshotEncoder, StateMachine};
 
 /// How many entries are applied at most before their outcomes are sent.
 const RUN_ENTRIES_MAX: usize = 256;
+/// How long entries are applied before other tasks get a turn. On small machines, raft's heartbeats share this thread.
+const TURN_MAX: Duration = Duration::from_millis(10);
 
 type LibrarySnapshot = Snapshot<LeaderId, NodeId, ServerAddress, SnapshotFile>;
 
@@ -135,6 +138,7 @@ impl RaftStateMachine<Types> for OpenraftMachine {
     {
         let mut waiting = Vec::new();
         let mut run = 0;
+        let mut turn_began = self.host.clock.instant();
         loop {
             // Entries that are already available form one run. Its outcomes are sent before waiting for more entries.
             let next = if let Some(next) = entries.next().now_or_never() {
@@ -142,7 +146,9 @@ impl RaftStateMachine<Types> for OpenraftMachine {
             } else {
                 self.answer(&mut waiting);
                 run = 0;
-                entries.next().await
+                let next = entries.next().await;
+                turn_began = self.host.clock.instant();
+                next
             };
             let Some(entry) = next else { break };
             let (entry, responder) = entry?;
@@ -152,6 +158,10 @@ impl RaftStateMachine<Types> for OpenraftMachine {
             if run == RUN_ENTRIES_MAX {
                 self.answer(&mut waiting);
                 run = 0;
+            }
+            if self.host.clock.instant() - turn_began > TURN_MAX {
+                tokio::task::yield_now().await;
+                turn_began = self.host.clock.instant();
             }
         }
         self.answer(&mut waiting);

@@ -1,20 +1,22 @@
 //! The state machine as the library drives it: what it cannot read, and what takes long.
 
 use std::io::{self, Read};
-use std::sync::mpsc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
-use bosun_host::Host;
+use bosun_host::{Clock, Host, WallTime};
 use bosun_identity::DataKeys;
 use bosun_proto::log::Entry;
+use futures::{FutureExt, stream};
 use openraft::storage::RaftStateMachine;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::encryption::Encryption;
 use super::machine::OpenraftMachine;
 use super::snapshots::Snapshots;
 use super::test_machine::{TestMachine, UNREADABLE, entry};
-use super::types::SnapshotMeta;
+use super::types::{self, LeaderId, LogId, Payload, SnapshotMeta};
 use super::{ProposeError, RaftNode, RaftSettings, ServerAddress, SnapshotEncoder, StateMachine};
 
 /// Long enough for a loaded machine; a test that waits this long fails.
@@ -103,4 +105,35 @@ async fn reading_a_large_snapshot_holds_up_nobody_else() {
         go_on.send(()).unwrap();
     });
     installed.unwrap();
+}
+
+/// A clock on which a second passes between two readings.
+#[derive(Default)]
+struct RacingClock(AtomicU64);
+
+impl Clock for RacingClock {
+    fn wall(&self) -> WallTime {
+        WallTime::UNIX_EPOCH
+    }
+
+    fn instant(&self) -> Instant {
+        Instant::now() + Duration::from_secs(self.0.fetch_add(1, Ordering::Relaxed))
+    }
+}
+
+#[tokio::test]
+async fn applying_many_entries_holds_up_nobody_else() {
+    let (mut host, _) = bosun_host_testing::host(1, WallTime::UNIX_EPOCH);
+    host.clock = Arc::new(RacingClock::default());
+    let encryption = Encryption::with(DataKeys::default());
+    let snapshots = Snapshots::new(host.disk.clone(), "/snapshots".into(), encryption.clone());
+    let mut machine = OpenraftMachine::new(host, encryption, snapshots, None, TestMachine::new().0);
+    let entries = (0..10).map(|index| {
+        let entry = types::Entry {
+            log_id: LogId::new(LeaderId::new(1, 1), index),
+            payload: Payload::Blank,
+        };
+        Ok((entry, None))
+    });
+    assert!(machine.apply(stream::iter(entries)).now_or_never().is_none());
 }

@@ -28,6 +28,10 @@ use bosun_host::Host;
 use bosun_host_testing::skipped;
 use run::{log_if_asked, run};
 
+/// That of the program. With glibc's, a seed takes a quarter longer.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// The environment variable with the seed of [`one_seed`].
 const SEED: &str = "BOSUN_SIM_SEED";
 /// The environment variable with how many seeds [`many_seeds`] tries.

@@ -2,9 +2,11 @@
 
 use std::marker::PhantomData;
 
+use bytes::Buf;
 use prost::Message;
-use tonic::codec::{BufferSettings, Codec};
-use tonic_prost::{ProstDecoder, ProstEncoder};
+use tonic::Status;
+use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder};
+use tonic_prost::ProstEncoder;
 
 /// How large the two buffers of a call are at first. They grow with its messages. tonic would take 8 KiB for each, as long as the call
 /// lasts, and servers have an open call or two for each node and each watch. With less than 1 KiB, the library `bytes` would begin
@@ -30,14 +32,36 @@ where
     type Encode = T;
     type Decode = U;
     type Encoder = ProstEncoder<T>;
-    type Decoder = ProstDecoder<U>;
+    type Decoder = BytesDecoder<U>;
 
     fn encoder(&mut self) -> ProstEncoder<T> {
         ProstEncoder::new(buffers())
     }
 
-    fn decoder(&mut self) -> ProstDecoder<U> {
-        ProstDecoder::new(buffers())
+    fn decoder(&mut self) -> BytesDecoder<U> {
+        BytesDecoder(PhantomData)
+    }
+}
+
+/// Decodes from `Bytes`, as the log does. The decoders of all messages are compiled once for each type of buffer, so tonic's own type
+/// would add another copy of them to the program.
+pub(crate) struct BytesDecoder<U>(PhantomData<U>);
+
+impl<U: Message + Default> Decoder for BytesDecoder<U> {
+    type Item = U;
+    type Error = Status;
+
+    fn decode(&mut self, buffer: &mut DecodeBuf<'_>) -> Result<Option<U>, Status> {
+        // This shares the memory of the buffer.
+        let decoded = U::decode(buffer.copy_to_bytes(buffer.remaining()));
+        // Source: gRPC's list of status codes, "error parsing request proto".
+        decoded
+            .map(Some)
+            .map_err(|error| Status::internal(error.to_string()))
+    }
+
+    fn buffer_settings(&self) -> BufferSettings {
+        buffers()
     }
 }
 

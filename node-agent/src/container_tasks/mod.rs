@@ -262,20 +262,16 @@ async fn prepare<R: Runtime>(
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
-    use std::sync::{Mutex, mpsc as blocking};
+    use std::sync::mpsc as blocking;
 
     use super::*;
     use crate::runtime::{
-        Cleanup, ContainerSpec, HostPathKind, LogRequest, LogStream, MountSource, Recovery, RuntimeError,
-        RuntimeEvent, StopSignal,
+        Cleanup, ContainerSpec, LogRequest, LogStream, Recovery, RuntimeError, RuntimeEvent, StopSignal,
     };
 
     /// Takes long to create a sandbox, and just as long to pull an image.
     struct SlowRuntime {
         has_image: bool,
-        /// Checks of paths wait for this.
-        server_is_back: Mutex<blocking::Receiver<()>>,
     }
 
     impl Runtime for SlowRuntime {
@@ -289,11 +285,6 @@ mod tests {
                 return Err(PrepareError::NoImage);
             }
             Ok(Prepared::default())
-        }
-
-        fn check_host_path(&self, _: &Path, _: HostPathKind) -> Result<(), String> {
-            let server_is_back = self.server_is_back.lock().unwrap();
-            server_is_back.recv().map_err(|error| error.to_string())
         }
 
         fn start(&self, _: ContainerSpec) {}
@@ -313,10 +304,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn only_a_pull_is_reported_as_one() {
         let check = async |has_image, pull| {
-            let runtime = SlowRuntime {
-                has_image,
-                server_is_back: Mutex::new(blocking::channel().1),
-            };
+            let runtime = SlowRuntime { has_image };
             let mut is_reported = false;
             let preparation = Preparation {
                 pull,
@@ -336,22 +324,11 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_path_that_does_not_answer_is_reported_and_awaited_elsewhere() {
         let (server, server_is_back) = blocking::channel();
-        let runtime = SlowRuntime {
-            has_image: false,
-            server_is_back: Mutex::new(server_is_back),
-        };
-        let mount = Mount {
-            path: "/films".to_owned(),
-            source: MountSource::Host {
-                path: "/mnt".to_owned(),
-                kind: HostPathKind::Directory,
-            },
-            sub_path: String::new(),
-            read_only: false,
-        };
+        let check = move || server_is_back.recv().map_err(|error| error.to_string());
+        let (host, turn) = (Host::system(), PathChecks::default().turn_at("/mnt"));
         // The check ends only after the report.
         let report = async { server.send(()).unwrap() };
-        let result = check_paths(&Host::system(), Arc::new(runtime), vec![mount], report).await;
+        let result = report_if_slow(turn.run(&host, check), PATHS_TOLD, report).await;
         assert_eq!(result, Ok(()));
     }
 }

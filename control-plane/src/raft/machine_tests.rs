@@ -10,6 +10,7 @@ use bosun_identity::DataKeys;
 use bosun_proto::log::Entry;
 use futures::{FutureExt, stream};
 use openraft::storage::RaftStateMachine;
+use openraft::vote::RaftLeaderId;
 use tokio::time::{Instant, timeout};
 
 use super::encryption::Encryption;

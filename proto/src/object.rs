@@ -14,6 +14,7 @@ use crate::key::Key;
 use crate::kind::Kind;
 use crate::meta_v1::ObjectMeta;
 use crate::secret;
+use crate::shared::Shared;
 use crate::times::Times;
 use crate::{api, k8s};
 
@@ -199,10 +200,10 @@ macro_rules! define_objects {
                 }
             }
 
-            /// The message of bosun.api.v1 that holds this object; takes the content over unless it is shared.
+            /// The message of bosun.api.v1 that holds this object, without a copy.
             pub fn into_wire(self) -> api::Object {
                 let kind = match self {
-                    $(Self::$kind(message) => api::object::Kind::$kind(Arc::unwrap_or_clone(message)),)*
+                    $(Self::$kind(message) => api::object::Kind::$kind(Shared(message)),)*
                 };
                 api::Object { kind: Some(kind) }
             }
@@ -210,7 +211,7 @@ macro_rules! define_objects {
             /// The object in a message of bosun.api.v1; `None` when it holds none, or one of a kind only a newer version knows.
             pub fn from_wire(wire: api::Object) -> Option<Self> {
                 Some(match wire.kind? {
-                    $(api::object::Kind::$kind(message) => Self::from(message),)*
+                    $(api::object::Kind::$kind(Shared(message)) => Self::$kind(message),)*
                 })
             }
         }
@@ -285,7 +286,7 @@ impl Object {
         Key::new(self.kind(), &self.metadata().namespace, &self.metadata().name)
     }
 
-    /// The message of bosun.api.v1 that holds a copy of this object.
+    /// The message of bosun.api.v1 that shares this object.
     pub fn to_wire(&self) -> api::Object {
         self.clone().into_wire()
     }

@@ -20,7 +20,7 @@ use crate::times::Times;
 /// A message behind a pointer that its clones share. Used like the message itself; changing a shared one copies it
 /// first. In the generated messages, it replaces the `Box` of prost.
 #[derive(Clone, Default)]
-pub struct Shared<T>(Arc<T>);
+pub struct Shared<T>(pub(crate) Arc<T>);
 
 impl<T> Shared<T> {
     /// Whether both are one and the same in memory.

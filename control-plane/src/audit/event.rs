@@ -17,6 +17,8 @@ use super::request::{AuditRecord, Decided};
 const LOST: &str = "bosun.dev/lost-lines";
 /// Who writes that line.
 const LOG: &str = "bosun:audit-log";
+/// Enough for most lines.
+const LINE_BYTES: usize = 1 << 10;
 
 /// How far a request has come.
 #[derive(Clone, Copy, Debug, Serialize)]
@@ -199,7 +201,8 @@ impl<'a> Event<'a> {
 
 /// One line. In JSON, a line break within a text is written as `\n`.
 fn encode(event: &Event<'_>) -> Vec<u8> {
-    let mut line = serde_json::to_vec(event).expect("an event has string keys and no failing parts");
+    let mut line = Vec::with_capacity(LINE_BYTES);
+    serde_json::to_writer(&mut line, event).expect("an event has string keys and no failing parts");
     line.push(b'\n');
     line
 }

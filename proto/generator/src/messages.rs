@@ -11,8 +11,9 @@ use super::{TIMES, json};
 
 /// Single fields that are shared, as prost's paths. The first four are the same in most versions of an object and in many pods. The
 /// others are large and mostly absent, and would otherwise take their full size in every object. A path that ends at a message means
-/// all of its fields.
-const SHARED: [&str; 16] = [
+/// all of its fields. With the last one, requests, answers and log entries point to their objects, instead of having a copy and
+/// the size of the largest kind.
+const SHARED: [&str; 17] = [
     ".k8s.io.api.batch.v1.Job.spec",
     ".k8s.io.api.batch.v1.JobTemplateSpec.spec",
     ".k8s.io.api.core.v1.Pod.spec",
@@ -29,6 +30,7 @@ const SHARED: [&str; 16] = [
     "readiness_probe",
     "startup_probe",
     "lifecycle",
+    ".bosun.api.v1.Object",
 ];
 
 /// Maps of texts that are shared, by the names of their fields.
@@ -70,15 +72,19 @@ pub(crate) fn write(folder: &Path, files: FileDescriptorSet) -> Result<(), Box<d
     use_shared_types(folder)
 }
 
-/// Gives the fields listed above types that copies share, in the packages of Kubernetes. prost has no option for such
+/// Gives the fields listed above types that copies share. prost has no option for such
 /// types. At best it puts a single field into a `Box`, which is replaced here.
 fn use_shared_types(folder: &Path) -> Result<(), Box<dyn Error>> {
     for entry in fs::read_dir(folder)? {
         let path = entry?.path();
         let name = path.file_name().unwrap_or_default().to_string_lossy();
-        if name.starts_with(json::PREFIX) && name.ends_with(".rs") {
-            let code = fs::read_to_string(&path)?;
-            let mut code = code.replace("::prost::alloc::boxed::Box<", "crate::shared::Shared<");
+        let is_kubernetes = name.starts_with(json::PREFIX) && name.ends_with(".rs");
+        if !is_kubernetes && name != "bosun.api.v1.rs" {
+            continue;
+        }
+        let code = fs::read_to_string(&path)?;
+        let mut code = code.replace("::prost::alloc::boxed::Box<", "crate::shared::Shared<");
+        if is_kubernetes {
             for field in SHARED_TEXTS {
                 share_texts(&mut code, field);
             }
@@ -89,8 +95,8 @@ fn use_shared_types(folder: &Path) -> Result<(), Box<dyn Error>> {
                     &list("crate::shared::SharedList"),
                 );
             }
-            fs::write(&path, code)?;
         }
+        fs::write(&path, code)?;
     }
     Ok(())
 }

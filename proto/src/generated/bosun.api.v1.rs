@@ -2113,78 +2113,172 @@ pub mod object {
     #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Kind {
         #[prost(message, tag = "1")]
-        Namespace(super::super::super::super::k8s::io::api::core::v1::Namespace),
+        Namespace(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::core::v1::Namespace,
+            >,
+        ),
         #[prost(message, tag = "2")]
-        Node(super::super::super::super::k8s::io::api::core::v1::Node),
+        Node(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::core::v1::Node,
+            >,
+        ),
         #[prost(message, tag = "3")]
-        Pod(super::super::super::super::k8s::io::api::core::v1::Pod),
+        Pod(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::core::v1::Pod,
+            >,
+        ),
         #[prost(message, tag = "4")]
-        ReplicaSet(super::super::super::super::k8s::io::api::apps::v1::ReplicaSet),
+        ReplicaSet(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::apps::v1::ReplicaSet,
+            >,
+        ),
         #[prost(message, tag = "5")]
-        Job(super::super::super::super::k8s::io::api::batch::v1::Job),
+        Job(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::batch::v1::Job,
+            >,
+        ),
         #[prost(message, tag = "6")]
-        CronJob(super::super::super::super::k8s::io::api::batch::v1::CronJob),
+        CronJob(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::batch::v1::CronJob,
+            >,
+        ),
         #[prost(message, tag = "7")]
-        Event(super::super::super::super::k8s::io::api::core::v1::Event),
+        Event(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::core::v1::Event,
+            >,
+        ),
         #[prost(message, tag = "8")]
-        ConfigMap(super::super::super::super::k8s::io::api::core::v1::ConfigMap),
+        ConfigMap(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::core::v1::ConfigMap,
+            >,
+        ),
         #[prost(message, tag = "9")]
-        Secret(super::super::super::super::k8s::io::api::core::v1::Secret),
+        Secret(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::core::v1::Secret,
+            >,
+        ),
         #[prost(message, tag = "10")]
         PriorityClass(
-            super::super::super::super::k8s::io::api::scheduling::v1::PriorityClass,
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::scheduling::v1::PriorityClass,
+            >,
         ),
         #[prost(message, tag = "11")]
         PodDisruptionBudget(
-            super::super::super::super::k8s::io::api::policy::v1::PodDisruptionBudget,
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::policy::v1::PodDisruptionBudget,
+            >,
         ),
         #[prost(message, tag = "12")]
-        Lease(super::super::super::super::k8s::io::api::coordination::v1::Lease),
+        Lease(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::coordination::v1::Lease,
+            >,
+        ),
         #[prost(message, tag = "13")]
         ServiceAccount(
-            super::super::super::super::k8s::io::api::core::v1::ServiceAccount,
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::core::v1::ServiceAccount,
+            >,
         ),
         #[prost(message, tag = "14")]
-        User(super::super::super::super::k8s::io::api::access::v1::User),
+        User(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::access::v1::User,
+            >,
+        ),
         #[prost(message, tag = "15")]
-        Credential(super::super::super::super::k8s::io::api::access::v1::Credential),
+        Credential(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::access::v1::Credential,
+            >,
+        ),
         #[prost(message, tag = "16")]
-        Invitation(super::super::super::super::k8s::io::api::access::v1::Invitation),
+        Invitation(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::access::v1::Invitation,
+            >,
+        ),
         #[prost(message, tag = "17")]
-        Role(super::super::super::super::k8s::io::api::rbac::v1::Role),
+        Role(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::rbac::v1::Role,
+            >,
+        ),
         #[prost(message, tag = "18")]
-        ClusterRole(super::super::super::super::k8s::io::api::rbac::v1::ClusterRole),
+        ClusterRole(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::rbac::v1::ClusterRole,
+            >,
+        ),
         #[prost(message, tag = "19")]
-        RoleBinding(super::super::super::super::k8s::io::api::rbac::v1::RoleBinding),
+        RoleBinding(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::rbac::v1::RoleBinding,
+            >,
+        ),
         #[prost(message, tag = "20")]
         ClusterRoleBinding(
-            super::super::super::super::k8s::io::api::rbac::v1::ClusterRoleBinding,
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::rbac::v1::ClusterRoleBinding,
+            >,
         ),
         #[prost(message, tag = "21")]
         Notification(
-            super::super::super::super::k8s::io::api::notifications::v1::Notification,
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::notifications::v1::Notification,
+            >,
         ),
         #[prost(message, tag = "22")]
-        Deployment(super::super::super::super::k8s::io::api::apps::v1::Deployment),
+        Deployment(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::apps::v1::Deployment,
+            >,
+        ),
         #[prost(message, tag = "23")]
-        StatefulSet(super::super::super::super::k8s::io::api::apps::v1::StatefulSet),
+        StatefulSet(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::apps::v1::StatefulSet,
+            >,
+        ),
         #[prost(message, tag = "24")]
-        DaemonSet(super::super::super::super::k8s::io::api::apps::v1::DaemonSet),
+        DaemonSet(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::apps::v1::DaemonSet,
+            >,
+        ),
         #[prost(message, tag = "25")]
         ControllerRevision(
-            super::super::super::super::k8s::io::api::apps::v1::ControllerRevision,
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::apps::v1::ControllerRevision,
+            >,
         ),
         #[prost(message, tag = "26")]
         PersistentVolumeClaim(
-            super::super::super::super::k8s::io::api::core::v1::PersistentVolumeClaim,
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::core::v1::PersistentVolumeClaim,
+            >,
         ),
         #[prost(message, tag = "27")]
         PersistentVolume(
-            super::super::super::super::k8s::io::api::core::v1::PersistentVolume,
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::core::v1::PersistentVolume,
+            >,
         ),
         #[prost(message, tag = "28")]
         StorageClass(
-            super::super::super::super::k8s::io::api::storage::v1::StorageClass,
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::storage::v1::StorageClass,
+            >,
         ),
     }
 }

@@ -60,7 +60,7 @@ impl Command {
         writes.map(|write| object_bytes(write) + WRITE_BYTES_MAX).sum()
     }
 
-    /// The message for an entry of this format. Takes the objects, so that they are only copied if others share them. `state` may
+    /// The message for an entry of this format. `state` may
     /// be any state that this server has applied; the newest saves most.
     pub fn into_wire(mut self, format: u32, state: &Snapshot) -> log::Command {
         let omitted = if format >= OMITTING_FORMAT {

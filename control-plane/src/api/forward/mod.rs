@@ -136,7 +136,8 @@ impl Forwarder {
                     };
                     let attempt = match destination {
                         Destination::Leader(leader) => {
-                            self.send(&leader, seen.term, request, call, guard).await
+                            // Large, and the leader never needs it.
+                            Box::pin(self.send(&leader, seen.term, request, call, guard)).await
                         }
                         Destination::ThisServer | Destination::NoLeader => {
                             answer_locally(inner.clone(), request).await

@@ -209,6 +209,11 @@ impl CommandContext {
         if self.login.is_none() || !matches!(error, ApiError::Unreachable { sent: true, .. }) {
             return None;
         }
+        self.refusal_of_login().await
+    }
+
+    /// Asks the cluster whether it still knows the key of the login. `None` if it does, or if it does not answer soon.
+    pub(crate) async fn refusal_of_login(&self) -> Option<ApiError> {
         let client = self.silent_client().ok()?.with_retry_timeout(REFUSAL_TIMEOUT);
         let refusal = client.server_state().await.err()?;
         (refusal.reason() == Some("Unauthorized")).then_some(refusal)

@@ -14,7 +14,7 @@ const VERBS: &[(&str, &str)] = &[
     ),
     (
         "auth",
-        "`kubectl auth can-i` works with Bosun: see `bosun kubeconfig`",
+        "`kubectl auth can-i` and `kubectl auth whoami` work with Bosun: see `bosun kubeconfig`",
     ),
     (
         "autoscale",

@@ -173,7 +173,9 @@ impl TlsNetwork {
     /// Why a handshake failed, in words for users.
     fn explain(&self, error: &io::Error) -> String {
         match tls_error(error) {
-            Some(rustls::Error::InvalidMessage(_)) => "the other end does not speak TLS".to_owned(),
+            Some(rustls::Error::InvalidMessage(_)) => {
+                "the other end does not speak TLS; if it is a server of Bosun, start it with a keyring (--keys)".to_owned()
+            }
             Some(_) if is_of_other_authority(error) => self.explain_other_authority().to_owned(),
             Some(other) => other.to_string(),
             None if error.kind() == io::ErrorKind::TimedOut => {

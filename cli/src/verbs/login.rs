@@ -7,18 +7,23 @@ use crate::failure::UsageError;
 use crate::host_names::hostname;
 use crate::output::terminal::print_line;
 use crate::raw_terminal::RawTerminal;
-use anyhow::{Context as _, Result, anyhow};
+use anyhow::{Context as _, Result, anyhow, bail};
 use bosun_client::{ApiError, Client};
-use bosun_host::DataDirectory;
+use bosun_host::{DataDirectory, Host};
 use bosun_identity::{ClientKey, InvitationText, ServerTrust, TlsClient};
 use bosun_proto::api::InvitationProof;
 use clap::Args as ClapArgs;
+use futures::future::join_all;
 use std::io::{self, BufRead as _, Read as _};
+use std::time::Duration;
+use tokio::time::timeout;
 
 /// Not part of the names of contexts. Another port is, because a machine may have servers of several clusters.
 const DEFAULT_PORT: &str = ":7600";
 /// The longest invitation that is read from standard input. It has a few hundred bytes, and the addresses of the servers.
 const INVITATION_BYTES_MAX: u64 = 64 << 10;
+/// How long a failed login tries to find out what answers at an address.
+const CONNECT_MAX: Duration = Duration::from_secs(1);
 
 /// The arguments of `login`.
 #[derive(Debug, ClapArgs)]
@@ -44,16 +49,14 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     let lock = DataDirectory::claim(disk, folder).await.ok();
     let contexts = Contexts::read(context)?;
     if let Some(name) = contexts.made_by(&invitation.id, invitation.authority) {
-        print_line(&format!(
-            "You are logged in already: context {name} in {}. If the cluster refuses it, ask for a new invitation.",
-            contexts.path().display()
-        ))?;
-        return Ok(());
+        drop(lock);
+        return confirm_earlier_login(context, &contexts, name).await;
     }
     // The key is on disk before the cluster knows it: if the answer is lost, the same command works again.
     let key_file = folder.join(format!("{}.key", invitation.id));
     let key = ClientKey::load_or_create(disk, &key_file)?;
-    let accepted = match client(context, &invitation, &key)?
+    let host = host_for(context, &invitation, &key)?;
+    let accepted = match Client::new(&host, &invitation.addresses)?
         .accept_invitation(proof(&invitation))
         .await
     {
@@ -64,7 +67,7 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
             {
                 tracing::warn!(%problem, "cannot remove the key that the cluster has refused");
             }
-            return Err(explain(&error));
+            return Err(explain(&error, &host).await);
         }
     };
 
@@ -102,6 +105,22 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     Ok(())
 }
 
+/// Answers a second login with one invitation. It fails if the access by the first one has ended.
+async fn confirm_earlier_login(context: &CommandContext, contexts: &Contexts, name: &str) -> Result<()> {
+    let logged_in = CommandContext {
+        login: Some(contexts.login(&context.host, name)?),
+        ..context.clone()
+    };
+    if logged_in.refusal_of_login().await.is_some() {
+        bail!(
+            "this invitation was used for the context {name}, whose access has ended: ask for a new invitation"
+        );
+    }
+    let path = contexts.path().display();
+    print_line(&format!("You are logged in already: context {name} in {path}."))?;
+    Ok(())
+}
+
 /// The invitation from the command line, the environment or standard input.
 fn invitation(context: &CommandContext, argument: Option<ParsedInvitation>) -> Result<InvitationText> {
     let (source, invitation) = if let Some(invitation) = argument {
@@ -122,14 +141,13 @@ fn invitation(context: &CommandContext, argument: Option<ParsedInvitation>) -> R
     invitation.map_err(|error| UsageError::new(format!("{source}{error}")).into())
 }
 
-/// Connects to the cluster that the invitation describes, with a key that it does not know yet.
-fn client(context: &CommandContext, invitation: &InvitationText, key: &ClientKey) -> Result<Client> {
+/// A host that connects to the cluster which the invitation describes, with a key that this does not know yet.
+fn host_for(context: &CommandContext, invitation: &InvitationText, key: &ClientKey) -> Result<Host> {
     let tls = TlsClient {
         trust: ServerTrust::Invitation(invitation.authority),
         key: Some(key.clone()),
     };
-    let host = contexts::with_tls(&context.host, &tls)?;
-    Ok(Client::new(&host, &invitation.addresses)?)
+    contexts::with_tls(&context.host, &tls)
 }
 
 fn proof(invitation: &InvitationText) -> InvitationProof {
@@ -157,13 +175,30 @@ fn is_final(error: &ApiError) -> bool {
 }
 
 /// Says what to do if this machine does not reach the servers. A refusal is about the invitation, so other logins are no way out.
-fn explain(error: &ApiError) -> anyhow::Error {
-    if matches!(error, ApiError::Unreachable { .. }) {
-        anyhow!(
-            "{error}\nIf this machine reaches the servers by another address, ask for an invitation with it: `bosun invite user NAME \
-             --address HOST:PORT`."
-        )
-    } else {
-        anyhow!("{error}")
+async fn explain(error: &ApiError, host: &Host) -> anyhow::Error {
+    let ApiError::Unreachable { addresses, .. } = error else {
+        return anyhow!("{error}");
+    };
+    if let Some(wrong_server) = wrong_server(host, addresses).await {
+        return wrong_server.into();
     }
+    anyhow!(
+        "{error}\nIf this machine reaches the servers by another address, ask for an invitation with it: `bosun invite user NAME \
+         --address HOST:PORT`."
+    )
+}
+
+/// The error of the first address at which a program answers, but without TLS or for another cluster. It names its own way out.
+async fn wrong_server(host: &Host, addresses: &[String]) -> Option<io::Error> {
+    let connect = |address| timeout(CONNECT_MAX, host.network.connect(address));
+    let connections = join_all(addresses.iter().map(String::as_str).map(connect)).await;
+    let mut errors = connections
+        .into_iter()
+        .filter_map(|connected| connected.ok()?.err());
+    errors.find(|error| {
+        matches!(
+            error.kind(),
+            io::ErrorKind::PermissionDenied | io::ErrorKind::InvalidData
+        )
+    })
 }

@@ -88,3 +88,22 @@ fn a_person_logs_in_and_out() {
     assert_eq!(cluster.names("credentials"), [""; 0]);
     place.bosun("logout").refused(&["not logged in"]);
 }
+
+#[test]
+fn a_login_that_cannot_work_says_why_and_nothing_else() {
+    let cluster = Cluster::of_server_alone();
+    let invite =
+        |cluster: &Cluster, options: &str| cluster.ok(&format!("invite user alice --quiet {options}"));
+    let login = |invitation: &str| cluster.place.bosun(&format!("login {invitation}"));
+    let invitation = invite(&cluster, "");
+    login(&invitation).succeeded();
+    assert!(login(&invitation).succeeded().contains("logged in already"));
+    cluster.ok("delete user alice");
+    login(&invitation).refused(&["access has ended", "new invitation"]);
+
+    let other = Cluster::of_server_alone();
+    let address = other.address();
+    let told = login(&invite(&cluster, &format!("--address {address},{address}"))).failed();
+    assert_eq!(told.matches("another cluster answers there").count(), 1, "{told}");
+    assert_eq!(told.lines().count(), 1, "{told}");
+}

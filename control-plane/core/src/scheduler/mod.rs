@@ -30,11 +30,12 @@ mod topology_counts;
 mod topology_rules;
 mod triggers;
 
-use bosun_proto::Key;
+use bosun_proto::core_v1::Pod;
 use bosun_proto::scalars::Time;
+use bosun_proto::{Key, Resource};
 
 use crate::plan::Plan;
-use crate::state::Snapshot;
+use crate::state::{Snapshot, Write};
 
 pub(crate) use filters::{PROCESS_PORT_TAKEN, selects};
 pub use triggers::{keys, touched_by};
@@ -86,6 +87,13 @@ pub fn schedule(snapshot: &Snapshot, keys: &[Key], now: Time) -> Vec<(Key, Plan)
         }
     }
     plans
+}
+
+/// Whether the scheduler would bind this waiting pod now. Its condition PodScheduled tells only what the last attempt has found.
+pub(crate) fn has_node_for(snapshot: &Snapshot, pod: &Pod, now: Time) -> bool {
+    let plans = schedule(snapshot, &[pod.key()], now);
+    let mut writes = plans.iter().flat_map(|(_, plan)| &plan.writes);
+    writes.any(|write| matches!(write, Write::Bind { .. }))
 }
 
 #[cfg(test)]

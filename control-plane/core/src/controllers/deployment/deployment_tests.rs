@@ -115,68 +115,103 @@ fn a_taken_name_gives_another_one() {
     assert_eq!(sets.len(), 2);
 }
 
-#[test]
-fn container_ports_are_ports_of_nodes_that_run_pods_as_processes() {
-    for (runtime, placed) in [("process://1.0", 1), ("docker://27.0", 2)] {
-        let mut fixture = Fixture::default();
+/// Two replicas with a port, and the default strategy.
+fn with_port(runtime: &str, nodes: &[&str]) -> Fixture {
+    let mut fixture = Fixture::default();
+    for name in nodes {
         let node = format!(
-            "{{apiVersion: v1, kind: Node, metadata: {{name: n}}, status: {{allocatable: {{cpu: 4, memory: 4Gi, pods: 9}}, \
+            "{{apiVersion: v1, kind: Node, metadata: {{name: {name}}}, status: {{allocatable: {{cpu: 4, memory: 4Gi, pods: 9}}, \
              conditions: [{{type: Ready, status: 'True'}}], nodeInfo: {{containerRuntimeVersion: '{runtime}'}}}}}}"
         );
         let node = objects_from_yaml(&node).expect("it is YAML").remove(0);
         fixture
             .execute(vec![Write::Create(node)])
             .expect("the name is free");
-        let ports = "command: [serve], ports: [{containerPort: 80}]";
-        fixture.apply(
-            &WEB.replace("replicas: 10", "replicas: 2")
-                .replace("command: [serve]", ports),
-        );
-        fixture.settle();
-        let pods = fixture.pods_of(Kind::Deployment, "web");
+    }
+    fixture.apply(
+        &WEB.replace("replicas: 10", "replicas: 2")
+            .replace("{rollingUpdate: {maxSurge: 3, maxUnavailable: 2}}", "{}")
+            .replace(
+                "command: [serve]",
+                "command: [serve], ports: [{containerPort: 80}]",
+            ),
+    );
+    fixture.settle();
+    fixture
+}
+
+#[test]
+fn container_ports_are_ports_of_nodes_that_run_pods_as_processes() {
+    for (runtime, placed) in [("process://1.0", 1), ("docker://27.0", 2)] {
+        let pods = with_port(runtime, &["n"]).pods_of(Kind::Deployment, "web");
         let on_node = pods.iter().filter(|pod| pod::spec(pod).node_name == "n").count();
         assert_eq!(on_node, placed, "{runtime}");
     }
 }
 
-/// Whatever the order in which decisions are carried out and pods get ready.
-#[test]
-fn an_update_stays_within_its_budget() {
-    for seed in 1..=10_u64 {
-        let mut fixture = running();
-        let mut random = seed;
-        let mut pick = |of: usize| {
-            random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            usize::try_from(random >> 33).expect("31 bits") % of
-        };
-        use_image(&mut fixture, "web:2");
-        for step in 0..400 {
-            match pick(4) {
-                0 => drop(fixture.decide_some()),
-                1 | 2 => drop(fixture.land_one(pick(16))),
-                _ => {
-                    let mut pods = fixture.pods_of(Kind::Deployment, "web");
-                    pods.retain(|pod| !pod::spec(pod).node_name.is_empty());
-                    let chosen = &pods[pick(pods.len())];
-                    if pod::is_terminating(chosen) {
-                        fixture.stop(&chosen.metadata().name);
-                    } else {
-                        fixture.run(&chosen.metadata().name);
-                    }
+/// Rolls out a new image, while the seed chooses in which order decisions are carried out and pods get ready. Returns how many pods there
+/// were at most, and how many were ready at least.
+fn roll_in_any_order(fixture: &mut Fixture, seed: u64) -> (usize, usize) {
+    let mut random = seed;
+    let mut pick = |of: usize| {
+        random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        usize::try_from(random >> 33).expect("31 bits") % of
+    };
+    let (mut most, mut least_ready) = (0, usize::MAX);
+    use_image(fixture, "web:2");
+    for _ in 0..400 {
+        match pick(4) {
+            0 => drop(fixture.decide_some()),
+            1 | 2 => drop(fixture.land_one(pick(16))),
+            _ => {
+                let mut pods = fixture.pods_of(Kind::Deployment, "web");
+                pods.retain(|pod| !pod::spec(pod).node_name.is_empty());
+                let chosen = &pods[pick(pods.len())];
+                if pod::is_terminating(chosen) {
+                    fixture.stop(&chosen.metadata().name);
+                } else {
+                    fixture.run(&chosen.metadata().name);
                 }
             }
-            let snapshot = fixture.snapshot();
-            let pods = || snapshot.all::<Pod>(None).filter(|pod| pod::is_active(pod));
-            let (count, ready) = (pods().count(), pods().filter(|pod| pod::is_ready(pod)).count());
-            assert!(
-                count <= 13 && ready >= 8,
-                "seed {seed}, step {step}: {ready} of {count}"
+        }
+        let snapshot = fixture.snapshot();
+        let pods = || snapshot.all::<Pod>(None).filter(|pod| pod::is_active(pod));
+        most = most.max(pods().count());
+        least_ready = least_ready.min(pods().filter(|pod| pod::is_ready(pod)).count());
+    }
+    // Decisions that nobody has carried out would be waited for.
+    fixture.change_leader();
+    (most, least_ready)
+}
+
+fn updated_replicas(fixture: &Fixture) -> i32 {
+    deployment::status(&fixture.get::<Deployment>("web")).updated_replicas
+}
+
+#[test]
+fn an_update_stays_within_its_budget() {
+    for seed in 1..=10 {
+        let mut fixture = running();
+        let (most, ready) = roll_in_any_order(&mut fixture, seed);
+        assert!(most <= 13 && ready >= 8, "seed {seed}: {ready} of {most}");
+        run_all(&mut fixture);
+        assert_eq!(updated_replicas(&fixture), 10, "seed {seed}");
+    }
+}
+
+/// The second new pod waited for the port of a pod that was ending anyway, and the last old pod was deleted for it.
+#[test]
+fn a_pod_may_be_missing_only_if_no_node_has_a_free_port() {
+    for (nodes, least_ready) in [(&["a", "b", "c"][..], 2), (&["a", "b"], 1)] {
+        for seed in 1..=10 {
+            let mut fixture = with_port("process://1.0", nodes);
+            run_all(&mut fixture);
+            let (_, ready) = roll_in_any_order(&mut fixture, seed);
+            assert_eq!(
+                (ready, updated_replicas(&fixture)),
+                (least_ready, 2),
+                "{nodes:?}, seed {seed}"
             );
         }
-        // Decisions that nobody has carried out would be waited for.
-        fixture.change_leader();
-        run_all(&mut fixture);
-        let web = fixture.get::<Deployment>("web");
-        assert_eq!(deployment::status(&web).updated_replicas, 10, "seed {seed}");
     }
 }

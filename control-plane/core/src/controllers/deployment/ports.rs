@@ -6,7 +6,7 @@ use bosun_proto::core_v1::{ContainerPort, Pod};
 use super::revision::Revision;
 use super::rollout::Rollout;
 use crate::kinds::{pod, replica_set};
-use crate::scheduler::PROCESS_PORT_TAKEN;
+use crate::scheduler::{self, PROCESS_PORT_TAKEN};
 
 /// Whether the pod waits for a node where no other process has one of its ports.
 pub(super) fn is_waiting(pod: &Pod) -> bool {
@@ -16,7 +16,7 @@ pub(super) fn is_waiting(pod: &Pod) -> bool {
         })
 }
 
-/// Whether old pods of the Deployment keep a new one from starting.
+/// Whether old pods of the Deployment keep a new one from starting, and no port becomes free unless one more of them is deleted.
 pub(super) fn block(rollout: &Rollout<'_>) -> bool {
     let Some(current) = &rollout.current else {
         return false;
@@ -28,8 +28,13 @@ pub(super) fn block(rollout: &Rollout<'_>) -> bool {
     if current.available() == current.replicas() || !rollout.old.iter().any(holds_one) {
         return false;
     }
-    let pods = rollout.snapshot.controlled_by::<Pod>(&current.metadata().uid);
-    pods.filter(|pod| pod::is_active(pod)).any(|pod| is_waiting(pod))
+    let frees_one = |old: &Revision<'_>| old.pods_max() + old.terminating() > old.replicas();
+    if rollout.old.iter().any(frees_one) {
+        return false;
+    }
+    let mut pods = rollout.snapshot.controlled_by::<Pod>(&current.metadata().uid);
+    let waiting = pods.find(|pod| pod::is_active(pod) && is_waiting(pod));
+    waiting.is_some_and(|pod| !scheduler::has_node_for(rollout.snapshot, pod, rollout.now))
 }
 
 /// The ports of the containers of a revision.

@@ -183,6 +183,37 @@ fn unknown_fields_are_refused_warned_of_or_dropped_as_the_client_wants() {
     assert_eq!(with(UnknownFields::Drop), Ok(Vec::new()));
 }
 
+/// Each `bosun apply` said "configured" if a field that is replaced as a whole had defaults in it, such as `fieldRef`.
+#[test]
+fn applying_the_same_again_later_writes_nothing() {
+    for text in [
+        include_str!("../../../../examples/daemonset.yaml"),
+        include_str!("../../../../examples/deployment.yaml"),
+        include_str!("../../../../examples/statefulset.yaml"),
+    ] {
+        let mut fixture = Fixture::default();
+        let object = crate::testing::objects_from_yaml(text)
+            .expect("it is YAML")
+            .remove(0);
+        let request = ServerSideApply {
+            key: &Key::new(object.kind(), "default", &object.metadata().name),
+            document: &object.to_json(),
+            manager: &FieldManager::new("one"),
+            force: false,
+        };
+        let writes = [0, 60].map(|later| {
+            let mut stamp = Stamp {
+                now: fixture.now().plus_seconds(later),
+                entropy: &mut || 7,
+            };
+            let admitted = server_side_apply(&fixture.snapshot(), &request, &mut stamp);
+            let writes = admitted.expect("it can be applied").writes;
+            fixture.execute(writes).expect("nothing changed meanwhile").len()
+        });
+        assert_eq!(writes, [1, 0], "{}", request.key);
+    }
+}
+
 #[test]
 fn applying_creates_an_object_and_then_changes_only_what_its_manager_cares_for() {
     let mut fixture = Fixture::default();

@@ -41,7 +41,18 @@ pub fn server_side_apply(
     }
     match stored {
         Some(_) if manager.subresource == STATUS => update_status(snapshot, object, stamp.now),
-        Some(_) => update(snapshot, object, stamp.now),
+        Some(stored) => {
+            let updated = update(snapshot, object, stamp.now)?;
+            // An applied field that is replaced as a whole lacks its defaults until now, and so has looked like a change.
+            if managed_fields::differ_only_in_times(&updated.object, stored) {
+                return Ok(Admitted {
+                    writes: Vec::new(),
+                    object: stored.clone(),
+                    ..updated
+                });
+            }
+            Ok(updated)
+        }
         None if !manager.subresource.is_empty() => Err(Refusal::NotFound(key.clone())),
         None if !object.metadata().uid.is_empty() => {
             let message = format!("there is none with the uid {} any more", object.metadata().uid);

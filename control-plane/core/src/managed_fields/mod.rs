@@ -125,6 +125,16 @@ pub(crate) fn keep_stored_unless_sent(entries: &mut Vec<ManagedFieldsEntry>, sto
     }
 }
 
+/// Whether two versions of an object are equal apart from when their managers last wrote. As in Kubernetes, such a change is not stored.
+pub(crate) fn differ_only_in_times(new: &Object, stored: &Object) -> bool {
+    let mut new = new.clone();
+    let entries = new.metadata_mut().managed_fields.iter_mut();
+    for (entry, stored) in entries.zip(&stored.metadata().managed_fields) {
+        entry.time = stored.time;
+    }
+    new == *stored
+}
+
 /// A list with one empty entry asks to remove all managers. An empty list does not: clients that do not know the
 /// field send it. Source: Kubernetes.
 fn is_reset(entries: &[ManagedFieldsEntry]) -> bool {

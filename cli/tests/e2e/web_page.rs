@@ -6,7 +6,7 @@ use bosun_host_testing::skipped;
 
 use crate::cluster::Cluster;
 use crate::manifests::job;
-use crate::program::{Program, text};
+use crate::program::{Program, TestDirectory, text};
 
 /// The names of the browser in Debian and elsewhere.
 const BROWSERS: [&str; 3] = ["chromium", "chromium-browser", "google-chrome"];
@@ -16,28 +16,13 @@ const ATTEMPTS_MAX: usize = 5;
 
 #[test]
 fn a_browser_shows_which_job_has_failed_and_why() {
-    let is_there = |name: &&str| Command::new(name).arg("--version").output().is_ok();
-    let Some(browser) = BROWSERS.into_iter().find(is_there) else {
-        skipped("there is no browser (Debian: chromium)");
-        return;
-    };
+    let Some(browser) = browser() else { return };
     let cluster = Cluster::up();
     cluster.apply(job("import", "echo 'no table <b>orders</b>'; exit 3"));
     cluster.wait("job/import", "condition=Failed");
-    // What the page consists of after it has loaded.
     let shown = |place: &str| {
-        let mut command = Command::new(browser);
-        let profile = format!("--user-data-dir={}", text(&cluster.place.path("browser")));
         let address = format!("http://{}/ui/{place}", cluster.address());
-        command
-            .args([
-                "--headless=new",
-                "--no-sandbox",
-                "--disable-gpu",
-                "--virtual-time-budget=10000",
-            ])
-            .args([&*profile, "--dump-dom", &*address]);
-        Program::start(command, &address, "").end().succeeded()
+        loaded_page(browser, &cluster.place, &address)
     };
     for (place, parts) in [
         (
@@ -70,4 +55,46 @@ fn a_browser_shows_which_job_has_failed_and_why() {
             assert!(page.contains(part), "{place:?} lacks {part:?}: {page}");
         }
     }
+}
+
+#[test]
+fn a_handler_that_returns_false_does_not_cancel_a_key() {
+    let Some(browser) = browser() else { return };
+    let dom = include_str!("../../../control-plane/src/ui/page/dom.js");
+    let script = "
+        let calls = 0;
+        render(document.body, h('input', {onkeydown: () => ++calls < 0}));
+        const key = new KeyboardEvent('keydown', {cancelable: true});
+        document.querySelector('input').dispatchEvent(key);
+        document.title = `calls: ${calls}, cancelled: ${key.defaultPrevented}`;";
+    let place = TestDirectory::new();
+    let html = format!("<script type=module>{dom}{script}</script>");
+    let address = format!("file://{}", place.file("key.html", html));
+    let page = loaded_page(browser, &place, &address);
+    assert!(page.contains("calls: 1, cancelled: false"), "{page}");
+}
+
+/// The name of the installed browser. Without one, the test is reported as skipped.
+fn browser() -> Option<&'static str> {
+    let is_there = |name: &&str| Command::new(name).arg("--version").output().is_ok();
+    let found = BROWSERS.into_iter().find(is_there);
+    if found.is_none() {
+        skipped("there is no browser (Debian: chromium)");
+    }
+    found
+}
+
+/// The HTML of a page after its scripts have run.
+fn loaded_page(browser: &str, place: &TestDirectory, address: &str) -> String {
+    let mut command = Command::new(browser);
+    let profile = format!("--user-data-dir={}", text(&place.path("browser")));
+    command
+        .args([
+            "--headless=new",
+            "--no-sandbox",
+            "--disable-gpu",
+            "--virtual-time-budget=10000",
+        ])
+        .args([&*profile, "--dump-dom", address]);
+    Program::start(command, address, "").end().succeeded()
 }

@@ -93,7 +93,7 @@ function setProps(element, before, props) {
 function setProp(element, name, value) {
   if (name === 'key' || name === 'mount') return;
   if (name.startsWith('on'))
-    element[name] = value ?? null;
+    element[name] = value ? withoutResult(value) : null;
   else if (name === 'style')
     for (const [part, text] of Object.entries(value ?? {})) element.style.setProperty(part, text);
   else if (name === 'value' || name === 'checked')
@@ -103,3 +103,8 @@ function setProp(element, name, value) {
   else
     element.setAttribute(name, value === true ? '' : value);
 }
+
+/** Browsers cancel an event if its handler returns false, as `a && b()` may. To cancel one, call `preventDefault`. */
+const withoutResult = (handler) => (event) => {
+  handler(event);
+};

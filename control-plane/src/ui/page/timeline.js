@@ -40,14 +40,15 @@ function axis(range) {
   const marks = [];
   const first = midnight(range.start);
   for (let at = first; at < range.end; at += range.step) {
-    // The label of the present time needs room.
-    if (at <= range.start || (range.step < DAY && Math.abs(at - now()) < range.step / 3)) continue;
+    // A label needs room before the end of the axis, and so does the label of the present time.
+    if (at <= range.start || range.end - at < range.step / 3) continue;
+    if (range.step < DAY && Math.abs(at - now()) < range.step / 3) continue;
     const isMidnight = at === midnight(at + HOUR) || range.step >= DAY;
-    const isNear = Math.abs(at - now()) < (range.end - range.start) / 8;
+    const isNear = range.step < DAY && Math.abs(at - now()) < (range.end - range.start) / 8;
     marks.push(
       h('span',
         {key: at, class: `${isMidnight ? 'day' : ''} ${isNear ? 'near' : ''}`, style: {'--at': place(at, range)}},
-        range.step >= DAY ? `${weekday(at)} ${range.end - at > DAY / 2 ? date(at) : ''}` :
+        range.step >= DAY ? [weekday(at), range.end - at >= DAY && h('span', {class: 'date'}, ` ${date(at)}`)] :
           isMidnight ? weekday(at) :
                        clock(at))
     );

@@ -21,7 +21,7 @@ export function timeline(cronJobs, {jobs, since}, {before, after, step}, showsNa
   return h(
     'div',
     {class: 'timeline', role: 'list', 'aria-label': 'CronJobs'},
-    axis(range),
+    axis(range, h('div', {class: 'minor'}, 'Last run'), h('div', {class: 'minor'}, 'Next run')),
     cronJobs.map(
       (cronJob) => row(cronJob, schedule(cronJob, ownedBy(cronJob.metadata.uid, jobs)), range, showsNamespace)
     )
@@ -36,7 +36,8 @@ export function runsOf(cronJob, found, since, {before, after, step}) {
 
 const place = (at, {start, end}) => `${((100 * (at - start)) / (end - start)).toFixed(3)}%`;
 
-function axis(range) {
+/** The labels of the times. `headings` stand above the columns behind the tracks. */
+function axis(range, ...headings) {
   const marks = [];
   const first = midnight(range.start);
   for (let at = first; at < range.end; at += range.step) {
@@ -58,7 +59,8 @@ function axis(range) {
   return h(
     'div',
     {key: 'axis', class: `axis ${range.step < DAY ? '' : 'days'}`, 'aria-hidden': 'true'},
-    h('div', {class: 'track'}, marks, present)
+    h('div', {class: 'track'}, marks, present),
+    headings
   );
 }
 

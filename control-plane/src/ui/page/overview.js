@@ -83,7 +83,9 @@ export function overview() {
         section(
           'Servers',
           null,
-          h('p', {class: 'servers'}, servers.value.servers.map((found) => server(found, servers.value.hasLeader)))
+          h('p',
+            {class: 'servers'},
+            byName(servers.value.servers).map((found) => server(found, servers.value.hasLeader)))
         )),
   ];
 }
@@ -158,6 +160,8 @@ const rangeButtons = () =>
           },
           text)
     ));
+
+const byName = (servers) => [...servers].sort((a, b) => a.name.localeCompare(b.name, 'en', {numeric: true}));
 
 const server = (found, hasLeader) => {
   // Without a leader, it is known only after a while, and of those that vote.

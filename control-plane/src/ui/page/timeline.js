@@ -21,7 +21,7 @@ export function timeline(cronJobs, {jobs, since}, {before, after, step}, showsNa
   return h(
     'div',
     {class: 'timeline', role: 'list', 'aria-label': 'CronJobs'},
-    axis(range),
+    axis(range, h('div', {class: 'minor'}, 'Last run'), h('div', {class: 'minor'}, 'Next run')),
     cronJobs.map(
       (cronJob) => row(cronJob, schedule(cronJob, ownedBy(cronJob.metadata.uid, jobs)), range, showsNamespace)
     )
@@ -36,18 +36,20 @@ export function runsOf(cronJob, found, since, {before, after, step}) {
 
 const place = (at, {start, end}) => `${((100 * (at - start)) / (end - start)).toFixed(3)}%`;
 
-function axis(range) {
+/** The labels of the times. `headings` stand above the columns behind the tracks. */
+function axis(range, ...headings) {
   const marks = [];
   const first = midnight(range.start);
   for (let at = first; at < range.end; at += range.step) {
-    // The label of the present time needs room.
-    if (at <= range.start || (range.step < DAY && Math.abs(at - now()) < range.step / 3)) continue;
+    // A label needs room before the end of the axis, and so does the label of the present time.
+    if (at <= range.start || range.end - at < range.step / 3) continue;
+    if (range.step < DAY && Math.abs(at - now()) < range.step / 3) continue;
     const isMidnight = at === midnight(at + HOUR) || range.step >= DAY;
-    const isNear = Math.abs(at - now()) < (range.end - range.start) / 8;
+    const isNear = range.step < DAY && Math.abs(at - now()) < (range.end - range.start) / 8;
     marks.push(
       h('span',
         {key: at, class: `${isMidnight ? 'day' : ''} ${isNear ? 'near' : ''}`, style: {'--at': place(at, range)}},
-        range.step >= DAY ? `${weekday(at)} ${range.end - at > DAY / 2 ? date(at) : ''}` :
+        range.step >= DAY ? [weekday(at), range.end - at >= DAY && h('span', {class: 'date'}, ` ${date(at)}`)] :
           isMidnight ? weekday(at) :
                        clock(at))
     );
@@ -57,7 +59,8 @@ function axis(range) {
   return h(
     'div',
     {key: 'axis', class: `axis ${range.step < DAY ? '' : 'days'}`, 'aria-hidden': 'true'},
-    h('div', {class: 'track'}, marks, present)
+    h('div', {class: 'track'}, marks, present),
+    headings
   );
 }
 

@@ -93,7 +93,8 @@ fn loaded_page(browser: &str, place: &TestDirectory, address: &str) -> String {
             "--headless=new",
             "--no-sandbox",
             "--disable-gpu",
-            "--virtual-time-budget=10000",
+            // This time stands still until a response begins, but runs while its body comes, as that of a log does.
+            "--virtual-time-budget=300000",
         ])
         .args([&*profile, "--dump-dom", address]);
     Program::start(command, address, "").end().succeeded()

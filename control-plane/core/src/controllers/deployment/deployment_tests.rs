@@ -201,6 +201,23 @@ fn an_update_stays_within_its_budget() {
 
 /// The second new pod waited for the port of a pod that was ending anyway, and the last old pod was deleted for it.
 #[test]
+fn a_rollout_waits_for_the_port_of_a_pod_that_is_ending() {
+    let mut fixture = with_port("process://1.0", &["a", "b", "c"]);
+    run_all(&mut fixture);
+    use_image(&mut fixture, "web:2");
+    fixture.settle();
+    let pods = fixture.pods_of(Kind::Deployment, "web");
+    let new = pods
+        .iter()
+        .find(|pod| !pod::is_ready(pod))
+        .expect("a surplus pod");
+    fixture.run(&new.metadata().name);
+    fixture.settle();
+    let pods = fixture.pods_of(Kind::Deployment, "web");
+    assert_eq!(pods.iter().filter(|pod| pod::is_terminating(pod)).count(), 1);
+}
+
+#[test]
 fn a_pod_may_be_missing_only_if_no_node_has_a_free_port() {
     for (nodes, least_ready) in [(&["a", "b", "c"][..], 2), (&["a", "b"], 1)] {
         for seed in 1..=10 {

@@ -5,8 +5,9 @@
 
 use std::collections::BTreeMap;
 use std::future::Future;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::Poll;
 use std::time::Duration;
 
 use bosun_host::Host;
@@ -155,6 +156,14 @@ impl RaftNetworkFactory<Types> for Peers {
     }
 }
 
+/// How far the requests of one stream have come.
+#[derive(Default)]
+struct SentRequests {
+    count: AtomicU64,
+    /// No further one will follow.
+    have_ended: AtomicBool,
+}
+
 /// One other server, over one connection.
 pub(super) struct RaftPeer {
     peers: Peers,
@@ -255,17 +264,22 @@ impl RaftPeer {
                 "there is nothing to send",
             )));
         };
-        let sent = Arc::new(AtomicU64::new(0));
-        let (target, count) = (self.target, Arc::clone(&sent));
+        let sent = Arc::<SentRequests>::default();
+        let (target, counted, ended) = (self.target, Arc::clone(&sent), Arc::clone(&sent));
+        let end = futures::stream::poll_fn(move |_| {
+            ended.have_ended.store(true, Ordering::Relaxed);
+            Poll::Ready(None)
+        });
         // When the library drops the answers, it has given up the requests, too. But the connection would continue to
         // read them, and take what the library's next attempt has to send.
         let given_up = CancellationToken::new();
         let guard = given_up.clone().drop_guard();
         let requests = futures::stream::iter([first])
             .chain(input)
+            .chain(end)
             .take_until(given_up.cancelled_owned())
             .map(move |request| {
-                count.fetch_add(1, Ordering::Relaxed);
+                counted.count.fetch_add(1, Ordering::Relaxed);
                 rpc_messages::append_to_wire(target, request)
             });
         let mut client = self.client()?;
@@ -281,11 +295,11 @@ impl RaftPeer {
         .boxed())
     }
 
-    /// The next answer on a stream of them. Silence is a fault only while a request is unanswered.
+    /// The next answer on a stream of them. Silence is a fault only while a request is unanswered, or the last one was sent.
     async fn next_answer(
         &self,
         state: Option<(tonic::Streaming<wire::AppendResponse>, u64)>,
-        sent: Arc<AtomicU64>,
+        sent: Arc<SentRequests>,
         patience: Duration,
     ) -> Option<(
         Result<StreamAppendResult<Types>, RPCError<Types>>,
@@ -302,13 +316,18 @@ impl RaftPeer {
                     }
                 }
                 // A server that stops just ends the stream; unless that is told, the leader keeps its log for it.
-                Ok(Ok(None)) if sent.load(Ordering::Relaxed) > received => {
+                Ok(Ok(None)) if sent.count.load(Ordering::Relaxed) > received => {
                     break Unreachable::from_string(format!("{} ended the stream early", self.address));
                 }
                 Ok(Ok(None)) => return None,
                 Ok(Err(status)) => break unreachable_for(&status),
-                Err(_) if sent.load(Ordering::Relaxed) > received => {
+                Err(_) if sent.count.load(Ordering::Relaxed) > received => {
                     return Some((Err(RPCError::Unreachable(self.silent(patience))), None));
+                }
+                // All is answered, but the end of the stream is missing. The library sends nothing more before that.
+                Err(_) if sent.have_ended.load(Ordering::Relaxed) => {
+                    drop(self.silent(patience));
+                    return None;
                 }
                 Err(_) => {}
             }
@@ -436,3 +455,7 @@ impl RaftNetworkV2<Types> for RaftPeer {
         Ok(rpc_messages::transfer_response_from_wire(answer).map_err(|error| NetworkError::new(&error))?)
     }
 }
+
+#[cfg(test)]
+#[path = "network_tests.rs"]
+mod tests;

@@ -59,7 +59,7 @@ pub(in crate::runtime) trait Engine: Sandboxes + Images + Send + Sync + 'static 
 
     /// Removes a container and its output. Succeeds if it is gone already.
     ///
-    /// An engine keeps ended containers until it is told to remove them, and they would fill the disk.
+    /// An engine does not remove ended containers by itself, and they would fill the disk.
     fn remove(&self, handle: &str, id: &ContainerId) -> impl Future<Output = Result<(), EngineError>> + Send;
 
     /// The output of a container. `runs` tells whether more may come.
@@ -114,7 +114,7 @@ pub(in crate::runtime) trait Sandboxes {
 
     /// Removes the sandbox of a pod. Succeeds if it is gone already.
     ///
-    /// An engine keeps a stopped sandbox until it is told to remove it.
+    /// An engine does not remove a stopped sandbox by itself.
     fn remove_sandbox(
         &self,
         owner: &str,

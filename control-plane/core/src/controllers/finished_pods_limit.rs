@@ -12,7 +12,11 @@ use crate::state::{Change, Snapshot};
 /// At most this many finished pods are kept. Source: Kubernetes' default.
 pub const FINISHED_PODS_MAX: usize = 12_500;
 
-/// Deletes surplus finished pods. It has one key, which stands for all of them.
+/// The pods are divided into this many shares by their names. Each share has one plan in progress at most, and together they have to
+/// delete pods as fast as others finish.
+const SHARES: usize = 16;
+
+/// Deletes surplus finished pods. Each key stands for a share of them.
 #[derive(Debug)]
 pub struct FinishedPodsLimitController {
     /// At most this many are kept.
@@ -24,14 +28,6 @@ impl FinishedPodsLimitController {
         let finished = snapshot.finished_pods().len();
         finished.saturating_sub(self.finished_pods_max)
     }
-
-    fn key_if_needed(&self, snapshot: &Snapshot) -> Vec<Key> {
-        let key = Key::new(Kind::Namespace, "", "kube-system");
-        Some(key)
-            .filter(|_| self.surplus(snapshot) > 0)
-            .into_iter()
-            .collect()
-    }
 }
 
 impl Controller for FinishedPodsLimitController {
@@ -40,28 +36,42 @@ impl Controller for FinishedPodsLimitController {
     }
 
     fn keys(&self, snapshot: &Snapshot) -> Vec<Key> {
-        self.key_if_needed(snapshot)
+        let shares = if self.surplus(snapshot) > 0 { SHARES } else { 0 };
+        (0..shares).map(key_of).collect()
     }
 
+    /// The share of the oldest pod is enough to get on. That of the changed one lets all shares work when many pods change.
     fn touched_by(&self, change: &Change, snapshot: &Snapshot) -> Vec<Key> {
-        if change.key.kind == Kind::Pod {
-            self.key_if_needed(snapshot)
-        } else {
-            Vec::new()
+        if change.key.kind != Kind::Pod || self.surplus(snapshot) == 0 {
+            return Vec::new();
         }
+        let oldest = snapshot.finished_pods().get_min().map(|(_, key)| key);
+        let pods = oldest.into_iter().chain([&change.key]);
+        pods.map(|pod| key_of(share_of(pod))).collect()
     }
 
-    fn reconcile(&self, snapshot: &Snapshot, _key: &Key, now: Time) -> Plan {
-        let count = self.surplus(snapshot).min(PLAN_OBJECTS_MAX);
+    fn reconcile(&self, snapshot: &Snapshot, key: &Key, now: Time) -> Plan {
+        let share = key.name.parse().ok();
+        let count = self.surplus(snapshot).min(SHARES * PLAN_OBJECTS_MAX);
         let oldest = snapshot.finished_pods().iter().take(count);
-        let pods = oldest.filter_map(|(_, key)| snapshot.find_key::<Pod>(key));
+        let own = oldest.filter(|(_, pod)| Some(share_of(pod)) == share);
+        let pods = own.filter_map(|(_, pod)| snapshot.find_key::<Pod>(pod));
         let gone =
             pods.filter_map(|pod| deletion::begin(&pod.clone().into(), Propagation::Background, None, now));
         Plan {
-            writes: gone.collect(),
+            writes: gone.take(PLAN_OBJECTS_MAX).collect(),
             ..Plan::default()
         }
     }
+}
+
+/// The key for a share. No object has it.
+fn key_of(share: usize) -> Key {
+    Key::new(Kind::Pod, "", share.to_string())
+}
+
+fn share_of(pod: &Key) -> usize {
+    pod.name.bytes().map(usize::from).sum::<usize>() % SHARES
 }
 
 #[cfg(test)]
@@ -92,11 +102,16 @@ mod tests {
                 .expect("applied");
         }
         assert_eq!(fixture.snapshot().finished_pods().len(), 1_000);
-        while let [key] = &controller.keys(&fixture.snapshot())[..] {
-            let plan = controller.reconcile(&fixture.snapshot(), key, fixture.now());
-            assert!((1..=PLAN_OBJECTS_MAX).contains(&plan.writes.len()));
-            fixture.execute(plan.writes).expect("applied");
+        // With one plan at a time, finished pods piled up under load until the memory was full.
+        let snapshot = fixture.snapshot();
+        for key in controller.keys(&snapshot) {
+            let plan = controller.reconcile(&snapshot, &key, fixture.now());
+            assert!(plan.writes.len() <= PLAN_OBJECTS_MAX);
+            fixture
+                .execute(plan.writes)
+                .expect("plans of one round do not conflict");
         }
+        assert_eq!(controller.keys(&fixture.snapshot()), []);
         let left = fixture.pods();
         assert_eq!(left.len(), 100);
         assert_eq!(left[0].metadata().name, "p900", "the oldest went first");

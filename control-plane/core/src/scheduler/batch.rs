@@ -13,6 +13,7 @@ use super::filters::{self, Objection};
 use super::group::{Fit, Group};
 use super::node_info::{self, NodeInfo};
 use super::pod_requirements::PodRequirements;
+use super::portions::Portion;
 use super::preassigned;
 use super::preemption::{self, Victims};
 use super::preemption_preview::PreemptionPreview;
@@ -35,6 +36,8 @@ pub(super) struct Batch<'a> {
     groups: Vec<Group<'a>>,
     /// The pod that was tried last, and its group.
     latest: Option<(&'a Pod, usize)>,
+    /// The portion that the pod before belongs to.
+    portion: Option<Portion<'a>>,
     owners: Owners<'a>,
     /// The pods that the batch has assigned, in this order.
     placed: Vec<Placed<'a>>,
@@ -51,6 +54,7 @@ impl<'a> Batch<'a> {
             node_infos: node_info::all(snapshot),
             groups: Vec::new(),
             latest: None,
+            portion: None,
             owners: Owners::default(),
             placed: Vec::new(),
             anti_affinity: AntiAffinity::new(snapshot),
@@ -77,7 +81,7 @@ impl<'a> Batch<'a> {
         let best = if self.groups[group].is_known_unschedulable(self.placed.len()) {
             None
         } else {
-            self.best_node(group, pod)
+            self.node_for(group, pod)
         };
         let Some(best) = best else {
             return self.preempt_for(group, pod, nominated);
@@ -152,6 +156,20 @@ impl<'a> Batch<'a> {
         group
     }
 
+    /// The node of the pod before, if both belong to a portion; otherwise the best one.
+    fn node_for(&mut self, number: usize, pod: &'a Pod) -> Option<usize> {
+        if let Some(portion) = &mut self.portion
+            && let Some(node_index) = portion.take(pod, (number, &self.groups[number]), &self.node_infos)
+        {
+            return Some(node_index);
+        }
+        let best = self.best_node(number, pod)?;
+        let group = &self.groups[number];
+        let fit = group.fits.partition_point(|fit| fit.node_index < best);
+        self.portion = Portion::begin(self.snapshot, pod, (number, group), fit, self.placed.len());
+        Some(best)
+    }
+
     /// The node with the best score. A hash decides between equal scores, so that equal nodes get pods in turn.
     fn best_node(&mut self, group: usize, pod: &'a Pod) -> Option<usize> {
         let owner = self.spread_by(pod);
@@ -160,8 +178,7 @@ impl<'a> Batch<'a> {
         let hash = hash(&pod.metadata().uid);
         let (before, after) = group.fits.split_at(start(group, hash));
         // False for nearly all pods, and checked for a hundred nodes per pod.
-        let depends_on_others =
-            group.topology_counts.is_some() || !group.requirements.kept_away_by.is_empty();
+        let depends_on_others = group.depends_on_others();
         // With affinity or spread rules, perhaps only one node is suitable, so all are searched.
         let mut candidates_left = if group.topology_counts.is_some() {
             usize::MAX

@@ -15,7 +15,7 @@ use crate::state::Snapshot;
 /// Pods with equal requirements.
 pub(super) struct Group<'a> {
     pub(super) requirements: PodRequirements<'a>,
-    /// The nodes that can only be ruled out by a lack of room or by other pods.
+    /// The nodes that can only be ruled out by a lack of room or by other pods, in the order of their indexes.
     pub(super) fits: Vec<Fit>,
     /// Why the other nodes are not suitable, and how many for each reason.
     pub(super) objections: BTreeMap<Objection, usize>,
@@ -94,6 +94,11 @@ impl<'a> Group<'a> {
             unschedulable: None,
             preemption_is_futile: false,
         }
+    }
+
+    /// Whether other pods can rule a node out, by this group's affinity and spread rules or by their anti-affinity.
+    pub(super) fn depends_on_others(&self) -> bool {
+        self.topology_counts.is_some() || !self.requirements.kept_away_by.is_empty()
     }
 
     /// Whether it is known that no node is suitable, after the batch has assigned this many pods. Room only shrinks

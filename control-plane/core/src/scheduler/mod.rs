@@ -21,6 +21,7 @@ mod group;
 mod node_info;
 mod pod_plans;
 mod pod_requirements;
+mod portions;
 mod preassigned;
 mod preemption;
 mod preemption_preview;
@@ -55,19 +56,17 @@ pub const BATCH_PLANS_MAX: usize = 1_000;
 /// Pods are tried by priority, then by age. A pod that is gone, has a node, has finished, is being deleted, has scheduling
 /// gates or another scheduler's name gets an empty plan.
 pub fn schedule(snapshot: &Snapshot, keys: &[Key], now: Time) -> Vec<(Key, Plan)> {
-    let candidates = candidates::sorted_candidates(snapshot, keys);
+    let mut candidates = candidates::Candidates::new(snapshot, keys);
     // Reading all nodes costs time, so it is left out when no key stands for a pod that needs one.
-    let mut batch = (!candidates.is_empty()).then(|| batch::Batch::new(snapshot, now));
+    let mut batch = None;
     let mut plans: Vec<(Key, Plan)> = Vec::with_capacity(keys.len());
     let mut is_answered = vec![false; keys.len()];
     // When to handle each key again.
     let mut requeue_at = vec![None; keys.len()];
-    for candidate in candidates {
-        let batch = batch.as_mut().filter(|_| plans.len() < BATCH_PLANS_MAX);
-        let Some(batch) = batch else {
-            requeue_at[candidate.asked_by] = Some(now);
-            continue;
-        };
+    while plans.len() < BATCH_PLANS_MAX
+        && let Some(candidate) = candidates.next()
+    {
+        let batch = batch.get_or_insert_with(|| batch::Batch::new(snapshot, now));
         let plan = batch.place(candidate.pod);
         if !plan.is_empty() {
             is_answered[candidate.asked_by] = true;
@@ -76,6 +75,9 @@ pub fn schedule(snapshot: &Snapshot, keys: &[Key], now: Time) -> Vec<(Key, Plan)
             let earliest = &mut requeue_at[candidate.asked_by];
             *earliest = Some(earliest.map_or(at, |earlier: Time| earlier.min(at)));
         }
+    }
+    for number in candidates.keys_left() {
+        requeue_at[number] = Some(now);
     }
     for (number, key) in keys.iter().enumerate() {
         if requeue_at[number].is_some() || !is_answered[number] {
@@ -96,6 +98,8 @@ pub(crate) fn has_node_for(snapshot: &Snapshot, pod: &Pod, now: Time) -> bool {
     writes.any(|write| matches!(write, Write::Bind { .. }))
 }
 
+#[cfg(test)]
+mod portions_tests;
 #[cfg(test)]
 mod preassigned_tests;
 #[cfg(test)]

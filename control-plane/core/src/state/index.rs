@@ -16,6 +16,7 @@ use super::occupancy::Occupancy;
 use super::open_pod::OpenPod;
 use super::placement::PlacementIndex;
 use super::protected_pods::ProtectedPodsByBudget;
+use super::unassigned_pods::UnassignedPods;
 use crate::kinds::bindings::{RoleHolder, role_holders};
 use crate::kinds::{self, job, pod};
 
@@ -49,7 +50,7 @@ pub(super) struct Index {
     /// (an owner, object that names it in its ownerReferences)
     pub(super) dependents: OrdSet<(Uid, Key)>,
     /// Pods without a node that have not finished.
-    pub(super) unassigned: OrdSet<Key>,
+    pub(super) unassigned: UnassignedPods,
     /// Pods by controller, without those that it no longer needs: succeeded, counted and not being deleted. Has the
     /// pods themselves, not only keys, because controllers read them with every decision.
     pub(super) open_pods: OrdMap<Uid, ObjectMap<OpenPod>>,
@@ -94,7 +95,7 @@ impl Index {
         if old.is_some() || new.is_some() {
             self.update_control(key, old, new);
             let (old, new) = (old.map(AsRef::as_ref), new.map(AsRef::as_ref));
-            self.update_unassigned(key, old, new);
+            self.unassigned.update(key, old, new);
             self.update_claim_users(key, old, new);
             self.occupancy.update(key, old, new);
             self.update_finished(key, old, new);
@@ -224,15 +225,6 @@ impl Index {
         }
         for claim in new.into_iter().flat_map(pod::claims_named_by) {
             self.claim_users.insert((claim, key.clone()));
-        }
-    }
-
-    fn update_unassigned(&mut self, key: &Key, old: Option<&Pod>, new: Option<&Pod>) {
-        let is_unassigned = |pod: &Pod| pod::spec(pod).node_name.is_empty() && !pod::is_finished(pod);
-        match (old.is_some_and(is_unassigned), new.is_some_and(is_unassigned)) {
-            (false, true) => drop(self.unassigned.insert(key.clone())),
-            (true, false) => drop(self.unassigned.remove(key)),
-            _ => {}
         }
     }
 }

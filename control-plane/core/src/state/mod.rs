@@ -23,6 +23,7 @@ mod requests;
 mod requests_tests;
 mod resource_amounts;
 mod snapshot;
+mod unassigned_pods;
 mod write;
 
 pub use codec::{ENTRY_FORMAT, UnreadableCommand, UnreadableEntry};

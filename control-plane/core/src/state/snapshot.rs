@@ -280,9 +280,14 @@ impl Snapshot {
         pods.filter_map(|key| self.find_key(key))
     }
 
-    /// The pods that have no node and have not finished.
+    /// The pods that have no node and have not finished: by priority, then age, then name.
     pub fn unassigned_pods(&self) -> impl Iterator<Item = &Arc<Pod>> {
-        self.index.unassigned.iter().filter_map(|key| self.find_key(key))
+        self.index.unassigned.keys().filter_map(|key| self.find_key(key))
+    }
+
+    /// How many of them the scheduler has not tried yet.
+    pub(crate) fn count_untried_pods(&self) -> usize {
+        self.index.unassigned.count_untried()
     }
 
     /// The creation times and keys of finished pods that are not being deleted, oldest first.

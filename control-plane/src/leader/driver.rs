@@ -201,12 +201,12 @@ impl Driver {
                 self.queue.settled(&item, requeue_at);
                 continue;
             }
-            let end = execute(self.replica.clone(), self.host.clone(), controller.name(), plan);
+            let (replica, host) = (self.replica.clone(), self.host.clone());
             self.in_flight.push(Box::pin(async move {
                 FinishedWork::Controlled {
                     item,
                     requeue_at,
-                    end: end.await,
+                    end: execute(&replica, &host, controller.name(), plan).await,
                 }
             }));
         }
@@ -224,20 +224,23 @@ impl Driver {
             return;
         }
         let keys: Vec<Key> = items.iter().map(|item| item.key.clone()).collect();
-        let (replica, host) = (&self.replica, &self.host);
-        let plans = scheduler::schedule(snapshot, &keys, now)
-            .into_iter()
-            .map(|(key, plan)| {
-                let requeue_at = plan.requeue_at;
-                let end = execute(replica.clone(), host.clone(), scheduler::NAME, plan);
-                async move { (key, requeue_at, end.await) }
-            });
-        let plans = join_all(plans);
+        let plans = scheduler::schedule(snapshot, &keys, now);
+        let (replica, host) = (self.replica.clone(), self.host.clone());
         self.scheduling = true;
         self.in_flight.push(Box::pin(async move {
+            // A key without a plan is settled. Under load, that is about half of them.
+            let plans = plans.into_iter().filter(|(_, plan)| *plan != Plan::default());
+            let ends = plans.map(async |(key, plan)| {
+                let requeue_at = plan.requeue_at;
+                (
+                    key,
+                    requeue_at,
+                    execute(&replica, &host, scheduler::NAME, plan).await,
+                )
+            });
             FinishedWork::Scheduled {
                 items,
-                ends: plans.await,
+                ends: join_all(ends).await,
             }
         }));
     }

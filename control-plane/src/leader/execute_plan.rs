@@ -23,12 +23,12 @@ pub(super) enum PlanError {
 
 /// Proposes a plan as one transaction. Records its notes after it was applied.
 pub(super) async fn execute(
-    replica: Replica,
-    host: Host,
+    replica: &Replica,
+    host: &Host,
     component: &'static str,
     mut plan: Plan,
 ) -> PlanResult {
-    complete(&mut plan, &replica, &host);
+    complete(&mut plan, replica, host);
     let version = if plan.writes.is_empty() {
         None
     } else {
@@ -42,7 +42,7 @@ pub(super) async fn execute(
         }
     };
     if !plan.notes.is_empty() {
-        bosun_host::spawn(record(replica, component, plan.notes));
+        bosun_host::spawn(record(replica.clone(), component, plan.notes));
     }
     Ok(version)
 }

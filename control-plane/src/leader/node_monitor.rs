@@ -143,10 +143,18 @@ impl<'a> NodeMonitor<'a> {
         }
     }
 
+    /// False if no Node has changed since the last sweep. Then there is no need to read thousands of them.
+    fn may_have_changed_nodes(&self, snapshot: &Snapshot) -> bool {
+        match snapshot.history().since(self.swept) {
+            Ok(mut changes) => changes.any(|change| change.key.kind == Kind::Node),
+            Err(_too_old) => true,
+        }
+    }
+
     /// Records changed states, and updates lost nodes whose pods have changed since.
     async fn write(&mut self, contact: Instant) {
         let snapshot = self.replica.snapshot();
-        if snapshot.version() != self.swept {
+        if self.may_have_changed_nodes(&snapshot) {
             self.liveness.correct_records(|node| {
                 !node_lifecycle::is_record_outdated(&snapshot, node, NodeHealth::Reachable)
             });
@@ -198,13 +206,7 @@ impl<'a> NodeMonitor<'a> {
         }
         let snapshot = self.replica.snapshot();
         for plan in node_lifecycle::plans(&snapshot, node, standing, self.replica.now()) {
-            let end = execute(
-                self.replica.clone(),
-                self.host.clone(),
-                node_lifecycle::NAME,
-                plan,
-            )
-            .await;
+            let end = execute(self.replica, self.host, node_lifecycle::NAME, plan).await;
             if let Err(refused) = end {
                 // A lost node stays given up, because the plan may have been applied nevertheless.
                 tracing::debug!(node, ?refused, "decided again");

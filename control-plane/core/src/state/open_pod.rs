@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bosun_proto::core_v1::Pod;
+use bosun_proto::{Resource, SharedTexts};
 
 use crate::kinds::job::retained_pods;
 use crate::kinds::pod;
@@ -14,6 +15,8 @@ use crate::kinds::pod;
 #[derive(Clone, Debug)]
 pub(crate) struct OpenPod {
     pub(crate) pod: Arc<Pod>,
+    /// Pods that were created together share them in memory.
+    pub(crate) labels: SharedTexts,
     /// See [`pod::is_active`].
     pub(crate) is_active: bool,
     /// See [`pod::is_ready`].
@@ -26,6 +29,7 @@ impl OpenPod {
     pub(super) fn new(pod: &Arc<Pod>) -> Self {
         Self {
             pod: Arc::clone(pod),
+            labels: pod.metadata().labels.clone(),
             is_active: pod::is_active(pod),
             is_ready: pod::is_ready(pod),
             is_retained: retained_pods::is_retained(pod),

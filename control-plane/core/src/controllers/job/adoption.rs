@@ -32,13 +32,12 @@ pub(super) fn plan<'a>(context: &JobContext<'a>) -> Plan {
         }
         fitting.is_some_and(|fitting| fitting.is_same(labels))
     };
-    let released = context
-        .open
-        .iter()
+    let released = snapshot
+        .open_pod_entries(&metadata.uid)
         // While the Job is being deleted, the propagation policy decides about its pods.
         .filter(|_| metadata.deletion_timestamp.is_none())
-        .filter(|pod| !fits(&pod.metadata().labels))
-        .map(|pod| release(job, pod));
+        .filter(|open| !fits(&open.labels))
+        .map(|open| release(job, &open.pod));
     let takes = metadata.deletion_timestamp.is_none() && job::outcome_of(job).is_none();
     let mut adopted = snapshot
         .uncontrolled_pods(&metadata.namespace)

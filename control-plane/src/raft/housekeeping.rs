@@ -22,11 +22,25 @@ use super::types::{LogId, MetricsWatch, Types};
 /// How often the size of the log is checked.
 const INTERVAL: Duration = Duration::from_millis(500);
 
+/// The log may grow to this many times the size of the last snapshot, and to this many times its usual limit. Otherwise a large
+/// state would be written again for each small part of it that has changed. Source: the raft dissertation, section 5.1.2.
+const GROWTH_MAX: u64 = 4;
+
 /// After how much log a snapshot is due.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SnapshotDue {
     pub(super) entries: u64,
     pub(super) bytes: u64,
+}
+
+impl SnapshotDue {
+    /// After how many bytes of log the next snapshot is due, if the last one has this size.
+    fn bytes_after(self, snapshot_bytes: u64) -> u64 {
+        snapshot_bytes
+            .min(self.bytes)
+            .saturating_mul(GROWTH_MAX)
+            .max(self.bytes)
+    }
 }
 
 /// The log and snapshots to maintain.
@@ -46,6 +60,7 @@ impl Housekeeping {
         let mut purged_for: Option<LogId> = None;
         // The keys of the snapshots; `None` if they cannot be read.
         let mut kept = Some(StoredKeys::default());
+        let mut snapshot_bytes = 0;
         let mut renewal = Renewal::default();
         loop {
             let (applied, snapshot, encryptor) = {
@@ -59,7 +74,10 @@ impl Housekeeping {
             if snapshot.is_some() && (purged_for != snapshot || kept.is_none()) {
                 purged_for = snapshot;
                 kept = match self.purge().await {
-                    Ok(found) => Some(found),
+                    Ok((found, bytes)) => {
+                        snapshot_bytes = bytes;
+                        Some(found)
+                    }
                     Err(error) => {
                         if kept.is_some() {
                             tracing::warn!(%error, "cannot list the snapshots; the log is kept longer");
@@ -74,7 +92,7 @@ impl Housekeeping {
             };
             // The same state is not asked for twice, should a snapshot fail or take long.
             let covered = asked_at.max(snapshot);
-            if applied > covered && (is_outdated || self.is_due(applied, covered)) {
+            if applied > covered && (is_outdated || self.is_due(applied, covered, snapshot_bytes)) {
                 asked_at = applied;
                 if self.raft.trigger().snapshot().await.is_err() {
                     return;
@@ -87,27 +105,29 @@ impl Housekeeping {
         }
     }
 
-    fn is_due(&self, applied: Option<LogId>, covered: Option<LogId>) -> bool {
+    fn is_due(&self, applied: Option<LogId>, covered: Option<LogId>, snapshot_bytes: u64) -> bool {
         let next = |log_id: Option<LogId>| log_id.map_or(0, |log_id| log_id.index + 1);
         let entries = next(applied).saturating_sub(next(covered));
-        entries >= self.due.entries || self.log.bytes_from(next(covered)) >= self.due.bytes
+        let bytes = self.due.bytes_after(snapshot_bytes);
+        entries >= self.due.entries || self.log.bytes_from(next(covered)) >= bytes
     }
 
-    /// Cuts the log before the snapshots that are kept, and returns with which keys they are encrypted.
-    async fn purge(&self) -> io::Result<StoredKeys> {
+    /// Cuts the log before the snapshots that are kept. Returns with which keys they are encrypted, and the size of the newest one.
+    async fn purge(&self) -> io::Result<(StoredKeys, u64)> {
         let snapshots = self.snapshots.clone();
         let look = move || {
-            Ok::<_, io::Error>(StoredKeys {
+            let kept = StoredKeys {
                 numbers: snapshots.data_keys()?,
                 covered: snapshots.second_newest_index()?,
-            })
+            };
+            Ok::<_, io::Error>((kept, snapshots.newest_bytes()?))
         };
-        let kept = self.host.workers.run("snapshot-list", look).await??;
+        let (kept, bytes) = self.host.workers.run("snapshot-list", look).await??;
         if let Some(index) = kept.covered {
             // An error means that the library has stopped.
             drop(self.raft.trigger().purge_log(index).await);
         }
-        Ok(kept)
+        Ok((kept, bytes))
     }
 
     /// Brings log and snapshots to the data key that is in use. Returns whether a snapshot is needed for that. `stored` has the
@@ -136,5 +156,20 @@ impl Housekeeping {
                 false
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn snapshots_of_a_large_state_are_rarer_but_the_log_stays_bounded() {
+        let due = SnapshotDue {
+            entries: 0,
+            bytes: 64,
+        };
+        let after = [0, 16, 30, 64, u64::MAX].map(|snapshot_bytes| due.bytes_after(snapshot_bytes));
+        assert_eq!(after, [64, 64, 120, 256, 256]);
     }
 }

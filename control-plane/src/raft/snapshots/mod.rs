@@ -116,6 +116,17 @@ impl Snapshots {
         Ok(second.and_then(|index| index.parse().ok()))
     }
 
+    /// The size of the newest snapshot; 0 if there is none.
+    pub(super) fn newest_bytes(&self) -> io::Result<u64> {
+        match self.names()?.last() {
+            Some(name) => self
+                .disk
+                .open(&self.directory.join(name), OpenMode::Read)?
+                .length(),
+            None => Ok(0),
+        }
+    }
+
     /// The data keys with which the snapshots are encrypted; 0 stands for plain text.
     pub(super) fn data_keys(&self) -> io::Result<BTreeSet<u64>> {
         let names = self.names()?;

@@ -9,26 +9,30 @@ use tonic::body::Body;
 
 use crate::api::protocol::Protocol;
 
-/// The same body, but ended with the status of `over` as soon as that completes.
+/// The same body, but ended with the status of `over` as soon as that completes, and with that of `broken` if the body fails. Without a
+/// status, clients would take this server for broken.
 pub(super) fn end_when(
     protocol: Protocol,
     body: Body,
     over: impl Future<Output = Status> + Send + 'static,
+    broken: fn(&Status) -> Status,
 ) -> Body {
     let state = Some((BodyStream::new(body), Box::pin(over)));
     let frames = stream::unfold(state, move |state| async move {
         let (mut frames, mut over) = state?;
-        tokio::select! {
-            frame = frames.next() => frame.map(|frame| (frame, Some((frames, over)))),
-            status = &mut over => {
-                let end = match protocol {
-                    Protocol::Grpc => Ok(Frame::trailers(trailers(&status))),
-                    // Plain HTTP has no other way to say that the body is incomplete.
-                    Protocol::Rest => Err(status),
-                };
-                Some((end, None))
-            }
-        }
+        let status = tokio::select! {
+            frame = frames.next() => match frame? {
+                Ok(frame) => return Some((Ok(frame), Some((frames, over)))),
+                Err(error) => broken(&error),
+            },
+            status = &mut over => status,
+        };
+        let end = match protocol {
+            Protocol::Grpc => Ok(Frame::trailers(trailers(&status))),
+            // Plain HTTP has no other way to say that the body is incomplete.
+            Protocol::Rest => Err(status),
+        };
+        Some((end, None))
     });
     Body::new(StreamBody::new(frames))
 }

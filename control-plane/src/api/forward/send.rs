@@ -3,6 +3,7 @@
 use bosun_client::innermost_cause;
 use bosun_core::refusal::Refusal;
 use http::{HeaderValue, Response};
+use tonic::Status;
 use tonic::body::Body;
 use tower::ServiceExt;
 
@@ -82,7 +83,13 @@ impl Forwarder {
                     forwarder.leader_changed(node_id, term).await;
                     status_of(Refusal::NotLed("the lead has changed: ask again".into()))
                 };
-                response.map(|body| end_when(protocol, body, over))
+                let broken = |error: &Status| {
+                    let why = innermost_cause(error);
+                    status_of(Refusal::Unavailable(format!(
+                        "the connection to the leader was lost: {why}"
+                    )))
+                };
+                response.map(|body| end_when(protocol, body, over, broken))
             }
         })
     }

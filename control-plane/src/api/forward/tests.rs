@@ -249,6 +249,21 @@ async fn a_lead_lost_meanwhile_leaves_a_change_undecided_and_ends_streams() {
     assert_eq!(read(session).await.1, Code::Unavailable);
 }
 
+/// Agents took the broken stream for the death of their own server. All of them connected to another one.
+#[tokio::test(start_paused = true)]
+async fn a_session_whose_leader_breaks_off_ends_with_a_status() {
+    let network = Arc::new(Pipes::default());
+    let here = peer(&network, 1, Some(2), good);
+    peer(&network, 2, Some(2), || {
+        let frames = stream::once(async {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            Err::<Frame<Bytes>, _>(Status::internal("broken"))
+        });
+        async { Response::new(Body::new(StreamBody::new(frames))) }.boxed()
+    });
+    assert_eq!(read(here.ask(SESSION).await).await.1, Code::Unavailable);
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_write_whose_leader_died_is_repeated_at_the_next_under_the_same_id() {
     let network = Arc::new(Pipes::default());

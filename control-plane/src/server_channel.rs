@@ -17,10 +17,12 @@ pub(crate) fn open(network: &Arc<dyn Network>, address: &str) -> Result<Channel,
 
 /// The same for messages that must not wait behind those of thousands of clients.
 pub(crate) fn open_urgently(network: &Arc<dyn Network>, address: &str) -> Result<Channel, AddressError> {
-    open(
-        &(Arc::new(Urgent(Arc::clone(network))) as Arc<dyn Network>),
-        address,
-    )
+    open(&urgent(network), address)
+}
+
+/// The same network, but other servers serve its connections before those of clients.
+pub(crate) fn urgent(network: &Arc<dyn Network>) -> Arc<dyn Network> {
+    Arc::new(Urgent(Arc::clone(network)))
 }
 
 struct Urgent(Arc<dyn Network>);

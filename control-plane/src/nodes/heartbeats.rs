@@ -52,33 +52,36 @@ impl Heartbeats {
         request: Request<Streaming<HeartbeatRequest>>,
     ) -> Result<BoxStream<'static, Result<HeartbeatResponse, Status>>, Status> {
         let caller = caller_of(&request)?;
-        AgentCaller::of_caller(caller)?;
-        let state = (Arc::clone(self), caller.to_header(), request.into_inner());
+        let sender = (AgentCaller::of_caller(caller)?, caller.to_header());
+        let state = (Arc::clone(self), sender, request.into_inner());
         let answers = stream::unfold(Some(state), |state| async move {
-            let (this, caller, mut heartbeats) = state?;
+            let (this, sender, mut heartbeats) = state?;
             let answer = match heartbeats.message().await {
-                Ok(Some(heartbeat)) => this.answer(&caller, heartbeat).await,
+                Ok(Some(heartbeat)) => this.answer(&sender.0, &sender.1, heartbeat).await,
                 Ok(None) => return None,
                 Err(status) => Err(status),
             };
-            let rest = answer.is_ok().then_some((this, caller, heartbeats));
+            let rest = answer.is_ok().then_some((this, sender, heartbeats));
             Some((answer, rest))
         });
         Ok(answers.boxed())
     }
 
-    /// `caller` is who sends the heartbeat, as in the header of forwarded requests.
+    /// `agent_caller` is who has opened the stream, and `caller` the same as in the header of forwarded requests.
     async fn answer(
         &self,
+        agent_caller: &AgentCaller,
         caller: &HeaderValue,
         heartbeat: HeartbeatRequest,
     ) -> Result<HeartbeatResponse, Status> {
-        // Each time, because the agent's Node may have been deleted.
-        check_sender(&self.replica.snapshot(), caller, &heartbeat)?;
         let leads = self.replica.leadership().borrow().leader;
         if leads {
+            // Each time, because the agent's Node may have been deleted.
+            check_sender(&self.replica.snapshot(), caller, &heartbeat)?;
             return self.record_one(heartbeat);
         }
+        // The leader looks whether the key still is that of the agent.
+        agent_caller.check(&self.replica.snapshot(), &heartbeat)?;
         let answer = self.relay.send(caller, heartbeat).await?;
         answer.ok_or_else(session_over)
     }
@@ -119,7 +122,6 @@ impl Heartbeats {
         let mut heartbeats = Vec::with_capacity(bundle.heartbeats.len());
         for (place, RelayedHeartbeat { caller, heartbeat }) in (0..).zip(bundle.heartbeats) {
             let heartbeat = heartbeat.unwrap_or_default();
-            // The other server has looked, too, but this one may have heard of a deletion before it.
             let is_allowed = HeaderValue::try_from(caller)
                 .is_ok_and(|caller| check_sender(&snapshot, &caller, &heartbeat).is_ok());
             if is_allowed {

@@ -4,6 +4,7 @@
     reason = "this module is the edge that the bans point to"
 )]
 
+mod accepted_socket;
 mod disk;
 mod local_socket;
 mod network;

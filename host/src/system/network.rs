@@ -9,6 +9,7 @@ use async_trait::async_trait;
 use rustix::net::sockopt;
 use tokio::net::{TcpListener, TcpStream, lookup_host};
 
+use super::accepted_socket::AcceptedSocket;
 use super::socket_owner::OwnUser;
 use super::{local_socket, pod_source, raise_open_files_limit};
 use crate::{ByteStream, Connection, Encryption, Listener, LocalListener, Network, Peer};
@@ -135,7 +136,7 @@ impl Listener for SystemListener {
             identity,
             encryption: Encryption::None,
         };
-        Ok(Connection::new(stream, peer))
+        Ok(Connection::new(AcceptedSocket::new(stream), peer))
     }
 
     fn address(&self) -> SocketAddr {

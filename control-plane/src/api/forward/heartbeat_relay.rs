@@ -1,4 +1,4 @@
-//! Passes heartbeats on to the leader, in bundles and on a connection of their own.
+//! Passes heartbeats on to the leader, in bundles and on an urgent connection of their own.
 //!
 //! Thousands of agents send two heartbeats a second each. A call for each would keep the leader busy, and on a connection with other
 //! requests they would wait behind those. An agent gets its answer only after the leader has answered the bundle.
@@ -21,6 +21,7 @@ use tonic::{Code, Status};
 
 use super::{Destination, Forwarder};
 use crate::raft::{Leadership, NodeId};
+use crate::server_channel;
 
 /// How long the first heartbeat of a bundle waits for others. Agents allow their servers much more time than that.
 const BUNDLE_PAUSE: Duration = Duration::from_millis(20);
@@ -59,8 +60,12 @@ type HeartbeatResult = Result<Option<HeartbeatResponse>, Status>;
 impl HeartbeatRelay {
     /// A relay for the server with this number.
     pub(crate) fn new(node_id: NodeId, leadership: watch::Receiver<Leadership>, host: &Host) -> Self {
+        let host = Host {
+            network: server_channel::urgent(&host.network),
+            ..host.clone()
+        };
         Self {
-            forwarder: Forwarder::new(node_id, leadership, host),
+            forwarder: Forwarder::new(node_id, leadership, &host),
             waiting: Arc::default(),
         }
     }

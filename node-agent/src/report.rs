@@ -21,6 +21,10 @@ const EVENTS_WAITING_MAX: usize = 1000;
 /// How long a change waits for others before it is sent, unless it is the end of a pod. A pod that starts and ends
 /// within this time is reported once.
 const LINGER: Duration = Duration::from_millis(5);
+/// A change also waits this many times as long as the servers took for the last report. So busy servers get fewer reports.
+const LINGER_PER_ANSWER: u32 = 4;
+/// The longest such time.
+const LINGER_MAX: Duration = Duration::from_millis(500);
 /// How long a server may take to store a report.
 const ANSWER_MAX: Duration = Duration::from_secs(10);
 /// The pause after a failed report. It doubles each time.
@@ -111,8 +115,9 @@ impl Outbox {
         }
     }
 
-    /// Waits until a report is due.
-    async fn wait_until_due(&self) {
+    /// Waits until a report is due. The servers have answered the last one after `answer_time`.
+    async fn wait_until_due(&self, answer_time: Duration) {
+        let linger = (answer_time * LINGER_PER_ANSWER).clamp(LINGER, LINGER_MAX);
         loop {
             let (since, urgent) = {
                 let waiting = self.waiting();
@@ -122,7 +127,7 @@ impl Outbox {
                 None => self.changed.notified().await,
                 Some(_) if urgent => return,
                 Some(since) => tokio::select! {
-                    () = sleep_until(since + LINGER) => return,
+                    () = sleep_until(since + linger) => return,
                     () = self.changed.notified() => {}
                 },
             }
@@ -201,8 +206,9 @@ pub(crate) async fn report(
     acknowledged: mpsc::Sender<Acknowledged>,
 ) {
     let mut pause = PAUSE_FIRST;
+    let mut answer_time = Duration::ZERO;
     loop {
-        outbox.wait_until_due().await;
+        outbox.wait_until_due(answer_time).await;
         let Some(session) = next_session(&mut sessions).await else {
             return;
         };
@@ -219,10 +225,11 @@ pub(crate) async fn report(
             volumes: batch.volumes.values().cloned().collect(),
         };
         let mut client = session.client.clone();
+        let sent_at = Instant::now();
         let failure = tokio::select! {
             answer = timeout(ANSWER_MAX, client.report(request)) => match answer {
                 Ok(Ok(answer)) => {
-                    pause = PAUSE_FIRST;
+                    (pause, answer_time) = (PAUSE_FIRST, sent_at.elapsed());
                     let done = acknowledgement(&batch, answer.into_inner().unknown_uids);
                     if acknowledged.send(done).await.is_err() {
                         return;
@@ -278,19 +285,30 @@ mod tests {
         let begun = Instant::now();
         outbox.put("a".into(), report("Running", false));
         outbox.put("b".into(), report("Running", false));
-        outbox.wait_until_due().await;
+        outbox.wait_until_due(Duration::ZERO).await;
         assert_eq!(begun.elapsed(), LINGER);
         outbox.put("a".into(), report("Succeeded", true));
         let begun = Instant::now();
-        outbox.wait_until_due().await;
+        outbox.wait_until_due(Duration::ZERO).await;
         assert_eq!(begun.elapsed(), Duration::ZERO);
         assert_eq!(names(&outbox.take()), ["Succeeded", "Running"]);
         assert!(
-            timeout(Duration::from_secs(9), outbox.wait_until_due())
+            timeout(Duration::from_secs(9), outbox.wait_until_due(Duration::ZERO))
                 .await
                 .is_err(),
             "nothing is left"
         );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn news_waits_longer_for_busy_servers_but_an_end_does_not() {
+        for (answer_time, stopped, expected) in [(50, false, 200), (9_000, false, 500), (200, true, 0)] {
+            let outbox = Outbox::default();
+            outbox.put("a".into(), report("", stopped));
+            let begun = Instant::now();
+            outbox.wait_until_due(Duration::from_millis(answer_time)).await;
+            assert_eq!(begun.elapsed().as_millis(), expected);
+        }
     }
 
     #[tokio::test(start_paused = true)]
@@ -301,7 +319,7 @@ mod tests {
         let batch = outbox.take();
         outbox.put("a".into(), report("Running", false));
         outbox.put_back(batch);
-        outbox.wait_until_due().await;
+        outbox.wait_until_due(Duration::ZERO).await;
         assert_eq!(names(&outbox.take()), ["Running", "Pending"]);
     }
 
@@ -315,7 +333,7 @@ mod tests {
             }]
         };
         outbox.put_conditions(saying("True"));
-        outbox.wait_until_due().await;
+        outbox.wait_until_due(Duration::ZERO).await;
         let batch = outbox.take();
         assert_eq!(batch.conditions, saying("True"));
         outbox.put_conditions(saying("False"));
@@ -336,7 +354,7 @@ mod tests {
         let first = outbox.take();
         assert_eq!((first.pods.len(), first.events.len()), (PODS_MAX, EVENTS_MAX));
         let begun = Instant::now();
-        outbox.wait_until_due().await;
+        outbox.wait_until_due(Duration::ZERO).await;
         assert_eq!(begun.elapsed(), Duration::ZERO);
         assert_eq!(outbox.take().pods.len(), 7);
         assert_eq!(outbox.waiting().events.len(), EVENTS_WAITING_MAX - 2 * EVENTS_MAX);

@@ -41,7 +41,9 @@ use crate::cluster::startup;
 use crate::config::{Config, ServerError};
 use crate::job_records::{JobRecords, JobRecordsService};
 use crate::leader;
-use crate::nodes::{Heartbeats, LogRelays, NodeAgentsService, NodeChanges, PodKeys, Rendezvous, Sessions};
+use crate::nodes::{
+    Heartbeats, JoinQueue, LogRelays, NodeAgentsService, NodeChanges, PodKeys, Rendezvous, Sessions,
+};
 use crate::raft::RaftSettings;
 use crate::replica::Replica;
 use crate::retained_logs::{PeerServers, RetainedLogsService};
@@ -356,6 +358,7 @@ async fn routes(
         replica: replica.clone(),
         registration: Registration::new(replica.clone(), host.clone()),
         sessions: sessions.clone(),
+        join_queue: JoinQueue::new(),
         node_changes: NodeChanges::start(replica.subscribe()),
         heartbeats: Arc::clone(&heartbeats),
         log_relays,

@@ -28,6 +28,7 @@ use self::lease_check::shared_lease;
 use crate::api_forwarder::ApiForwarder;
 use crate::container_tasks::{ContainerTasks, TaskResult};
 use crate::heartbeat::HeartbeatSender;
+use crate::join_attempts::JoinAttempts;
 use crate::known_servers::KnownServers;
 use crate::leaderless::extend_without_leader;
 use crate::lease::{FencingState, Lease};
@@ -123,7 +124,7 @@ pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(
         fencing: FencingState::default(),
         session: 0,
     };
-    let name = config.node_name;
+    let (name, attempts) = (config.node_name, JoinAttempts::at_start(&agent.pods));
     extend_without_leader(&mut tasks, host.clone(), Arc::clone(&lease), servers.subscribe());
     let heartbeats = HeartbeatSender::new(name.clone(), lease, servers, measured);
     bosun_host::spawn_in(&mut tasks, heartbeats.run(sessions.clone()));
@@ -132,7 +133,7 @@ pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(
     bosun_host::spawn_in(&mut tasks, report(name, outbox, sessions, acknowledged_sender));
     let main_loop = agent.run(inbox, &mut events, task_results, acknowledged, shortages);
     let result = tokio::select! {
-        refused = session_client.run() => refused.map_or(Ok(()), Err),
+        refused = session_client.run(attempts) => refused.map_or(Ok(()), Err),
         () = main_loop => Ok(()),
         () = config.shutdown.cancelled() => Ok(()),
     };

@@ -9,6 +9,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use crate::sync::Pods;
+
 /// The pause after the first failed attempt. It doubles each time.
 const PAUSE_FIRST: Duration = Duration::from_millis(50);
 /// The longest pause. Much shorter than the time after which a silent node counts as not ready, so that a new
@@ -28,6 +30,8 @@ const SPREAD_MAX: Duration = Duration::from_mins(1);
 pub(crate) enum ServerHealth {
     /// It answers. Perhaps it knows no leader.
     Answers,
+    /// It has a leader, but other agents are before this one. They would be with any other server, too.
+    Busy,
     /// It does not answer, or cannot be reached.
     Silent,
 }
@@ -55,14 +59,25 @@ impl JoinAttempts {
         }
     }
 
+    /// The first attempts of an agent that has found these pods. Without any, it has no lease to lose, and gives servers more time: all
+    /// agents of a large cluster may be starting at once.
+    pub(crate) fn at_start(pods: &Pods) -> Self {
+        let factor = if pods.has_recovered() { 1 } else { 2 };
+        Self {
+            connect_timeout: CONNECT_TIMEOUT_FIRST * factor,
+            ..Self::new(Duration::ZERO)
+        }
+    }
+
     /// How long a server may take to accept a connection.
     pub(crate) fn connect_timeout(&self) -> Duration {
         self.connect_timeout
     }
 
-    /// How long a server may take to answer, from the beginning of the connection. It may wait for a leader meanwhile.
+    /// How long a server may take to answer, from the beginning of the connection. It may wait for a leader meanwhile, and the
+    /// leader may let other agents in first.
     pub(crate) fn answer_timeout(&self) -> Duration {
-        self.connect_timeout * 3 / 2
+        self.connect_timeout * 2
     }
 
     /// The longest that the next pause can be, apart from the spread after a session.
@@ -74,6 +89,10 @@ impl JoinAttempts {
     /// another server.
     pub(crate) fn failed(&mut self, server: ServerHealth, begun: Instant, now: Instant) -> bool {
         let since = match server {
+            ServerHealth::Busy => {
+                self.refusing_since = None;
+                return false;
+            }
             ServerHealth::Silent => {
                 if now.duration_since(begun) >= self.connect_timeout {
                     self.connect_timeout = (self.connect_timeout * 2).min(CONNECT_TIMEOUT_MAX);
@@ -108,7 +127,7 @@ fn part(whole: Duration, random: u64) -> Duration {
 
 #[cfg(test)]
 mod tests {
-    use ServerHealth::{Answers, Silent};
+    use ServerHealth::{Answers, Busy, Silent};
 
     use super::*;
 
@@ -135,6 +154,7 @@ mod tests {
             leaves(Answers, 3_000, 4_000),
             "it has waited for a leader in vain"
         );
+        assert!(!leaves(Busy, 5_000, 9_000), "the leader has a queue");
     }
 
     #[test]
@@ -148,13 +168,13 @@ mod tests {
                 attempts.answer_timeout().as_secs(),
             )
         };
-        assert_eq!(timeout_after(millis(3)), (2, 3));
-        assert_eq!(timeout_after(millis(2_000)), (4, 6));
-        assert_eq!(timeout_after(millis(3_000)), (4, 6));
+        assert_eq!(timeout_after(millis(3)), (2, 4));
+        assert_eq!(timeout_after(millis(2_000)), (4, 8));
+        assert_eq!(timeout_after(millis(3_000)), (4, 8));
         for _ in 0..5 {
             timeout_after(millis(24_000));
         }
-        assert_eq!(timeout_after(millis(24_000)), (16, 24));
+        assert_eq!(timeout_after(millis(24_000)), (16, 32));
     }
 
     #[test]

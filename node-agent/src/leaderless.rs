@@ -75,8 +75,8 @@ async fn keep_extending(host: Host, shared_lease: Arc<SharedLease>, servers: wat
             .borrow_and_update()
             .filter(|lease| lease.is_valid_at(shared_lease.now()));
         let wait = running.map(|lease: Lease| {
-            lease
-                .extension_due_at()
+            shared_lease
+                .extension_due_at(lease)
                 .saturating_duration_since(shared_lease.now())
         });
         match wait {

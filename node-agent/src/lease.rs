@@ -5,8 +5,8 @@
 //! also be extended without a leader ([`crate::leaderless`]). All times are of a clock that continues while the
 //! machine is suspended ([`bosun_host::Clock::boot_instant`]).
 
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bosun_host::Clock;
@@ -80,12 +80,14 @@ impl Lease {
     }
 }
 
-/// The current lease. Notifies others when it is extended.
+/// The current lease. Wakes others when it changes, except when it is extended long before its end: they look again by then anyway.
 pub(crate) struct SharedLease {
     clock: Arc<dyn Clock>,
     lease: watch::Sender<Option<Lease>>,
     /// Whether anything needs the lease; without fenced pods, it may expire.
     is_needed: Arc<AtomicBool>,
+    /// When a leader has last answered without granting a lease.
+    leader_heard_at: Mutex<Option<Instant>>,
     /// Tells the runtime until when fenced containers may run, by the clock that timers use.
     notify_runtime: Box<dyn Fn(Instant) + Send + Sync>,
 }
@@ -99,6 +101,7 @@ impl SharedLease {
             clock,
             lease: watch::Sender::new(None),
             is_needed: Arc::default(),
+            leader_heard_at: Mutex::default(),
             notify_runtime: Box::new(notify_runtime),
         }
     }
@@ -122,6 +125,25 @@ impl SharedLease {
         self.change(|lease| Some(Lease::granted(lease, sent_at, duration, session)));
     }
 
+    /// Notes that a leader has answered, but has no time for this agent yet.
+    pub(crate) fn note_leader(&self) {
+        *self
+            .leader_heard_at
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner) = Some(self.now());
+    }
+
+    /// When to try to extend this lease without a leader. While one answers, that cannot succeed, and the connections of thousands of
+    /// agents would delay their turns.
+    pub(crate) fn extension_due_at(&self, lease: Lease) -> Instant {
+        let heard_at = *self
+            .leader_heard_at
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        let due_at = lease.extension_due_at();
+        heard_at.map_or(due_at, |heard_at| due_at.max(heard_at + lease.duration / 4))
+    }
+
     /// See [`Lease::extended_without_leader`].
     pub(crate) fn extend_without_leader(&self, began: Instant) {
         let now = self.now();
@@ -130,9 +152,15 @@ impl SharedLease {
 
     fn change(&self, change: impl FnOnce(Option<Lease>) -> Option<Lease>) {
         let mut after = None;
-        self.lease.send_modify(|lease| {
-            *lease = change(*lease);
+        self.lease.send_if_modified(|lease| {
+            let before = *lease;
+            *lease = change(before);
             after = *lease;
+            let is_routine = before.zip(after).is_some_and(|(before, after)| {
+                (before.generation, before.session) == (after.generation, after.session)
+                    && self.now() < before.extension_due_at()
+            });
+            !is_routine
         });
         if let Some(lease) = after {
             let left = lease.expires_at().saturating_duration_since(self.now());

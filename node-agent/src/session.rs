@@ -194,6 +194,10 @@ impl Attempt {
             Code::Unauthenticated | Code::PermissionDenied | Code::AlreadyExists => {
                 Self::NotAdmitted { reason, health }
             }
+            Code::ResourceExhausted if health == ServerHealth::Answers => Self::Failed {
+                reason,
+                health: ServerHealth::Busy,
+            },
             _ => Self::Failed { reason, health },
         }
     }
@@ -239,9 +243,8 @@ impl Warnings {
 }
 
 impl SessionClient {
-    /// Runs until the agent stops or the node is refused. Returns the reason in the latter case.
-    pub(crate) async fn run(mut self) -> Option<AgentError> {
-        let mut attempts = JoinAttempts::new(Duration::ZERO);
+    /// Begins with these attempts, and runs until the agent stops or the node is refused. Returns the reason in the latter case.
+    pub(crate) async fn run(mut self, mut attempts: JoinAttempts) -> Option<AgentError> {
         let mut warnings = Warnings::default();
         let mut clients = ServerClients::new(&self.host);
         let mut server = self.servers.after(None);
@@ -276,8 +279,10 @@ impl SessionClient {
                 }
                 Attempt::Over => return None,
             };
-            if health == ServerHealth::Silent {
-                clients.forget(&server);
+            match health {
+                ServerHealth::Silent => clients.forget(&server),
+                ServerHealth::Busy => self.lease.note_leader(),
+                ServerHealth::Answers => {}
             }
             if leaves {
                 server = self.servers.after(Some(&server));

@@ -1,7 +1,10 @@
 //! Registers nodes, and the keys of people and nodes who were invited.
 
+use std::time::Duration;
+
 use bosun_core::access::{self, InvitationError, KeyRegistration};
 use bosun_core::admission::node_join::{self, LabelRights};
+use bosun_core::refusal::Refusal;
 use bosun_core::stamp::Stamp;
 use bosun_core::state::{Outcome, Reason, Snapshot, Write};
 use bosun_host::{Host, KeyDigest};
@@ -10,6 +13,7 @@ use bosun_proto::Resource;
 use bosun_proto::api::InvitationProof;
 use bosun_proto::core_v1::Node;
 use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::timeout;
 use tonic::Status;
 
 use super::freshness::Freshness;
@@ -20,7 +24,9 @@ use crate::replica::Replica;
 /// How often this is decided again because the state has changed.
 const DECISIONS_MAX: usize = 16;
 /// How many invitations are checked at once. The others wait, so that unknown callers cannot keep the leader busy.
-const CHECKS_MAX: usize = 32;
+const CHECKS_MAX: usize = 128;
+/// How long a caller waits for that. An agent would soon take its server for dead, and connect to another one.
+const CHECK_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// Writes registrations on the leader.
 pub(crate) struct Registration {
@@ -93,8 +99,10 @@ impl Registration {
     /// Waits for its turn, and until this server knows all invitations. A new leader may be behind for a moment, and a new cluster
     /// has none before its first objects.
     async fn begin_check(&self) -> Result<SemaphorePermit<'_>, Status> {
-        let permit = self.checks.acquire().await;
-        let permit = permit.map_err(|_| Status::unavailable("this server is shutting down"))?;
+        let Ok(Ok(permit)) = timeout(CHECK_WAIT_MAX, self.checks.acquire()).await else {
+            let message = "many invitations are being used at once: try again";
+            return Err(status_of(Refusal::Overloaded(message.to_owned())));
+        };
         let current = Freshness::MostRecent.snapshot(&self.replica).await;
         let current = current.map_err(status_of)?;
         if !access::is_founded(&current) {

@@ -27,7 +27,7 @@ pub(crate) use heartbeats::Heartbeats;
 pub(crate) use log_relay::LogRelays;
 pub(crate) use node_changes::NodeChanges;
 pub(crate) use pod_tokens::PodKeys;
-pub(crate) use rejoining::rejoin_time;
+pub(crate) use rejoining::{JoinQueue, rejoin_time};
 pub(crate) use rendezvous::Rendezvous;
 pub(crate) use service::NodeAgentsService;
 pub(crate) use sessions::Sessions;

@@ -24,7 +24,7 @@ use super::heartbeats::{Heartbeats, session_over};
 use super::log_relay::LogRelays;
 use super::node_changes::NodeChanges;
 use super::pod_tokens::{PodKeys, SentTokens};
-use super::rejoining::rejoin_time;
+use super::rejoining::{JoinQueue, request_time};
 use super::rendezvous::Rendezvous;
 use super::report;
 use super::session_events::SessionEvents;
@@ -42,6 +42,7 @@ pub(crate) struct NodeAgentsService {
     pub(crate) replica: Replica,
     pub(crate) registration: Registration,
     pub(crate) sessions: Sessions,
+    pub(crate) join_queue: JoinQueue,
     pub(crate) node_changes: NodeChanges,
     pub(crate) heartbeats: Arc<Heartbeats>,
     pub(crate) log_relays: LogRelays,
@@ -91,7 +92,7 @@ impl NodeAgentsService {
     /// How long an agent may wait before it joins again. The last heartbeat came up to a third of `not_ready_after` before
     /// the session ended, and joining may take the last third.
     fn rejoin_within(&self) -> Duration {
-        rejoin_time(&self.replica.snapshot()).min(self.times.not_ready_after / 3)
+        request_time(&self.replica.snapshot()).min(self.times.not_ready_after / 3)
     }
 
     fn require_session(&self, node: &str, session_id: &str) -> Result<(), Status> {
@@ -121,6 +122,11 @@ impl NodeAgents for NodeAgentsService {
         };
         let node = request.node.unwrap_or_default();
         let (name, boot_id) = (node.metadata().name.as_str(), request.boot_id.as_str());
+        // Registration has a queue of its own for unknown keys. They must not take the turns of known agents.
+        let beginning = match invitation {
+            Some(_) => None,
+            None => Some(self.join_queue.turn().await.map_err(status_of)?),
+        };
         self.require_unserved(name, boot_id)?;
         let node_uid = match (invitation, &caller) {
             (Some((key, proof)), _) => self.registration.admit_node(key, &proof, &node).await?,
@@ -136,6 +142,7 @@ impl NodeAgents for NodeAgentsService {
                 "the node has sent no heartbeat for too long, and its pods are being given up: try again",
             ));
         }
+        self.sessions.keep_until_heartbeat(name, beginning);
         tracing::info!(node = name, "node joined");
         let (servers_version, servers) = self.replica.node().voter_addresses();
         Ok(Response::new(JoinResponse {

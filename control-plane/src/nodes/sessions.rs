@@ -13,6 +13,8 @@ use bosun_proto::node::{HeartbeatRequest, NodeUsage};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
+use super::rejoining::Beginning;
+
 /// Requests to an agent that may wait in its session.
 const REQUESTS_WAITING_MAX: usize = 64;
 /// How long the next request waits for a free place.
@@ -42,6 +44,8 @@ struct Session {
     last_heard: Instant,
     /// `last_heard` has changed since the node monitor last asked for it.
     is_newly_heard: bool,
+    /// The agent's turn in the queue for joining; `None` after its first heartbeat.
+    beginning: Option<Beginning>,
     /// The latest resource usage of the node.
     usage: Option<Arc<NodeUsage>>,
     /// Sends requests to the agent; `None` until the agent has opened the stream. In boxes, because a channel reserves room for 32
@@ -75,11 +79,19 @@ impl Sessions {
             boot_id: boot_id.to_owned(),
             last_heard: now,
             is_newly_heard: true,
+            beginning: None,
             usage: None,
             requests: None,
         };
         table.by_node.insert(node.to_owned(), session);
         true
+    }
+
+    /// Keeps an agent's turn in the queue for joining until the first heartbeat of its session.
+    pub(super) fn keep_until_heartbeat(&self, node: &str, beginning: Option<Beginning>) {
+        if let Some(session) = self.lock().by_node.get_mut(node) {
+            session.beginning = beginning;
+        }
     }
 
     /// Ends the node's session and allows no new one. Does nothing and returns false if there was a heartbeat within
@@ -244,6 +256,7 @@ impl SessionTable {
         let session = session.filter(|session| session.id == session_id && session.term == term)?;
         session.last_heard = now;
         session.is_newly_heard = true;
+        session.beginning = None;
         Some(session)
     }
 }

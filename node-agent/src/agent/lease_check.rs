@@ -13,7 +13,7 @@ use crate::lease::{FencingAction, SharedLease};
 use crate::pod::lifecycle;
 use crate::runtime::Runtime;
 
-/// How often to check the lease while it is valid. Timers pause while the machine is suspended; leases do not.
+/// How often to check the lease while fenced pods need it. Timers pause while the machine is suspended; leases do not.
 const LEASE_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The lease of the agent. Each change is passed on to the runtime.
@@ -35,8 +35,10 @@ impl<R: Runtime> Agent<R> {
             if left.is_zero() && !self.fencing.was_valid() {
                 // It has expired, and that was handled. A new lease is noticed at once.
                 IDLE
-            } else {
+            } else if self.is_lease_needed.load(Ordering::Relaxed) {
                 left.min(LEASE_CHECK_INTERVAL)
+            } else {
+                left
             }
         })
     }
@@ -46,19 +48,21 @@ impl<R: Runtime> Agent<R> {
     pub(super) fn check_lease(&mut self, now: WallTime) -> BTreeSet<Arc<str>> {
         let lease = *self.lease.borrow_and_update();
         let FencingAction { stop, may_start } = self.fencing.update(lease, self.host.clock.boot_instant());
+        let has_fenced = self.pods.records.values().any(|record| is_fenced(&record.pod));
+        let is_needed = has_fenced || self.pods.has_recovered();
+        self.is_lease_needed.store(is_needed, Ordering::Relaxed);
         let mut to_advance = BTreeSet::new();
-        let mut is_needed = self.pods.has_recovered();
+        if !stop && !may_start {
+            return to_advance;
+        }
         for (uid, record) in &mut self.pods.records {
-            let fenced = is_fenced(&record.pod);
-            is_needed |= fenced;
-            if stop && fenced && record.has_begun() {
-                lifecycle::fence(record, now);
-            }
-            if (stop || may_start) && fenced {
+            if is_fenced(&record.pod) {
+                if stop && record.has_begun() {
+                    lifecycle::fence(record, now);
+                }
                 to_advance.insert(Arc::clone(uid));
             }
         }
-        self.is_lease_needed.store(is_needed, Ordering::Relaxed);
         if stop {
             let pods = to_advance.len();
             tracing::warn!(

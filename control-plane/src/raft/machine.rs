@@ -9,6 +9,8 @@ use bosun_host::Host;
 use futures::{FutureExt, Stream, StreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{OptionalSend, RaftSnapshotBuilder, Snapshot};
+use tokio::runtime::{Handle, RuntimeFlavor};
+use tokio::task::block_in_place;
 
 use super::encryption::{self, Encryption};
 use super::snapshots::{SnapshotFile, Snapshots};
@@ -21,6 +23,8 @@ use super::{SnapshotEncoder, StateMachine};
 const RUN_ENTRIES_MAX: usize = 256;
 /// How long entries are applied before other tasks get a turn. On small machines, raft's heartbeats share this thread.
 const TURN_MAX: Duration = Duration::from_millis(10);
+/// A larger entry may take longer than that by itself. Another thread runs the other tasks meanwhile.
+const QUICK_ENTRY_BYTES_MAX: usize = 32 << 10;
 
 type LibrarySnapshot = Snapshot<LeaderId, NodeId, ServerAddress, SnapshotFile>;
 
@@ -92,8 +96,13 @@ impl OpenraftMachine {
         let outcomes = match entry.payload {
             Payload::Blank => Outcomes::none(),
             Payload::Normal(proposal) => {
-                let commands = self.encryption.commands_of(&proposal);
-                let applied = commands.and_then(|commands| self.state().apply(commands));
+                let apply = || self.state().apply(self.encryption.commands_of(&proposal)?);
+                let has_threads = || Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread;
+                let applied = if proposal.bytes.len() > QUICK_ENTRY_BYTES_MAX && has_threads() {
+                    block_in_place(apply)
+                } else {
+                    apply()
+                };
                 applied.map_err(|error| unreadable(&entry.log_id, &error))?
             }
             Payload::Membership(membership) => {

@@ -11,6 +11,7 @@ use bosun_proto::log::Entry;
 use futures::{FutureExt, stream};
 use openraft::storage::RaftStateMachine;
 use openraft::vote::RaftLeaderId;
+use prost::Message as _;
 use tokio::time::{Instant, timeout};
 
 use super::encryption::Encryption;
@@ -66,14 +67,14 @@ async fn an_entry_that_cannot_be_read_stops_the_node_with_the_way_out() {
     assert!(!seen.lock().unwrap().contains(&UNREADABLE));
 }
 
-/// A machine that takes as long to read a snapshot as the test likes.
+/// A machine that takes as long to read a snapshot or apply an entry as the test likes.
 struct Slow(mpsc::Receiver<()>);
 
 impl StateMachine for SlowMachine {
     type Outcome = ();
 
     fn apply(&mut self, _entry: Entry) -> io::Result<Vec<()>> {
-        Ok(Vec::new())
+        self.restore(&mut io::empty()).map(|()| Vec::new())
     }
 
     fn snapshot(&self) -> SnapshotEncoder {
@@ -106,6 +107,26 @@ async fn reading_a_large_snapshot_holds_up_nobody_else() {
         go_on.send(()).unwrap();
     });
     installed.unwrap();
+}
+
+/// On two processors, raft has one thread. While it applied a large entry, other servers began an election.
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn applying_a_large_entry_holds_up_nobody_else() {
+    let (host, _) = bosun_host_testing::host(1, WallTime::UNIX_EPOCH);
+    let encryption = Encryption::with(DataKeys::default());
+    let snapshots = Snapshots::new(host.disk.clone(), "/snapshots".into(), encryption.clone());
+    let (go_on, wait) = mpsc::channel();
+    let machine = SlowMachine(std::sync::Mutex::new(Slow(wait)));
+    let mut machine = OpenraftMachine::new(host, encryption, snapshots, None, machine);
+    let large = types::Entry {
+        log_id: LogId::new(LeaderId::new(1, 1), 0),
+        payload: Payload::Normal(types::Proposal::stored(entry(0..10_000).encode_to_vec().into())),
+    };
+    let applying = tokio::spawn(async move {
+        tokio::spawn(async move { go_on.send(()) });
+        machine.apply(stream::iter([Ok((large, None))])).await
+    });
+    applying.await.unwrap().unwrap();
 }
 
 /// A clock on which a second passes between two readings.

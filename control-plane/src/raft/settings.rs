@@ -17,7 +17,7 @@ use super::types::{NodeId, ServerAddress};
 pub struct StorageLimits {
     /// A snapshot is made once the log has grown by this many entries ...
     pub snapshot_after_entries: u64,
-    /// ... or by this many bytes.
+    /// ... or by this many bytes; by up to four times as many if the last snapshot is large.
     pub snapshot_after_bytes: u64,
     /// Bytes of recent entries kept in memory for followers and for applying.
     pub log_cache_bytes: usize,

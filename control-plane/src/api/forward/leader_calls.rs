@@ -36,6 +36,11 @@ impl LeaderCall {
     }
 }
 
+/// Whether thousands of such requests may come at once, each with much work for the leader.
+pub(super) fn comes_in_floods(path: &str) -> bool {
+    path == "/bosun.node.v1.NodeAgents/Report"
+}
+
 /// The kind of request; `None` if every server answers it by itself.
 pub(super) fn leader_call(method: &Method, path: &str) -> Option<LeaderCall> {
     match Protocol::of(path) {

@@ -18,6 +18,7 @@ mod replayable_body;
 mod send;
 #[cfg(test)]
 mod tests;
+mod turns;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,9 +34,10 @@ use tower::{Service, ServiceExt};
 
 pub(crate) use heartbeat_relay::HeartbeatRelay;
 pub(crate) use layer::Forwarding;
-use leader_calls::LeaderCall;
+use leader_calls::{LeaderCall, comes_in_floods};
 use leader_channel::LeaderChannel;
 use replayable_body::ReplayableBody;
+use turns::Turns;
 
 use super::caller::CallerRequest;
 use super::protocol::Protocol;
@@ -56,6 +58,7 @@ pub(crate) struct Forwarder {
     outages: watch::Receiver<Option<Outage>>,
     channel: LeaderChannel,
     entropy: Arc<dyn Entropy>,
+    turns: Turns,
 }
 
 /// Which server answers a request.
@@ -84,6 +87,7 @@ impl Forwarder {
             outages: watch::channel(None).1,
             channel: LeaderChannel::new(Arc::clone(&host.network)),
             entropy: Arc::clone(&host.entropy),
+            turns: Turns::new(),
         }
     }
 
@@ -140,7 +144,7 @@ impl Forwarder {
                             Box::pin(self.send(&leader, seen.term, request, call, guard)).await
                         }
                         Destination::ThisServer | Destination::NoLeader => {
-                            answer_locally(inner.clone(), request).await
+                            self.answer_locally(inner.clone(), request).await
                         }
                     };
                     match attempt {
@@ -169,6 +173,19 @@ impl Forwarder {
             // The leader is looked up again, whatever has ended the pause.
             change_before(&mut leadership, pause).await;
         }
+    }
+
+    /// Answers on this server.
+    async fn answer_locally<S>(&self, inner: S, request: CallerRequest) -> Attempt
+    where
+        S: Service<CallerRequest, Response = Response<Body>, Error = std::convert::Infallible>,
+    {
+        let Ok(response) = if comes_in_floods(request.request.uri().path()) {
+            self.turns.run(async { inner.oneshot(request).await }).await
+        } else {
+            inner.oneshot(request).await
+        };
+        classify(response)
     }
 
     /// The response to a request that no leader has accepted. Says why there is none, if that is known.
@@ -209,17 +226,6 @@ impl Forwarder {
                 .current
                 .as_ref()
                 .is_some_and(|leader| leader.node_id == self.node_id)
-    }
-}
-
-/// Answers on this server.
-async fn answer_locally<S>(inner: S, request: CallerRequest) -> Attempt
-where
-    S: Service<CallerRequest, Response = Response<Body>, Error = std::convert::Infallible>,
-{
-    match inner.oneshot(request).await {
-        Ok(response) => classify(response),
-        Err(never) => match never {},
     }
 }
 

@@ -40,7 +40,7 @@ impl Controller for FinishedPodsLimitController {
         (0..shares).map(key_of).collect()
     }
 
-    /// The share of the oldest pod is enough to get on. That of the changed one lets all shares work when many pods change.
+    /// Waking the share of the oldest pod guarantees progress. Waking that of the changed pod lets all shares work when many pods change.
     fn touched_by(&self, change: &Change, snapshot: &Snapshot) -> Vec<Key> {
         if change.key.kind != Kind::Pod || self.surplus(snapshot) == 0 {
             return Vec::new();

@@ -8,7 +8,6 @@ use std::vec;
 use bosun_proto::core_v1::Pod;
 use bosun_proto::{Key, Kind, Resource};
 
-use super::triggers;
 use crate::kinds::pod;
 use crate::state::Snapshot;
 
@@ -32,7 +31,7 @@ impl<'a> Candidates<'a> {
     pub(super) fn new(snapshot: &'a Snapshot, keys: &[Key]) -> Self {
         let node = first(keys, Kind::Node);
         let all = node.into_iter().flat_map(|asked_by| {
-            let waiting = snapshot.unassigned_pods().filter(|pod| triggers::needs_node(pod));
+            let waiting = snapshot.unassigned_pods().filter(|pod| pod::needs_node(pod));
             waiting.map(move |pod| Candidate { asked_by, pod })
         });
         let all: Box<dyn Iterator<Item = Candidate<'a>>> = Box::new(all);
@@ -74,7 +73,7 @@ fn first(keys: &[Key], kind: Kind) -> Option<usize> {
 fn named<'a>(snapshot: &'a Snapshot, keys: &[Key]) -> Vec<Candidate<'a>> {
     let mut candidates: Vec<Candidate<'a>> = Vec::with_capacity(keys.len());
     let mut add = |asked_by: usize, pod: &'a Arc<Pod>| {
-        if triggers::needs_node(pod) || pod::awaits_node_admission(pod) {
+        if pod::needs_node(pod) || pod::awaits_node_admission(pod) {
             candidates.push(Candidate { asked_by, pod });
         }
     };

@@ -35,6 +35,7 @@ use bosun_proto::core_v1::Pod;
 use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Resource};
 
+use crate::kinds::pod;
 use crate::plan::Plan;
 use crate::state::{Snapshot, Write};
 
@@ -42,7 +43,7 @@ pub(crate) use filters::{PROCESS_PORT_TAKEN, selects};
 pub use triggers::{keys, touched_by};
 
 /// The source of its Events, and the `schedulerName` of the pods that it handles. Source: Kubernetes.
-pub const NAME: &str = "default-scheduler";
+pub const NAME: &str = pod::DEFAULT_SCHEDULER;
 
 /// A batch ends after this many plans that write something; the next batch handles the remaining pods.
 pub const BATCH_PLANS_MAX: usize = 1_000;

@@ -38,13 +38,12 @@ impl<'a> Portion<'a> {
         fit: usize,
         placed: usize,
     ) -> Option<Self> {
-        let nodes = group.fits.len();
-        if nodes <= NODES_MIN || group.depends_on_others() {
+        if group.fits.len() <= NODES_MIN || group.depends_on_others() {
             return None;
         }
-        // Pods of services are spread to survive the loss of a node.
+        // Pods of other owners are spread to survive the loss of a node.
         let job = job_of(pod)?;
-        let for_each_node = snapshot.count_untried_pods().saturating_sub(placed) / nodes;
+        let for_each_node = snapshot.count_untried_pods().saturating_sub(placed) / snapshot.count(Kind::Node);
         let pods = for_each_node.min(snapshot.count_open_pods_of(job) / NODES_MIN);
         (pods > 1).then(|| Self {
             job,

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use bosun_proto::core_v1::{Namespace, Node, PersistentVolume, Pod};
 use bosun_proto::{Key, Kind, Object, Resource};
 
-use super::{NAME, preemption};
+use super::preemption;
+use crate::kinds::pod::needs_node;
 use crate::kinds::{node, persistent_volume, pod, pod_security};
 use crate::state::{Change, Snapshot};
 
@@ -78,13 +79,6 @@ fn of_storage(change: &Change, snapshot: &Snapshot) -> Vec<Key> {
 fn needs_isolation(namespace: Option<&Object>) -> bool {
     let namespace = namespace.and_then(Namespace::from_object);
     namespace.is_some_and(|namespace| pod_security::needs_isolation(namespace))
-}
-
-/// True for a pod that needs a node from this scheduler.
-pub(super) fn needs_node(pod: &Pod) -> bool {
-    let spec = pod::spec(pod);
-    let is_ours = spec.scheduler_name.is_empty() || spec.scheduler_name == NAME;
-    is_ours && spec.node_name.is_empty() && spec.scheduling_gates.is_empty() && pod::is_active(pod)
 }
 
 fn of_pod(old: Option<&Pod>, new: Option<&Pod>, either: &Pod, snapshot: &Snapshot) -> Vec<Key> {

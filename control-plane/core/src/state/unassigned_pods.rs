@@ -17,7 +17,7 @@ type Turn = (Reverse<i32>, Option<Time>);
 #[derive(Clone, Debug, Default)]
 pub(super) struct UnassignedPods {
     in_turn: OrdSet<(Turn, Key)>,
-    /// How many of them have no condition that says why they wait.
+    /// How many of them are for our scheduler, and have no condition that says why they wait.
     untried: usize,
 }
 
@@ -35,7 +35,7 @@ impl UnassignedPods {
     pub(super) fn update(&mut self, key: &Key, old: Option<&Pod>, new: Option<&Pod>) {
         let is_unassigned = |pod: &&Pod| pod::spec(pod).node_name.is_empty() && !pod::is_finished(pod);
         let (old, new) = (old.filter(is_unassigned), new.filter(is_unassigned));
-        let is_untried = |pod: &Pod| pod::condition(pod, "PodScheduled").is_none();
+        let is_untried = |pod: &Pod| pod::needs_node(pod) && pod::condition(pod, "PodScheduled").is_none();
         self.untried += usize::from(new.is_some_and(is_untried));
         self.untried -= usize::from(old.is_some_and(is_untried));
         let (was, is) = (old.map(turn), new.map(turn));

@@ -73,7 +73,7 @@ fn request_limits_of_all(spec: &mut PodSpec) {
 pub(in crate::kinds) fn fill_template(spec: &mut PodSpec) {
     or_text(&mut spec.dns_policy, "ClusterFirst");
     or_text(&mut spec.restart_policy, "Always");
-    or_text(&mut spec.scheduler_name, "default-scheduler");
+    or_text(&mut spec.scheduler_name, super::DEFAULT_SCHEDULER);
     spec.security_context.get_or_insert_default();
     spec.termination_grace_period_seconds
         .get_or_insert(DEFAULT_GRACE_SECONDS);

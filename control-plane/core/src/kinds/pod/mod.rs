@@ -188,6 +188,16 @@ pub fn has_revision(pod: &Pod) -> bool {
     labels.is_some_and(|labels| REVISION_LABELS.iter().any(|name| labels.contains_key(*name)))
 }
 
+/// The `schedulerName` of pods that name none. Source: Kubernetes.
+pub const DEFAULT_SCHEDULER: &str = "default-scheduler";
+
+/// True for a pod that needs a node from our scheduler.
+pub fn needs_node(pod: &Pod) -> bool {
+    let spec = spec(pod);
+    let is_ours = spec.scheduler_name.is_empty() || spec.scheduler_name == DEFAULT_SCHEDULER;
+    is_ours && spec.node_name.is_empty() && spec.scheduling_gates.is_empty() && is_active(pod)
+}
+
 /// True for a pod that was created with `spec.nodeName`, until the scheduler has accepted it on that node.
 pub fn awaits_node_admission(pod: &Pod) -> bool {
     !spec(pod).node_name.is_empty()

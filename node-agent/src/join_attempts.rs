@@ -30,7 +30,7 @@ const SPREAD_MAX: Duration = Duration::from_mins(1);
 pub(crate) enum ServerHealth {
     /// It answers. Perhaps it knows no leader.
     Answers,
-    /// It has a leader, but other agents are before this one. They would be with any other server, too.
+    /// It has a leader, but other agents are before this one. Another server would lead to the same queue.
     Busy,
     /// It does not answer, or cannot be reached.
     Silent,

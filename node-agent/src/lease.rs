@@ -141,7 +141,11 @@ impl SharedLease {
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
         let due_at = lease.extension_due_at();
-        heard_at.map_or(due_at, |heard_at| due_at.max(heard_at + lease.duration / 4))
+        let quarter = lease.duration / 4;
+        // The last quarter is left for questions, in case that leader dies.
+        heard_at.map_or(due_at, |heard_at| {
+            (heard_at + quarter).clamp(due_at, due_at + quarter)
+        })
     }
 
     /// See [`Lease::extended_without_leader`].

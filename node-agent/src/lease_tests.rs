@@ -124,3 +124,16 @@ fn time_during_a_suspension_counts_and_the_runtime_gets_the_rest() {
     shared_lease.extend_without_leader(sent_at);
     assert!(told.try_recv().is_err());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_busy_leader_puts_off_questions_until_the_last_quarter_at_most() {
+    let (host, _) = bosun_host_testing::host(1, bosun_host::WallTime::UNIX_EPOCH);
+    for (heard_after, expected) in [(1, 4), (3, 5), (7, 6)] {
+        let shared_lease = SharedLease::new(Arc::clone(&host.clock), drop);
+        let start = shared_lease.now();
+        let lease = Lease::granted(None, start, Duration::from_secs(8), 1);
+        tokio::time::advance(Duration::from_secs(heard_after)).await;
+        shared_lease.note_leader();
+        assert_eq!((shared_lease.extension_due_at(lease) - start).as_secs(), expected);
+    }
+}

@@ -25,6 +25,8 @@ const LINGER: Duration = Duration::from_millis(5);
 const LINGER_PER_ANSWER: u32 = 4;
 /// The longest such time.
 const LINGER_MAX: Duration = Duration::from_millis(500);
+/// After this time, the last answer says nothing about how busy the servers are.
+const ANSWER_AGE_MAX: Duration = Duration::from_mins(1);
 /// How long a server may take to store a report.
 const ANSWER_MAX: Duration = Duration::from_secs(10);
 /// The pause after a failed report. It doubles each time.
@@ -115,9 +117,8 @@ impl Outbox {
         }
     }
 
-    /// Waits until a report is due. The servers have answered the last one after `answer_time`.
-    async fn wait_until_due(&self, answer_time: Duration) {
-        let linger = (answer_time * LINGER_PER_ANSWER).clamp(LINGER, LINGER_MAX);
+    /// Waits until a report is due.
+    async fn wait_until_due(&self, last: Option<LastAnswer>) {
         loop {
             let (since, urgent) = {
                 let waiting = self.waiting();
@@ -127,7 +128,7 @@ impl Outbox {
                 None => self.changed.notified().await,
                 Some(_) if urgent => return,
                 Some(since) => tokio::select! {
-                    () = sleep_until(since + linger) => return,
+                    () = sleep_until(since + linger(last, since)) => return,
                     () = self.changed.notified() => {}
                 },
             }
@@ -181,6 +182,21 @@ impl Outbox {
     }
 }
 
+/// How long the servers took for the last report, and when they answered.
+#[derive(Clone, Copy)]
+struct LastAnswer {
+    took: Duration,
+    at: Instant,
+}
+
+/// How long news of this time waits for other news.
+fn linger(last: Option<LastAnswer>, since: Instant) -> Duration {
+    let recent = last.filter(|last| since < last.at + ANSWER_AGE_MAX);
+    recent.map_or(LINGER, |last| {
+        (last.took * LINGER_PER_ANSWER).clamp(LINGER, LINGER_MAX)
+    })
+}
+
 #[derive(Debug, Default)]
 struct Batch {
     pods: BTreeMap<Arc<str>, PodReport>,
@@ -206,9 +222,9 @@ pub(crate) async fn report(
     acknowledged: mpsc::Sender<Acknowledged>,
 ) {
     let mut pause = PAUSE_FIRST;
-    let mut answer_time = Duration::ZERO;
+    let mut last = None;
     loop {
-        outbox.wait_until_due(answer_time).await;
+        outbox.wait_until_due(last).await;
         let Some(session) = next_session(&mut sessions).await else {
             return;
         };
@@ -229,7 +245,8 @@ pub(crate) async fn report(
         let failure = tokio::select! {
             answer = timeout(ANSWER_MAX, client.report(request)) => match answer {
                 Ok(Ok(answer)) => {
-                    (pause, answer_time) = (PAUSE_FIRST, sent_at.elapsed());
+                    pause = PAUSE_FIRST;
+                    last = Some(LastAnswer { took: sent_at.elapsed(), at: Instant::now() });
                     let done = acknowledgement(&batch, answer.into_inner().unknown_uids);
                     if acknowledged.send(done).await.is_err() {
                         return;
@@ -285,15 +302,15 @@ mod tests {
         let begun = Instant::now();
         outbox.put("a".into(), report("Running", false));
         outbox.put("b".into(), report("Running", false));
-        outbox.wait_until_due(Duration::ZERO).await;
+        outbox.wait_until_due(None).await;
         assert_eq!(begun.elapsed(), LINGER);
         outbox.put("a".into(), report("Succeeded", true));
         let begun = Instant::now();
-        outbox.wait_until_due(Duration::ZERO).await;
+        outbox.wait_until_due(None).await;
         assert_eq!(begun.elapsed(), Duration::ZERO);
         assert_eq!(names(&outbox.take()), ["Succeeded", "Running"]);
         assert!(
-            timeout(Duration::from_secs(9), outbox.wait_until_due(Duration::ZERO))
+            timeout(Duration::from_secs(9), outbox.wait_until_due(None))
                 .await
                 .is_err(),
             "nothing is left"
@@ -302,11 +319,18 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn news_waits_longer_for_busy_servers_but_an_end_does_not() {
-        for (answer_time, stopped, expected) in [(50, false, 200), (9_000, false, 500), (200, true, 0)] {
+        for (took, seconds_ago, stopped, expected) in [
+            (50, 0, false, 200),
+            (9_000, 59, false, 500),
+            (9_000, 60, false, 5),
+            (200, 0, true, 0),
+        ] {
+            let (took, at) = (Duration::from_millis(took), Instant::now());
+            tokio::time::advance(Duration::from_secs(seconds_ago)).await;
             let outbox = Outbox::default();
             outbox.put("a".into(), report("", stopped));
             let begun = Instant::now();
-            outbox.wait_until_due(Duration::from_millis(answer_time)).await;
+            outbox.wait_until_due(Some(LastAnswer { took, at })).await;
             assert_eq!(begun.elapsed().as_millis(), expected);
         }
     }
@@ -319,7 +343,7 @@ mod tests {
         let batch = outbox.take();
         outbox.put("a".into(), report("Running", false));
         outbox.put_back(batch);
-        outbox.wait_until_due(Duration::ZERO).await;
+        outbox.wait_until_due(None).await;
         assert_eq!(names(&outbox.take()), ["Running", "Pending"]);
     }
 
@@ -333,7 +357,7 @@ mod tests {
             }]
         };
         outbox.put_conditions(saying("True"));
-        outbox.wait_until_due(Duration::ZERO).await;
+        outbox.wait_until_due(None).await;
         let batch = outbox.take();
         assert_eq!(batch.conditions, saying("True"));
         outbox.put_conditions(saying("False"));
@@ -354,7 +378,7 @@ mod tests {
         let first = outbox.take();
         assert_eq!((first.pods.len(), first.events.len()), (PODS_MAX, EVENTS_MAX));
         let begun = Instant::now();
-        outbox.wait_until_due(Duration::ZERO).await;
+        outbox.wait_until_due(None).await;
         assert_eq!(begun.elapsed(), Duration::ZERO);
         assert_eq!(outbox.take().pods.len(), 7);
         assert_eq!(outbox.waiting().events.len(), EVENTS_WAITING_MAX - 2 * EVENTS_MAX);

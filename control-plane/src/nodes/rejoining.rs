@@ -14,13 +14,13 @@ use tokio::time::timeout;
 
 /// Agents ask to join again at this rate.
 const REQUESTS_PER_SECOND: u32 = 2_500;
-/// How many agents busy servers can take in per second, with a new connection for every third.
+/// How many agents busy servers can take in per second, if a third of them need a new connection.
 const REJOINS_PER_SECOND: u32 = 1_000;
 /// How many sessions may be beginning at once.
 const BEGINNING_MAX: usize = 128;
 /// How long a session counts as beginning if no heartbeat comes.
 const BEGINNING_TIME_MAX: Duration = Duration::from_secs(1);
-/// How long an agent waits for its turn. It would soon take its server for dead, and connect to another one.
+/// How long an agent waits for its turn. After a longer wait, it would take its server for dead and connect to another one.
 const WAIT_MAX: Duration = Duration::from_millis(1_500);
 
 /// The time over which the agents of all nodes spread their requests.

@@ -90,7 +90,7 @@ impl NodeAgentsService {
     }
 
     /// How long an agent may wait before it joins again. The last heartbeat came up to a third of `not_ready_after` before
-    /// the session ended, and joining may take the last third.
+    /// the session ended, and reaching the leader may take the last third.
     fn rejoin_within(&self) -> Duration {
         request_time(&self.replica.snapshot()).min(self.times.not_ready_after / 3)
     }
@@ -123,9 +123,11 @@ impl NodeAgents for NodeAgentsService {
         let node = request.node.unwrap_or_default();
         let (name, boot_id) = (node.metadata().name.as_str(), request.boot_id.as_str());
         // Registration has a queue of its own for unknown keys. They must not take the turns of known agents.
-        let beginning = match invitation {
-            Some(_) => None,
-            None => Some(self.join_queue.turn().await.map_err(status_of)?),
+        let beginning = if invitation.is_some() {
+            None
+        } else {
+            self.sessions.note_join(name, boot_id, self.host.clock.instant());
+            Some(self.join_queue.turn().await.map_err(status_of)?)
         };
         self.require_unserved(name, boot_id)?;
         let node_uid = match (invitation, &caller) {

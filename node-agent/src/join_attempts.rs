@@ -20,6 +20,8 @@ pub(crate) const PAUSE_MAX: Duration = Duration::from_secs(1);
 const CONNECT_TIMEOUT_FIRST: Duration = Duration::from_secs(2);
 /// The longest such time.
 const CONNECT_TIMEOUT_MAX: Duration = Duration::from_secs(16);
+/// How long the leader may keep an agent waiting for its turn.
+const TURN_WAIT_MAX: Duration = Duration::from_secs(11);
 /// A server that has not let the agent in for this long may be cut off from the others. Elections are over sooner.
 const REFUSING_MAX: Duration = Duration::from_secs(1);
 /// The longest time over which agents are spread. No cluster needs more, whatever a server says.
@@ -74,10 +76,10 @@ impl JoinAttempts {
         self.connect_timeout
     }
 
-    /// How long a server may take to answer, from the beginning of the connection. It may wait for a leader meanwhile, and the
-    /// leader may let other agents in first.
+    /// How long a server may take to answer, from the beginning of the connection. The leader may let other agents in first. Pings show
+    /// much sooner that a server is dead.
     pub(crate) fn answer_timeout(&self) -> Duration {
-        self.connect_timeout * 2
+        self.connect_timeout + TURN_WAIT_MAX
     }
 
     /// The longest that the next pause can be, apart from the spread after a session.
@@ -168,13 +170,13 @@ mod tests {
                 attempts.answer_timeout().as_secs(),
             )
         };
-        assert_eq!(timeout_after(millis(3)), (2, 4));
-        assert_eq!(timeout_after(millis(2_000)), (4, 8));
-        assert_eq!(timeout_after(millis(3_000)), (4, 8));
+        assert_eq!(timeout_after(millis(3)), (2, 13));
+        assert_eq!(timeout_after(millis(2_000)), (4, 15));
+        assert_eq!(timeout_after(millis(3_000)), (4, 15));
         for _ in 0..5 {
             timeout_after(millis(24_000));
         }
-        assert_eq!(timeout_after(millis(24_000)), (16, 32));
+        assert_eq!(timeout_after(millis(24_000)), (16, 27));
     }
 
     #[test]

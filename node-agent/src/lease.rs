@@ -86,7 +86,7 @@ pub(crate) struct SharedLease {
     lease: watch::Sender<Option<Lease>>,
     /// Whether anything needs the lease; without fenced pods, it may expire.
     is_needed: Arc<AtomicBool>,
-    /// When a leader has last answered without granting a lease.
+    /// When the agent last waited for its turn at a leader.
     leader_heard_at: Mutex<Option<Instant>>,
     /// Tells the runtime until when fenced containers may run, by the clock that timers use.
     notify_runtime: Box<dyn Fn(Instant) + Send + Sync>,
@@ -125,7 +125,7 @@ impl SharedLease {
         self.change(|lease| Some(Lease::granted(lease, sent_at, duration, session)));
     }
 
-    /// Notes that a leader has answered, but has no time for this agent yet.
+    /// Notes that there is a leader, which has no time for this agent yet.
     pub(crate) fn note_leader(&self) {
         *self
             .leader_heard_at
@@ -133,7 +133,7 @@ impl SharedLease {
             .unwrap_or_else(PoisonError::into_inner) = Some(self.now());
     }
 
-    /// When to try to extend this lease without a leader. While one answers, that cannot succeed, and the connections of thousands of
+    /// When to try to extend this lease without a leader. While there is one, that cannot succeed, and the connections of thousands of
     /// agents would delay their turns.
     pub(crate) fn extension_due_at(&self, lease: Lease) -> Instant {
         let heard_at = *self

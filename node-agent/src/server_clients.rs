@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_client::AddressError;
-use bosun_client::endpoint::{MESSAGE_BYTES_MAX, Timeouts, channel, channel_with};
+use bosun_client::endpoint::{Keepalive, MESSAGE_BYTES_MAX, Timeouts, channel, channel_with};
 use bosun_host::{Host, Network};
 use bosun_proto::node::node_agents_client::NodeAgentsClient;
 use tokio::time::timeout;
@@ -13,6 +13,10 @@ use tonic::transport::Channel;
 use tonic::{Response, Status};
 
 use crate::join_attempts::ServerHealth;
+
+/// A server that has sent nothing for this long during a call gets a ping. That only happens while the agent waits for its turn to join:
+/// in a session, answers to heartbeats come more often.
+const PING_AFTER: Duration = Duration::from_secs(2);
 
 /// The clients of the servers that were tried since the last session. They keep their connections, so that another attempt
 /// costs no TLS handshake.
@@ -40,8 +44,11 @@ impl ServerClients {
         }
         let timeouts = Timeouts {
             connect: Some(connect_timeout),
-            // Unanswered heartbeats are noticed before unanswered pings.
-            keepalive: None,
+            keepalive: Some(Keepalive {
+                interval: PING_AFTER,
+                timeout: connect_timeout,
+                while_idle: false,
+            }),
         };
         let channel = channel_with(Arc::clone(&self.network), &[server.to_owned()], timeouts);
         let client = client_on(channel.map_err(invalid_address)?);

@@ -1,6 +1,7 @@
 //! The agent's session with the control plane: joins, receives assignments, and starts again if anything goes
 //! wrong. Checks that no message is missing. Pods keep running without a session.
 
+use std::convert::Infallible;
 use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -279,10 +280,8 @@ impl SessionClient {
                 }
                 Attempt::Over => return None,
             };
-            match health {
-                ServerHealth::Silent => clients.forget(&server),
-                ServerHealth::Busy => self.lease.note_leader(),
-                ServerHealth::Answers => {}
+            if health == ServerHealth::Silent {
+                clients.forget(&server);
             }
             if leaves {
                 server = self.servers.after(Some(&server));
@@ -384,7 +383,10 @@ impl SessionClient {
             servers,
             servers_version,
             rejoin_within_ms,
-        } = Box::pin(answer_within(answer_timeout, client.join(request))).await?;
+        } = tokio::select! {
+            joined = Box::pin(answer_within(answer_timeout, client.join(request))) => joined?,
+            never = self.note_leader_after(attempts.connect_timeout()) => match never {},
+        };
         tracing::debug!(node_uid, session_id, "joined");
         self.server_user.remember();
         let lease = milliseconds(lease_ms).unwrap_or(LEASE_DEFAULT);
@@ -409,6 +411,15 @@ impl SessionClient {
             end: Arc::default(),
         };
         Ok((session, events))
+    }
+
+    /// A join that is still open after `connected` waits for its turn at a leader. Without one, the server would have refused it.
+    async fn note_leader_after(&self, connected: Duration) -> Infallible {
+        sleep(connected).await;
+        loop {
+            self.lease.note_leader();
+            sleep(PAUSE_MAX).await;
+        }
     }
 }
 

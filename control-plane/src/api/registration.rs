@@ -25,8 +25,8 @@ use crate::replica::Replica;
 const DECISIONS_MAX: usize = 16;
 /// How many invitations are checked at once. The others wait, so that unknown callers cannot keep the leader busy.
 const CHECKS_MAX: usize = 128;
-/// How long a caller waits for that. After a longer wait, an agent would take its server for dead and connect to another one.
-const CHECK_WAIT_MAX: Duration = Duration::from_secs(1);
+/// How long a caller waits for that: a little less than an agent waits for the answer.
+const CHECK_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// Writes registrations on the leader.
 pub(crate) struct Registration {

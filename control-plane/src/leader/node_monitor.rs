@@ -17,6 +17,7 @@ use futures::stream;
 use tokio::time::Instant;
 
 use super::execute_plan::execute;
+use super::join_wave::JoinWave;
 use super::node_timeouts::NodeTimeouts;
 use crate::nodes::{Sessions, rejoin_time};
 use crate::replica::Replica;
@@ -52,6 +53,7 @@ struct NodeMonitor<'a> {
     timeouts: HeartbeatTimeouts,
     start: Instant,
     liveness: Liveness,
+    join_wave: JoinWave,
     /// Since when a majority has answered without interruption, as of the latest check; `None` if it did not.
     contact: Option<Instant>,
     /// The version up to which the recorded states match the known ones.
@@ -77,6 +79,7 @@ impl<'a> NodeMonitor<'a> {
             host,
             timeouts,
             start: host.clock.instant(),
+            join_wave: JoinWave::default(),
             contact: None,
             swept: 0,
             observed: snapshot.version(),
@@ -105,8 +108,12 @@ impl<'a> NodeMonitor<'a> {
         Some(self.replica.node().certain_contact()?.since)
     }
 
-    /// Reads the heartbeats since the last check.
+    /// Reads the joins and heartbeats since the last check. While many agents join, all nodes get the full grace again.
     fn read_heartbeats(&mut self) {
+        let now = self.now();
+        if self.join_wave.add(self.sessions.take_begun(), now) {
+            self.liveness.restart_timeouts(now);
+        }
         let newly_heard = self.sessions.newly_heard();
         // Taken later, so that it has the Node of each agent that has just joined.
         let snapshot = self.replica.snapshot();

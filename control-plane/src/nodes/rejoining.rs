@@ -13,29 +13,19 @@ use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 
 /// Agents ask to join again at this rate.
-const REQUESTS_PER_SECOND: u32 = 2_500;
-/// How many agents busy servers can take in per second, if a third of them need a new connection.
-const REJOINS_PER_SECOND: u32 = 1_000;
+const REJOINS_PER_SECOND: u32 = 2_500;
 /// How many sessions may be beginning at once.
 const BEGINNING_MAX: usize = 128;
 /// How long a session counts as beginning if no heartbeat comes.
 const BEGINNING_TIME_MAX: Duration = Duration::from_secs(1);
-/// How long an agent waits for its turn. After a longer wait, it would take its server for dead and connect to another one.
-const WAIT_MAX: Duration = Duration::from_millis(1_500);
+/// How long an agent waits for its turn: a little less than it waits for the answer. If it were refused sooner, the repeated requests of
+/// thousands of agents would take half of the servers' time.
+const JOIN_WAIT_MAX: Duration = Duration::from_secs(10);
 
-/// The time over which the agents of all nodes spread their requests.
-pub(super) fn request_time(snapshot: &Snapshot) -> Duration {
-    time_for_all(snapshot, REQUESTS_PER_SECOND)
-}
-
-/// How long it takes until the agents of all nodes are back.
+/// How long it takes until the agents of all nodes have asked to join again.
 pub(crate) fn rejoin_time(snapshot: &Snapshot) -> Duration {
-    time_for_all(snapshot, REJOINS_PER_SECOND)
-}
-
-fn time_for_all(snapshot: &Snapshot, per_second: u32) -> Duration {
     let nodes = u32::try_from(snapshot.count(Kind::Node)).unwrap_or(u32::MAX);
-    Duration::from_secs(1) * nodes / per_second
+    Duration::from_secs(1) * nodes / REJOINS_PER_SECOND
 }
 
 /// Lets agents in as fast as the heartbeats of those before them arrive. So the rate follows from what servers and network manage.
@@ -51,7 +41,7 @@ impl JoinQueue {
 
     /// Waits until another session may begin. Refuses the agent if that takes too long.
     pub(super) async fn turn(&self) -> Result<Beginning, Refusal> {
-        let Ok(Ok(permit)) = timeout(WAIT_MAX, Arc::clone(&self.0).acquire_owned()).await else {
+        let Ok(Ok(permit)) = timeout(JOIN_WAIT_MAX, Arc::clone(&self.0).acquire_owned()).await else {
             let message = "many agents are joining at once: try again";
             return Err(Refusal::Overloaded(message.to_owned()));
         };
@@ -81,9 +71,11 @@ mod tests {
         drop(beginning.pop());
         beginning.push(queue.turn().await.unwrap());
         assert_eq!(start.elapsed(), Duration::ZERO, "one has sent a heartbeat");
-        // No further heartbeat comes.
-        let turns = futures::future::join_all((0..=BEGINNING_MAX).map(|_| queue.turn())).await;
-        let refused = turns.iter().filter(|turn| turn.is_err()).count();
-        assert_eq!((refused, start.elapsed()), (1, WAIT_MAX));
+        queue.turn().await.unwrap();
+        assert_eq!(start.elapsed(), BEGINNING_TIME_MAX, "none has");
+        let flood = (0..20 * BEGINNING_MAX).map(|_| queue.turn());
+        let turns = futures::future::join_all(flood).await;
+        assert!(turns.last().unwrap().is_err());
+        assert_eq!(start.elapsed(), BEGINNING_TIME_MAX + JOIN_WAIT_MAX);
     }
 }

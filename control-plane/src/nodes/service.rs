@@ -24,7 +24,7 @@ use super::heartbeats::{Heartbeats, session_over};
 use super::log_relay::LogRelays;
 use super::node_changes::NodeChanges;
 use super::pod_tokens::{PodKeys, SentTokens};
-use super::rejoining::{JoinQueue, request_time};
+use super::rejoining::{JoinQueue, rejoin_time};
 use super::rendezvous::Rendezvous;
 use super::report;
 use super::session_events::SessionEvents;
@@ -92,7 +92,7 @@ impl NodeAgentsService {
     /// How long an agent may wait before it joins again. The last heartbeat came up to a third of `not_ready_after` before
     /// the session ended, and reaching the leader may take the last third.
     fn rejoin_within(&self) -> Duration {
-        request_time(&self.replica.snapshot()).min(self.times.not_ready_after / 3)
+        rejoin_time(&self.replica.snapshot()).min(self.times.not_ready_after / 3)
     }
 
     fn require_session(&self, node: &str, session_id: &str) -> Result<(), Status> {
@@ -123,11 +123,9 @@ impl NodeAgents for NodeAgentsService {
         let node = request.node.unwrap_or_default();
         let (name, boot_id) = (node.metadata().name.as_str(), request.boot_id.as_str());
         // Registration has a queue of its own for unknown keys. They must not take the turns of known agents.
-        let beginning = if invitation.is_some() {
-            None
-        } else {
-            self.sessions.note_join(name, boot_id, self.host.clock.instant());
-            Some(self.join_queue.turn().await.map_err(status_of)?)
+        let beginning = match invitation {
+            Some(_) => None,
+            None => Some(self.join_queue.turn().await.map_err(status_of)?),
         };
         self.require_unserved(name, boot_id)?;
         let node_uid = match (invitation, &caller) {

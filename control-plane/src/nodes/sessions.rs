@@ -33,6 +33,8 @@ struct SessionTable {
     given_up: BTreeSet<String>,
     /// The term to which both belong.
     term: u64,
+    /// How many sessions have begun since the node monitor last asked.
+    begun: usize,
 }
 
 struct Session {
@@ -84,19 +86,13 @@ impl Sessions {
             requests: None,
         };
         table.by_node.insert(node.to_owned(), session);
+        table.begun += 1;
         true
     }
 
-    /// Notes that the agent of the node's session asks for another one, and may have to wait for it. Its node is alive. The agent gets no
-    /// lease by this.
-    pub(super) fn note_join(&self, node: &str, boot_id: &str, now: Instant) {
-        let mut table = self.lock();
-        if let Some(session) = table.by_node.get_mut(node)
-            && session.boot_id == boot_id
-        {
-            session.last_heard = now;
-            session.is_newly_heard = true;
-        }
+    /// How many sessions have begun since the last call.
+    pub(crate) fn take_begun(&self) -> usize {
+        take(&mut self.lock().begun)
     }
 
     /// Keeps an agent's turn in the queue for joining until the first heartbeat of its session.
@@ -322,19 +318,6 @@ mod tests {
         assert_eq!(sessions.newly_heard(), heard);
         assert!(sessions.newly_heard().is_empty());
         assert_eq!(sessions.usages().len(), 2);
-    }
-
-    #[tokio::test]
-    async fn an_agent_that_waits_to_join_again_is_heard_and_another_one_is_not() {
-        let sessions = Sessions::default();
-        let now = Instant::now();
-        assert!(sessions.begin("n", "s1", 1, "a", now));
-        sessions.newly_heard();
-        let later = now + Duration::from_secs(2);
-        sessions.note_join("n", "another", later);
-        assert_eq!(sessions.newly_heard(), []);
-        sessions.note_join("n", "a", later);
-        assert_eq!(sessions.newly_heard(), [("n".to_owned(), later)]);
     }
 
     #[tokio::test]

@@ -1,8 +1,9 @@
-//! Starts async tasks.
+//! Starts async tasks, and keeps long work from holding up the others.
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use tokio::task::{AbortHandle, JoinHandle, JoinSet};
+use tokio::runtime::{Handle, RuntimeFlavor};
+use tokio::task::{AbortHandle, JoinHandle, JoinSet, block_in_place};
 
 /// Starts a task, as `tokio::spawn` does.
 ///
@@ -20,4 +21,14 @@ pub fn spawn_in<T: Send + 'static>(
 ) -> AbortHandle {
     let task: BoxFuture<'static, T> = task.boxed();
     tasks.spawn(task)
+}
+
+/// Runs work that takes long on this thread, while another thread runs the other tasks. On a runtime with a single thread, as in
+/// simulations, they wait.
+pub fn run_long<T>(work: impl FnOnce() -> T) -> T {
+    if Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread {
+        block_in_place(work)
+    } else {
+        work()
+    }
 }

@@ -127,7 +127,7 @@ impl Liveness {
         self.nodes.remove(node);
     }
 
-    /// Restarts the timeouts of all nodes: the leader itself was cut off and could not receive their heartbeats.
+    /// Restarts the timeouts of all nodes: the leader was cut off or busy with joins, and may have missed their heartbeats.
     pub fn restart_timeouts(&mut self, at: Duration) {
         for watched in self.nodes.values_mut() {
             watched.since = watched.since.max(at);

@@ -228,7 +228,7 @@ impl Driver {
         let (replica, host) = (self.replica.clone(), self.host.clone());
         self.scheduling = true;
         self.in_flight.push(Box::pin(async move {
-            // A key without a plan is settled. Under load, that is about half of them.
+            // A key without a plan is settled.
             let plans = plans.into_iter().filter(|(_, plan)| *plan != Plan::default());
             let ends = plans.map(async |(key, plan)| {
                 let requeue_at = plan.requeue_at;

@@ -19,7 +19,7 @@ const BEGINNING_MAX: usize = 128;
 /// How long a session counts as beginning if no heartbeat comes.
 const BEGINNING_TIME_MAX: Duration = Duration::from_secs(1);
 /// How long an agent waits for its turn: a little less than it waits for the answer. If it were refused sooner, the repeated requests of
-/// thousands of agents would take half of the servers' time.
+/// thousands of agents would slow the queue down.
 const JOIN_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// How long it takes until the agents of all nodes have asked to join again.

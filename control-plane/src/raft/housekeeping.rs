@@ -23,7 +23,7 @@ use super::types::{LogId, MetricsWatch, Types};
 const INTERVAL: Duration = Duration::from_millis(500);
 
 /// The log may grow to this many times the size of the last snapshot, and to this many times its usual limit. Otherwise a large
-/// state would be written again for each small part of it that has changed. Source: the raft dissertation, section 5.1.2.
+/// state would be written again for each small part of it that has changed.
 const GROWTH_MAX: u64 = 4;
 
 /// After how much log a snapshot is due.

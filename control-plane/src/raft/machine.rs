@@ -9,8 +9,6 @@ use bosun_host::Host;
 use futures::{FutureExt, Stream, StreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{OptionalSend, RaftSnapshotBuilder, Snapshot};
-use tokio::runtime::{Handle, RuntimeFlavor};
-use tokio::task::block_in_place;
 
 use super::encryption::{self, Encryption};
 use super::snapshots::{SnapshotFile, Snapshots};
@@ -97,9 +95,8 @@ impl OpenraftMachine {
             Payload::Blank => Outcomes::none(),
             Payload::Normal(proposal) => {
                 let apply = || self.state().apply(self.encryption.commands_of(&proposal)?);
-                let has_threads = || Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread;
-                let applied = if proposal.bytes.len() > QUICK_ENTRY_BYTES_MAX && has_threads() {
-                    block_in_place(apply)
+                let applied = if proposal.bytes.len() > QUICK_ENTRY_BYTES_MAX {
+                    bosun_host::run_long(apply)
                 } else {
                     apply()
                 };

@@ -102,7 +102,7 @@ mod tests {
                 .expect("applied");
         }
         assert_eq!(fixture.snapshot().finished_pods().len(), 1_000);
-        // With one plan at a time, finished pods piled up under load until the memory was full.
+        // With one plan at a time, finished pods piled up under load, and memory kept growing.
         let snapshot = fixture.snapshot();
         for key in controller.keys(&snapshot) {
             let plan = controller.reconcile(&snapshot, &key, fixture.now());

@@ -61,7 +61,7 @@ const IN_PODS: &[Field<PodSpec>] = &[
     },
     Field {
         path: "schedulerName",
-        is_set: |spec| !["", "default-scheduler"].contains(&spec.scheduler_name.as_str()),
+        is_set: |spec| !["", super::pod::DEFAULT_SCHEDULER].contains(&spec.scheduler_name.as_str()),
         effect: "names no scheduler of this cluster: the pod waits until something else binds it; leave it out for the default",
     },
     Field {

@@ -1,6 +1,6 @@
 //! When more pods wait than there are nodes, a node gets several pods of a large Job at once.
 //!
-//! It would get them anyway, one in each of the next batches. Together, they reach its agent in one message, start together and share their
+//! If the waiting pods fit all nodes, it would get as many from the next batches. Together, they reach its agent in one message, start together and share their
 //! reports. Most of what a short pod costs are these messages. Portions shrink with the number of waiting pods, so the last ones make the
 //! load even again. The idea is guided self-scheduling (Polychronopoulos and Kuck, 1987).
 

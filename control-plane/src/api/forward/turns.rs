@@ -1,6 +1,6 @@
 //! Lets requests that come in floods take turns, so that heartbeats do not wait behind all of them.
 //!
-//! Tasks run in the order in which they become ready. When the pods of thousands of nodes end together, their reports are seconds of work.
+//! Tasks run in the order in which they become ready. When the pods of thousands of nodes end together, all their reports are ready at once.
 
 use std::pin::pin;
 use std::sync::Arc;

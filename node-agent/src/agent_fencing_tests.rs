@@ -26,10 +26,19 @@ use crate::runtime::{
     ContainerId, ContainerSpec, Ended, LogRequest, LogStream, Recovery, RuntimeError, StopSignal,
 };
 
+#[path = "agent_detour_tests.rs"]
+mod detours;
+
 /// What the three servers do, and what they have received.
 struct Script {
     /// Whether the leader answers the agent.
     leads: bool,
+    /// Whether the other servers pass requests on to it.
+    others_forward: bool,
+    /// Whether heartbeats that are sent to the first server get lost.
+    is_first_deaf: bool,
+    /// How long a join waits for its turn.
+    join_delay: Duration,
     /// What each server answers about the leader: the entry that defined its voters, or `None` if it knows a
     /// leader.
     no_leader: BTreeMap<u64, Option<u64>>,
@@ -66,7 +75,7 @@ struct Server {
 impl Server {
     fn require_lead(&self) -> Result<std::sync::MutexGuard<'_, Script>, Status> {
         let script = self.script.lock().unwrap();
-        if self.id == 1 && script.leads {
+        if (self.id == 1 || script.others_forward) && script.leads {
             Ok(script)
         } else {
             Err(Status::unavailable("no server leads just now"))
@@ -74,6 +83,9 @@ impl Server {
     }
 
     async fn answer(&self, heartbeat: HeartbeatRequest) -> Result<HeartbeatResponse, Status> {
+        if self.id == 1 && self.script.lock().unwrap().is_first_deaf {
+            return std::future::pending().await;
+        }
         let (delay, heartbeat_interval_ms) = {
             let mut script = self.require_lead()?;
             if heartbeat.session_id != format!("session-{}", script.sessions) {
@@ -97,6 +109,8 @@ impl NodeAgents for Server {
     type SessionStream = Pin<Box<dyn Stream<Item = Result<SessionEvent, Status>> + Send>>;
 
     async fn join(&self, _: Request<JoinRequest>) -> Result<Response<JoinResponse>, Status> {
+        let delay = self.require_lead()?.join_delay;
+        sleep(delay).await;
         let mut script = self.require_lead()?;
         script.sessions += 1;
         Ok(Response::new(JoinResponse {
@@ -264,6 +278,9 @@ fn make(uid: &str, choice: &str) -> Pod {
 async fn rig() -> Shared {
     let script = Arc::new(Mutex::new(Script {
         leads: true,
+        others_forward: false,
+        is_first_deaf: false,
+        join_delay: Duration::ZERO,
         no_leader: BTreeMap::from([(1, None), (2, None), (3, None)]),
         assigned: vec![make("fenced", "stop"), make("kept", "keep")],
         heard: Instant::now(),
@@ -351,9 +368,9 @@ async fn an_agent_keeps_its_session_while_a_leader_refuses_heartbeats_for_two_se
     assert_eq!(script.lock().unwrap().sessions, 1);
 }
 
-/// A node is not ready after 3 s, however many nodes there are. By then its agent must have joined through another server.
+/// A node is not ready after 3 s, however many nodes there are. By then its agent must have been heard through another server.
 #[tokio::test(start_paused = true)]
-async fn an_agent_that_sends_fewer_heartbeats_still_leaves_a_useless_server_in_time() {
+async fn an_agent_that_sends_fewer_heartbeats_still_tries_another_server_in_time() {
     let is_silent = |script: &mut Script| script.delay = Duration::from_hours(1);
     let refuses = |script: &mut Script| script.leads = false;
     for (fault, left_within_ms) in [(is_silent as fn(&mut Script), 2_100), (refuses, 2_600)] {

@@ -1,5 +1,7 @@
 //! Sends heartbeats. Each response extends the lease, counted from the time at which the heartbeat was sent.
 
+use std::mem::take;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,7 +20,7 @@ use crate::meter::Measured;
 use crate::server_clients::health_of_server;
 use crate::session::{ServerSession, SessionEnd, Sessions, milliseconds, next_session};
 
-/// The session is ended after this many intervals without a response: another server may work better.
+/// A server is late after this many intervals without a response. Then the agent tries others, too ([`crate::detour`]).
 const UNANSWERED_INTERVALS_MAX: u32 = 3;
 /// But not before this time, even if the intervals are shorter.
 const UNANSWERED_MIN: Duration = Duration::from_secs(1);
@@ -26,25 +28,6 @@ const UNANSWERED_MIN: Duration = Duration::from_secs(1);
 /// the leader may only be busy; TLS handshakes of all agents would make it busier. But the server may also be cut off
 /// from a new leader, and that has to hear the agent before the node is not ready.
 const REFUSING_MAX: Duration = Duration::from_secs(1);
-/// A session in which this many heartbeats were accepted shows that the servers are not overloaded.
-const HEARTBEATS_OF_GOOD_SESSION: u32 = 20;
-
-/// How long a server may be silent before the agent leaves it. If one server after the other is silent, they are
-/// probably busy, and the connections of all agents would make them busier. So each gets longer than the one before.
-#[derive(Debug, Default)]
-struct Patience {
-    /// How many sessions in a row have ended because the server was silent.
-    silent_sessions: u32,
-}
-
-impl Patience {
-    /// At most half of the lease, so that the next server can answer before that expires.
-    fn with(&self, heartbeat_interval: Duration, lease: Duration) -> Duration {
-        let first = (heartbeat_interval * UNANSWERED_INTERVALS_MAX).max(UNANSWERED_MIN);
-        let longer = first * (1 << self.silent_sessions.min(4));
-        longer.min(lease / 2).max(first)
-    }
-}
 
 /// Sends the heartbeats of a node.
 pub(crate) struct HeartbeatSender {
@@ -72,10 +55,9 @@ impl HeartbeatSender {
 
     /// Sends heartbeats as long as the agent runs.
     pub(crate) async fn run(self, mut sessions: Sessions) {
-        let mut patience = Patience::default();
         while let Some(session) = next_session(&mut sessions).await {
             tokio::select! {
-                () = self.run_in_session(&session, &mut patience) => {}
+                () = self.run_in_session(&session) => {}
                 changed = sessions.changed() => if changed.is_err() {
                     // The agent is stopping, and there will be no other session.
                     return;
@@ -85,9 +67,8 @@ impl HeartbeatSender {
     }
 
     /// Runs until the caller drops it.
-    async fn run_in_session(&self, session: &ServerSession, history: &mut Patience) {
+    async fn run_in_session(&self, session: &ServerSession) {
         let mut interval = session.heartbeat_interval;
-        let mut accepted_heartbeats = 0;
         // A new clone reports the latest value again, so that each server gets it.
         let mut measured = self.measured.clone();
         let mut connection = HeartbeatConnection {
@@ -100,12 +81,14 @@ impl HeartbeatSender {
         let mut answered = accepted;
         let mut next = accepted;
         loop {
+            let first = (session.heartbeat_interval * UNANSWERED_INTERVALS_MAX).max(UNANSWERED_MIN);
             // A longer interval gives the server no more time to answer: the node is not ready after the same silence.
-            let patience = history.with(session.heartbeat_interval, session.lease);
-            let refused_until = accepted + patience + REFUSING_MAX;
-            let patience = patience + interval.saturating_sub(session.heartbeat_interval);
-            let deadline = (answered + patience).min(refused_until);
-            sleep_until(next.min(deadline)).await;
+            let patience = first + interval.saturating_sub(session.heartbeat_interval);
+            let late_at = (answered + patience).min(accepted + first + REFUSING_MAX);
+            // By then no other server has done better either.
+            let deadline = late_at.max(accepted + session.lease);
+            let is_late = *session.is_late.borrow();
+            sleep_until(next.min(if is_late { deadline } else { late_at })).await;
             let news = measured.has_changed().unwrap_or(false);
             let usage = news.then(|| measured.borrow_and_update().clone()).flatten();
             let heartbeat = HeartbeatRequest {
@@ -115,14 +98,12 @@ impl HeartbeatSender {
                 usage: usage.map(Arc::unwrap_or_clone),
             };
             let sent_at = self.lease.now();
-            match timeout_at(deadline, connection.send(heartbeat)).await {
+            let answer = noting_lateness(session, late_at, connection.send(heartbeat));
+            match timeout_at(deadline, answer).await {
                 Ok(Ok(answer)) => {
                     accepted = Instant::now();
                     answered = accepted;
-                    accepted_heartbeats += 1;
-                    if accepted_heartbeats == HEARTBEATS_OF_GOOD_SESSION {
-                        history.silent_sessions = 0;
-                    }
+                    session.is_late.send_if_modified(take);
                     self.lease.grant(sent_at, session.lease, session.number);
                     self.servers.learn(answer.servers_version, answer.servers);
                     interval = milliseconds(answer.heartbeat_interval_ms).unwrap_or(interval);
@@ -137,18 +118,28 @@ impl HeartbeatSender {
                 Err(_) => {
                     let is_silent = answered.elapsed() >= patience;
                     tracing::debug!(?patience, is_silent, "no heartbeat was accepted");
-                    if is_silent {
-                        history.silent_sessions += 1;
-                        session.end(SessionEnd::Silent);
+                    session.end(if is_silent {
+                        SessionEnd::Silent
                     } else {
-                        session.end(SessionEnd::Refused);
-                    }
+                        SessionEnd::Refused
+                    });
                     return std::future::pending().await;
                 }
             }
             next = (next + interval).max(Instant::now());
         }
     }
+}
+
+/// Waits for an answer, and marks the server of the session as late if there is none at `late_at`.
+async fn noting_lateness<T>(session: &ServerSession, late_at: Instant, answer: impl Future<Output = T>) -> T {
+    let mut answer = pin!(answer);
+    tokio::select! {
+        biased;
+        () = sleep_until(late_at) => session.is_late.send_replace(true),
+        answer = &mut answer => return answer,
+    };
+    answer.await
 }
 
 /// Sends the heartbeats of one session, one at a time.
@@ -210,20 +201,6 @@ mod tests {
 
     use super::*;
     use crate::session::testing::session;
-
-    #[test]
-    fn each_silent_server_in_a_row_gets_longer_but_never_more_than_half_of_the_lease() {
-        let patience = |silent_sessions, interval: u64, lease| {
-            let (interval, lease) = (Duration::from_millis(interval), Duration::from_secs(lease));
-            Patience { silent_sessions }.with(interval, lease).as_millis()
-        };
-        assert_eq!(
-            [0, 1, 2, 99].map(|silent| patience(silent, 500, 8)),
-            [1_500, 3_000, 4_000, 4_000]
-        );
-        assert_eq!(patience(0, 50, 8), 1_000);
-        assert_eq!(patience(5, 2_000, 8), 6_000, "never less than three heartbeats");
-    }
 
     /// While an agent was stopping its pods, it opened the same session again and again, without a pause.
     #[tokio::test(start_paused = true)]

@@ -8,6 +8,7 @@ mod agent;
 mod api_forwarder;
 mod config;
 mod container_tasks;
+mod detour;
 mod error;
 mod health;
 mod heartbeat;

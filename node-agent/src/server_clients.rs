@@ -14,8 +14,8 @@ use tonic::{Response, Status};
 
 use crate::join_attempts::ServerHealth;
 
-/// A server that has sent nothing for this long during a call gets a ping. That only happens while the agent waits for its turn to join:
-/// in a session, answers to heartbeats come more often.
+/// A server that has sent nothing for this long during a call gets a ping. That happens while the agent waits for its turn to join,
+/// and while the server is late with the answer to a heartbeat.
 const PING_AFTER: Duration = Duration::from_secs(2);
 
 /// The clients of the servers that were tried since the last session. They keep their connections, so that another attempt
@@ -61,9 +61,9 @@ impl ServerClients {
         self.by_address.remove(server);
     }
 
-    /// Forgets all but the client of this server, because the agent has a session there.
-    pub(crate) fn forget_others(&mut self, server: &str) {
-        self.by_address.retain(|address, _| address == server);
+    /// Forgets all but this client of this server, because the agent has a session there.
+    pub(crate) fn keep_only(&mut self, server: &str, client: NodeAgentsClient<Channel>) {
+        self.by_address = BTreeMap::from([(server.to_owned(), client)]);
     }
 }
 

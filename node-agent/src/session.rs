@@ -15,6 +15,7 @@ use bosun_proto::node::{
     Assignments, FullSet, JoinRequest, JoinResponse, OpenDialogue, OpenLogs, RemoveVolumes, SessionEvent,
     SessionRequest, Settings,
 };
+use futures::future::OptionFuture;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
@@ -22,6 +23,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Status, Streaming};
 
 use crate::AgentError;
+use crate::detour::Detour;
 use crate::join_attempts::{JoinAttempts, PAUSE_MAX, ServerHealth};
 use crate::known_servers::KnownServers;
 use crate::lease::SharedLease;
@@ -49,6 +51,8 @@ pub(crate) struct ServerSession {
     pub(crate) lease: Duration,
     /// The time over which all agents join again if their sessions end at once.
     rejoin_within: Duration,
+    /// True while the server is so late with accepting a heartbeat that others are tried.
+    pub(crate) is_late: watch::Sender<bool>,
     /// Cancelled when the agent has ended the session.
     pub(crate) broken: CancellationToken,
     /// Why; set before `broken` is cancelled.
@@ -80,10 +84,7 @@ impl ServerSession {
 
     /// Ends the session if the server's error says that it is over.
     pub(crate) fn end_if_over(&self, status: &Status) {
-        if matches!(
-            status.code(),
-            Code::FailedPrecondition | Code::Unauthenticated | Code::NotFound
-        ) {
+        if ends_session(status) {
             self.end(SessionEnd::Over);
         }
     }
@@ -93,6 +94,14 @@ impl ServerSession {
         self.end.get_or_init(|| reason);
         self.broken.cancel();
     }
+}
+
+/// Whether a server's error says that the session is over.
+pub(crate) fn ends_session(status: &Status) -> bool {
+    matches!(
+        status.code(),
+        Code::FailedPrecondition | Code::Unauthenticated | Code::NotFound
+    )
 }
 
 /// The current session, if there is one.
@@ -144,8 +153,7 @@ enum Attempt {
     Lost {
         reason: String,
         health: ServerHealth,
-        /// Whether the next attempt goes to another server.
-        leaves: bool,
+        next: NextServer,
         rejoin_within: Duration,
     },
     /// The session could not be opened.
@@ -158,13 +166,31 @@ enum Attempt {
     Over,
 }
 
+/// Where the next attempt goes.
+enum NextServer {
+    Same,
+    /// The one after it in the list.
+    Following,
+    /// This one, which has done better.
+    Better(String),
+}
+
+impl NextServer {
+    fn after(health: ServerHealth) -> Self {
+        match health {
+            ServerHealth::Answers | ServerHealth::Busy => Self::Same,
+            ServerHealth::Silent => Self::Following,
+        }
+    }
+}
+
 impl Attempt {
     /// The result if the server or the connection has ended the session.
     fn lost(reason: &str, health: ServerHealth, rejoin_within: Duration) -> Self {
         Self::Lost {
             reason: reason.to_owned(),
             health,
-            leaves: health == ServerHealth::Silent,
+            next: NextServer::after(health),
             rejoin_within,
         }
     }
@@ -181,8 +207,19 @@ impl Attempt {
         Self::Lost {
             reason: reason.to_owned(),
             health,
-            leaves: true,
+            next: NextServer::Following,
             // The node has been silent for long enough.
+            rejoin_within: Duration::ZERO,
+        }
+    }
+
+    /// The result if this server answers heartbeats, while that of the session does not.
+    fn overtaken_by(server: String) -> Self {
+        Self::Lost {
+            reason: format!("it is late with heartbeats, and {server} answers them"),
+            // So its connection stays, which is the new one if the better server is the same.
+            health: ServerHealth::Answers,
+            next: NextServer::Better(server),
             rejoin_within: Duration::ZERO,
         }
     }
@@ -250,26 +287,50 @@ impl SessionClient {
         let mut clients = ServerClients::new(&self.host);
         let mut server = self.servers.after(None);
         let mut number = 0;
+        let mut detour = None;
         loop {
             number += 1;
             let servers = self.servers.addresses();
             self.address.update(&*self.host.network, &servers).await;
             let begun = Instant::now();
-            let attempt = Box::pin(self.attempt(&server, number, &attempts, &mut clients)).await;
+            let opening = self.open(&server, number, &attempts, &mut clients, detour.as_ref());
+            let opened = Box::pin(opening).await;
+            let attempt = match opened {
+                Ok((session, events)) => {
+                    tracing::info!(%server, took = ?begun.elapsed(), "joined the control plane");
+                    let (lease, servers) = (Arc::clone(&self.lease), Arc::clone(&self.servers));
+                    let detour = detour.insert(Detour::new(self.node_name(), &session, lease, servers));
+                    tokio::select! {
+                        attempt = self.receive(&session, events) => attempt,
+                        better = detour.better_server(&session, &mut clients) => Attempt::overtaken_by(better),
+                    }
+                }
+                Err(status) => Attempt::failed(&status),
+            };
             self.sessions.send_replace(None);
             warnings.log(&server, &attempt, attempts.pause());
-            let (health, leaves) = match attempt {
+            let (health, next) = match attempt {
                 Attempt::Lost {
                     health,
-                    leaves,
+                    next,
                     rejoin_within,
                     ..
                 } => {
                     attempts = JoinAttempts::new(rejoin_within);
-                    (health, leaves)
+                    // A server that ends a session itself has mostly seen a new leader, which does not know the session.
+                    detour.take_if(|_| matches!(next, NextServer::Same));
+                    (health, next)
                 }
                 Attempt::Failed { health, .. } | Attempt::NotAdmitted { health, .. } => {
-                    (health, attempts.failed(health, begun, Instant::now()))
+                    let leaves = attempts.failed(health, begun, Instant::now());
+                    (
+                        health,
+                        if leaves {
+                            NextServer::Following
+                        } else {
+                            NextServer::Same
+                        },
+                    )
                 }
                 Attempt::Refused(message) => {
                     return Some(AgentError::Refused {
@@ -283,9 +344,11 @@ impl SessionClient {
             if health == ServerHealth::Silent {
                 clients.forget(&server);
             }
-            if leaves {
-                server = self.servers.after(Some(&server));
-            }
+            server = match next {
+                NextServer::Same => server,
+                NextServer::Following => self.servers.after(Some(&server)),
+                NextServer::Better(better) => better,
+            };
             sleep(attempts.next_pause(self.host.entropy.next_u64())).await;
         }
     }
@@ -298,35 +361,25 @@ impl SessionClient {
             .unwrap_or_default()
     }
 
-    async fn attempt(
-        &self,
-        server: &str,
-        number: u64,
-        attempts: &JoinAttempts,
-        clients: &mut ServerClients,
-    ) -> Attempt {
-        let begun = Instant::now();
-        let (session, mut events) = match Box::pin(self.open(server, number, attempts, clients)).await {
-            Ok(open) => open,
-            Err(status) => return Attempt::failed(&status),
-        };
-        let took = begun.elapsed();
-        tracing::info!(%server, ?took, "joined the control plane");
+    /// Passes the messages of a session on until it ends.
+    async fn receive(&self, session: &ServerSession, mut events: Streaming<SessionEvent>) -> Attempt {
         let address = self.address.current();
-        let opened = ServerMessage::Opened { number, address };
+        let opened = ServerMessage::Opened {
+            number: session.number,
+            address,
+        };
         if self.inbox.send(opened).await.is_err() {
             return Attempt::Over;
         }
-        let (broken, end) = (session.broken.clone(), Arc::clone(&session.end));
         let rejoin_within = session.rejoin_within;
-        self.sessions.send_replace(Some(session));
+        self.sessions.send_replace(Some(session.clone()));
         let lost = |reason: &str, health| Attempt::lost(reason, health, rejoin_within);
         let mut sequence = 0;
         loop {
             let event = tokio::select! {
                 event = events.message() => event,
-                () = broken.cancelled() => {
-                    let end = end.get().copied().unwrap_or(SessionEnd::Silent);
+                () = session.broken.cancelled() => {
+                    let end = session.end.get().copied().unwrap_or(SessionEnd::Silent);
                     return Attempt::ended(end, rejoin_within);
                 }
             };
@@ -358,12 +411,14 @@ impl SessionClient {
         }
     }
 
+    /// Joins and opens the stream. `detour` is that of the session before, if the leader may still have it.
     async fn open(
         &self,
         server: &str,
         number: u64,
         attempts: &JoinAttempts,
         clients: &mut ServerClients,
+        detour: Option<&Detour>,
     ) -> Result<(ServerSession, Streaming<SessionEvent>), Status> {
         let mut client = clients.client(server, attempts.connect_timeout())?;
         let answer_timeout = attempts.answer_timeout();
@@ -374,6 +429,7 @@ impl SessionClient {
             boot_id: self.boot_id.clone(),
             proof: self.invitation.clone(),
         };
+        let heartbeats = OptionFuture::from(detour.map(|detour| detour.while_joining(client.clone())));
         let sent_at = self.lease.now();
         let JoinResponse {
             node_uid,
@@ -386,6 +442,7 @@ impl SessionClient {
         } = tokio::select! {
             joined = Box::pin(answer_within(answer_timeout, client.join(request))) => joined?,
             never = self.note_leader_after(attempts.connect_timeout()) => match never {},
+            Some(never) = heartbeats => match never {},
         };
         tracing::debug!(node_uid, session_id, "joined");
         self.server_user.remember();
@@ -398,7 +455,7 @@ impl SessionClient {
             session_id: session_id.clone(),
         };
         let events = answer_within(answer_timeout, client.session(request)).await?;
-        clients.forget_others(server);
+        clients.keep_only(server, client.clone());
         let session = ServerSession {
             client,
             server: server.into(),
@@ -407,6 +464,7 @@ impl SessionClient {
             heartbeat_interval: milliseconds(heartbeat_interval_ms).unwrap_or(HEARTBEAT_DEFAULT),
             lease,
             rejoin_within: milliseconds(rejoin_within_ms).unwrap_or_default(),
+            is_late: watch::Sender::new(false),
             broken: CancellationToken::new(),
             end: Arc::default(),
         };
@@ -446,6 +504,7 @@ pub(crate) mod testing {
             heartbeat_interval: Duration::from_secs(1),
             lease: Duration::from_secs(1),
             rejoin_within: Duration::ZERO,
+            is_late: watch::Sender::new(false),
             broken: CancellationToken::new(),
             end: Arc::default(),
         }

@@ -1,0 +1,50 @@
+//! When an agent leaves a server that is late with heartbeats, and what becomes of its lease.
+
+use super::*;
+
+/// Servers that stood still for 2 s lost the sessions of all 5,000 agents, and then all leases expired in the queue for joining.
+#[tokio::test(start_paused = true)]
+async fn an_agent_keeps_its_session_if_no_server_does_better() {
+    let is_silent = |script: &mut Script| script.delay = Duration::from_secs(3);
+    let refuses = |script: &mut Script| script.leads = false;
+    for fault in [is_silent as fn(&mut Script), refuses] {
+        let script = rig().await;
+        script.lock().unwrap().others_forward = true;
+        fault(&mut script.lock().unwrap());
+        sleep(Duration::from_secs(3)).await;
+        {
+            let mut script = script.lock().unwrap();
+            assert!(script.connected.contains(&2), "it has tried another server");
+            (script.delay, script.leads) = (Duration::ZERO, true);
+        }
+        sleep(Duration::from_mins(1)).await;
+        assert_eq!(script.lock().unwrap().sessions, 1);
+        assert_eq!(asked(&script), STARTED);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_is_heard_and_keeps_its_lease_while_it_changes_to_a_better_server() {
+    let script = rig().await;
+    {
+        let mut script = script.lock().unwrap();
+        (script.others_forward, script.is_first_deaf) = (true, true);
+        // Longer than a lease.
+        script.join_delay = Duration::from_secs(9);
+    }
+    until(&script, |script| {
+        let silence = script.heard.elapsed();
+        assert!(silence < Duration::from_millis(1_600), "{silence:?}");
+        script.sessions == 2
+    })
+    .await;
+    sleep(Duration::from_mins(1)).await;
+    assert_eq!(asked(&script), STARTED);
+    let script = script.lock().unwrap();
+    assert_eq!(script.sessions, 2);
+    assert_eq!(
+        script.connected,
+        [1, 2],
+        "it joins over the connection that it has tried"
+    );
+}

@@ -97,3 +97,17 @@ pub struct Note {
     /// Type Warning rather than Normal.
     pub warning: bool,
 }
+
+impl Note {
+    /// Whether it only repeats what objects show anyway. No decision and no notification depends on such Events, so they can wait.
+    pub fn is_routine(&self) -> bool {
+        const REASONS: [&str; 5] = [
+            "SuccessfulCreate",
+            "SuccessfulDelete",
+            "Scheduled",
+            "Completed",
+            "SawCompletedJob",
+        ];
+        !self.warning && REASONS.contains(&self.reason.as_str())
+    }
+}

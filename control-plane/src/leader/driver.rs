@@ -24,6 +24,7 @@ use futures::stream::FuturesUnordered;
 
 use super::execute_plan::{PlanError, PlanResult, complete, execute};
 use super::pace::Pace;
+use super::routine_events::RoutineEvents;
 use crate::replica::Replica;
 
 /// Plans of controllers that may be in progress at once.
@@ -39,10 +40,15 @@ const SLEEP_MAX: Duration = Duration::from_secs(1);
 const SET_BACK_SECONDS: i64 = 1;
 
 /// Runs until the caller drops it. Returns only when the server stops. A new cluster begins with these invitations.
-pub(super) async fn run(replica: &Replica, host: &Host, invitations: &[Invitation]) {
+pub(super) async fn run(
+    replica: &Replica,
+    host: &Host,
+    routine_events: &RoutineEvents,
+    invitations: &[Invitation],
+) {
     bootstrap(replica, host, invitations).await;
     let mut snapshots = replica.subscribe();
-    let mut driver = Driver::new(replica.clone(), host.clone());
+    let mut driver = Driver::new(replica.clone(), host.clone(), routine_events.clone());
     let mut pace = Pace::default();
     loop {
         let begin = host.clock.instant();
@@ -125,6 +131,7 @@ enum FinishedWork {
 struct Driver {
     replica: Replica,
     host: Host,
+    routine_events: RoutineEvents,
     queue: WorkQueue,
     /// Keys for the scheduler. It is not in the table of controllers, because it decides about many keys at once.
     to_schedule: WorkQueue,
@@ -137,11 +144,12 @@ struct Driver {
 }
 
 impl Driver {
-    fn new(replica: Replica, host: Host) -> Self {
+    fn new(replica: Replica, host: Host, routine_events: RoutineEvents) -> Self {
         Self {
             checked: replica.now(),
             replica,
             host,
+            routine_events,
             queue: WorkQueue::default(),
             to_schedule: WorkQueue::default(),
             observed: None,
@@ -202,11 +210,12 @@ impl Driver {
                 continue;
             }
             let (replica, host) = (self.replica.clone(), self.host.clone());
+            let routine_events = self.routine_events.clone();
             self.in_flight.push(Box::pin(async move {
                 FinishedWork::Controlled {
                     item,
                     requeue_at,
-                    end: execute(&replica, &host, controller.name(), plan).await,
+                    end: execute(&replica, &host, &routine_events, controller.name(), plan).await,
                 }
             }));
         }
@@ -226,6 +235,7 @@ impl Driver {
         let keys: Vec<Key> = items.iter().map(|item| item.key.clone()).collect();
         let plans = scheduler::schedule(snapshot, &keys, now);
         let (replica, host) = (self.replica.clone(), self.host.clone());
+        let routine_events = self.routine_events.clone();
         self.scheduling = true;
         self.in_flight.push(Box::pin(async move {
             // A key without a plan is settled.
@@ -235,7 +245,7 @@ impl Driver {
                 (
                     key,
                     requeue_at,
-                    execute(&replica, &host, scheduler::NAME, plan).await,
+                    execute(&replica, &host, &routine_events, scheduler::NAME, plan).await,
                 )
             });
             FinishedWork::Scheduled {
@@ -359,10 +369,11 @@ mod tests {
         write(&replica, writes).await;
 
         let begin = tokio::time::Instant::now();
+        let (routine_events, _recording) = RoutineEvents::new(&replica);
         let mut snapshots = replica.subscribe();
         let deletion = snapshots.wait_for(|snapshot| snapshot.find::<Invitation>("", "old").is_none());
         tokio::select! {
-            () = run(&replica, &host, &[]) => panic!("the driver has ended"),
+            () = run(&replica, &host, &routine_events, &[]) => panic!("the driver has ended"),
             deleted = deletion => assert!(deleted.is_ok()),
         }
         assert!(begin.elapsed() < SLEEP_MAX, "{:?}", begin.elapsed());

@@ -5,7 +5,9 @@ use bosun_core::plan::{Note, Plan};
 use bosun_core::stamp::Stamp;
 use bosun_core::state::{Outcome, Reason};
 use bosun_host::Host;
+use bosun_proto::Time;
 
+use super::routine_events::RoutineEvents;
 use crate::raft::ProposeError;
 use crate::replica::Replica;
 
@@ -25,6 +27,7 @@ pub(super) enum PlanError {
 pub(super) async fn execute(
     replica: &Replica,
     host: &Host,
+    routine_events: &RoutineEvents,
     component: &'static str,
     mut plan: Plan,
 ) -> PlanResult {
@@ -41,8 +44,16 @@ pub(super) async fn execute(
             Outcome::Rejected(rejection) => return Err(PlanError::Rejected(rejection.reason)),
         }
     };
+    for note in plan.notes.extract_if(.., |note| note.is_routine()) {
+        routine_events.add(component, note, replica.now());
+    }
     if !plan.notes.is_empty() {
-        bosun_host::spawn(record(replica.clone(), component, plan.notes));
+        let replica = replica.clone();
+        bosun_host::spawn(async move {
+            for note in plan.notes {
+                record(&replica, component, note, replica.now()).await;
+            }
+        });
     }
     Ok(version)
 }
@@ -59,17 +70,15 @@ pub(super) fn complete(plan: &mut Plan, replica: &Replica, host: &Host) {
 
 /// Events only explain. If one cannot be written, because its namespace is gone or another server leads, that is
 /// logged.
-async fn record(replica: Replica, component: &'static str, notes: Vec<Note>) {
-    for note in notes {
-        let write = event::record(&replica.snapshot(), &note, component, replica.now());
-        match replica.propose(vec![write]).await {
-            Ok(Outcome::Applied(_)) => {}
-            Ok(Outcome::Rejected(rejection)) => {
-                tracing::debug!(about = %note.about, reason = note.reason, ?rejection, "event not recorded");
-            }
-            Err(error) => {
-                tracing::debug!(about = %note.about, reason = note.reason, %error, "event not recorded");
-            }
+pub(super) async fn record(replica: &Replica, component: &'static str, note: Note, time: Time) {
+    let write = event::record(&replica.snapshot(), &note, component, time);
+    match replica.propose(vec![write]).await {
+        Ok(Outcome::Applied(_)) => {}
+        Ok(Outcome::Rejected(rejection)) => {
+            tracing::debug!(about = %note.about, reason = note.reason, ?rejection, "event not recorded");
+        }
+        Err(error) => {
+            tracing::debug!(about = %note.about, reason = note.reason, %error, "event not recorded");
         }
     }
 }

@@ -8,6 +8,7 @@ mod join_wave;
 mod node_monitor;
 mod node_timeouts;
 mod pace;
+mod routine_events;
 
 use std::sync::Arc;
 
@@ -19,6 +20,7 @@ use crate::nodes::Sessions;
 use crate::notifications::{self, WebhookClient};
 use crate::replica::Replica;
 pub use node_timeouts::NodeTimeouts;
+use routine_events::RoutineEvents;
 
 /// Does the leader's work whenever this server leads, until it stops. If it forms the cluster, the cluster begins with these
 /// invitations.
@@ -49,10 +51,12 @@ pub(crate) async fn run(
         };
         tracing::info!(term, "leading");
         sessions.start_leading(term);
+        let (routine_events, recording) = RoutineEvents::new(&replica);
         tokio::select! {
             () = stop.cancelled() => return,
-            () = driver::run(&replica, &host, &invitations) => {}
-            () = node_monitor::run(&replica, &sessions, &host, &settings) => {}
+            () = driver::run(&replica, &host, &routine_events, &invitations) => {}
+            () = node_monitor::run(&replica, &sessions, &host, &routine_events, &settings) => {}
+            () = recording => {}
             () = default_roles::run(&replica, &host) => {}
             () = notifications::run(&replica, &host, webhooks.as_ref()) => {}
             _ = leadership.wait_for(|leadership| !leadership.elected || leadership.term != term) => {}

@@ -19,6 +19,7 @@ use tokio::time::Instant;
 use super::execute_plan::execute;
 use super::join_wave::JoinWave;
 use super::node_timeouts::NodeTimeouts;
+use super::routine_events::RoutineEvents;
 use crate::nodes::{Sessions, rejoin_time};
 use crate::replica::Replica;
 
@@ -32,8 +33,14 @@ const PAUSE_MAX: Duration = Duration::from_millis(500);
 const NODES_IN_FLIGHT_MAX: usize = 64;
 
 /// Runs until the caller drops it.
-pub(super) async fn run(replica: &Replica, sessions: &Sessions, host: &Host, settings: &NodeTimeouts) {
-    let mut monitor = NodeMonitor::new(replica, sessions, host, settings);
+pub(super) async fn run(
+    replica: &Replica,
+    sessions: &Sessions,
+    host: &Host,
+    routine_events: &RoutineEvents,
+    settings: &NodeTimeouts,
+) {
+    let mut monitor = NodeMonitor::new(replica, sessions, host, routine_events, settings);
     loop {
         let asleep = host.clock.instant();
         tokio::time::sleep(CHECK_INTERVAL).await;
@@ -50,6 +57,7 @@ struct NodeMonitor<'a> {
     replica: &'a Replica,
     sessions: &'a Sessions,
     host: &'a Host,
+    routine_events: &'a RoutineEvents,
     timeouts: HeartbeatTimeouts,
     start: Instant,
     liveness: Liveness,
@@ -63,7 +71,13 @@ struct NodeMonitor<'a> {
 }
 
 impl<'a> NodeMonitor<'a> {
-    fn new(replica: &'a Replica, sessions: &'a Sessions, host: &'a Host, settings: &NodeTimeouts) -> Self {
+    fn new(
+        replica: &'a Replica,
+        sessions: &'a Sessions,
+        host: &'a Host,
+        routine_events: &'a RoutineEvents,
+        settings: &NodeTimeouts,
+    ) -> Self {
         let timeouts = settings.heartbeat_timeouts();
         let snapshot = replica.snapshot();
         let known = snapshot.all::<Node>(None).filter_map(|node| {
@@ -77,6 +91,7 @@ impl<'a> NodeMonitor<'a> {
             replica,
             sessions,
             host,
+            routine_events,
             timeouts,
             start: host.clock.instant(),
             join_wave: JoinWave::default(),
@@ -213,7 +228,14 @@ impl<'a> NodeMonitor<'a> {
         }
         let snapshot = self.replica.snapshot();
         for plan in node_lifecycle::plans(&snapshot, node, standing, self.replica.now()) {
-            let end = execute(self.replica, self.host, node_lifecycle::NAME, plan).await;
+            let end = execute(
+                self.replica,
+                self.host,
+                self.routine_events,
+                node_lifecycle::NAME,
+                plan,
+            )
+            .await;
             if let Err(refused) = end {
                 // A lost node stays given up, because the plan may have been applied nevertheless.
                 tracing::debug!(node, ?refused, "decided again");

@@ -19,8 +19,8 @@ use super::write::{Command, Write};
 /// 4: finished pods leave their Job's active pods with the count. ServiceAccounts, Users, Credentials, Invitations, roles
 /// and their bindings; the kind table has the format of each kind.
 /// 5: Notifications, Deployments, StatefulSets, DaemonSets, ControllerRevisions, PersistentVolumeClaims, PersistentVolumes
-/// and StorageClasses. The latest requests are remembered whatever their age. Writes leave out parts of pods and Jobs that
-/// others have as well. So a new field in one of these parts (see [`omitted_parts`]) must not be stored before all servers
+/// and StorageClasses. The latest requests are remembered whatever their age. Writes leave out parts of pods, Jobs and
+/// CronJobs that others have as well. So a new field in one of these parts (see [`omitted_parts`]) must not be stored before all servers
 /// read the format that has it. An older program would drop it, and later writes would not bring it back.
 pub const ENTRY_FORMAT: u32 = 5;
 

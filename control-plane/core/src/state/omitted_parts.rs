@@ -1,4 +1,4 @@
-//! Leaves out of the log what a pod or Job has in common with another one that every server has by then.
+//! Leaves out of the log what a pod, Job or CronJob has in common with another one that every server has by then.
 //!
 //! Most commands of a busy cluster are about such objects: a new status of a stored one, or many new pods of one Job. What is left
 //! out need not be encoded, encrypted, sent, stored and decoded, and the objects share it in the memory of every server.
@@ -63,6 +63,9 @@ fn omit_from(object: &mut Object, model: &Object) -> Option<OmittedParts> {
     let spec = match (&mut *object, model) {
         (Object::Pod(pod), Object::Pod(model)) => omit_equal(&mut Arc::make_mut(pod).spec, &model.spec),
         (Object::Job(job), Object::Job(model)) => omit_equal(&mut Arc::make_mut(job).spec, &model.spec),
+        (Object::CronJob(cron_job), Object::CronJob(model)) => {
+            omit_equal(&mut Arc::make_mut(cron_job).spec, &model.spec)
+        }
         _ => return None,
     };
     let (metadata, same) = (object.metadata_mut(), model.metadata());
@@ -106,7 +109,7 @@ pub(super) fn restore(object: &mut Object, parts: OmittedParts, model: &Object) 
 
 #[cfg(test)]
 mod tests {
-    use bosun_proto::batch_v1::{Job, JobSpec};
+    use bosun_proto::batch_v1::{CronJob, CronJobSpec, Job, JobSpec};
     use bosun_proto::core_v1::{Namespace, Pod, PodSpec, PodStatus};
     use bosun_proto::log::{Count, Entry};
     use bosun_proto::meta_v1::{ManagedFieldsEntry, ObjectMeta};
@@ -312,5 +315,25 @@ mod tests {
         let [complete, short] = servers.apply(&[Write::replace(&old.into(), started)]);
         assert!(short + 250 < complete, "{short} {complete}");
         assert_eq!(servers.get::<Job>("j").spec.unwrap().completions, Some(7));
+    }
+
+    #[test]
+    fn a_run_of_a_cron_job_comes_without_its_spec() {
+        let mut old = CronJob {
+            spec: Some(CronJobSpec {
+                schedule: "s".repeat(300),
+                ..CronJobSpec::default()
+            }),
+            ..CronJob::default()
+        };
+        let metadata = old.metadata_mut();
+        (metadata.namespace, metadata.name) = ("default".into(), "c".into());
+        let mut servers = Servers::with(&[Write::Create(old.into())]);
+        let old = servers.get::<CronJob>("c");
+        let mut run = old.clone();
+        run.status.get_or_insert_default().last_schedule_time = Some(Time::from_seconds(60));
+        let [complete, short] = servers.apply(&[Write::replace(&old.clone().into(), run)]);
+        assert!(short + 250 < complete, "{short} {complete}");
+        assert_eq!(servers.get::<CronJob>("c").spec, old.spec);
     }
 }

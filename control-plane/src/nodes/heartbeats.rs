@@ -18,6 +18,7 @@ use http::HeaderValue;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::agent_caller::AgentCaller;
+use super::agent_keys::AgentKeys;
 use super::agent_timeouts::AgentTimeouts;
 use super::service::milliseconds;
 use super::sessions::Sessions;
@@ -33,6 +34,7 @@ pub(crate) struct Heartbeats {
     clock: Arc<dyn Clock>,
     times: AgentTimeouts,
     relay: HeartbeatRelay,
+    agent_keys: AgentKeys,
 }
 
 impl Heartbeats {
@@ -43,6 +45,7 @@ impl Heartbeats {
             clock: Arc::clone(&host.clock),
             times,
             relay: HeartbeatRelay::new(replica.node().node_id(), replica.leadership(), host),
+            agent_keys: AgentKeys::default(),
         }
     }
 
@@ -77,13 +80,26 @@ impl Heartbeats {
         let leads = self.replica.leadership().borrow().leader;
         if leads {
             // Each time, because the agent's Node may have been deleted.
-            check_sender(&self.replica.snapshot(), caller, &heartbeat)?;
+            self.check_sender(&self.replica.snapshot(), caller, &heartbeat)?;
             return self.record_one(heartbeat);
         }
         // The leader looks whether the key still is that of the agent.
         agent_caller.check(&self.replica.snapshot(), &heartbeat)?;
         let answer = self.relay.send(caller, heartbeat).await?;
         answer.ok_or_else(session_over)
+    }
+
+    /// Refuses a heartbeat that the agent of another node sends, or somebody who is no agent (any more).
+    fn check_sender(
+        &self,
+        snapshot: &Snapshot,
+        caller: &HeaderValue,
+        heartbeat: &HeartbeatRequest,
+    ) -> Result<(), Status> {
+        let caller = Caller::from_header(caller).ok_or_else(unknown_agent)?;
+        self.agent_keys
+            .agent_caller(snapshot, caller)?
+            .check(snapshot, heartbeat)
     }
 
     /// Records a heartbeat on the leader.
@@ -123,7 +139,7 @@ impl Heartbeats {
         for (place, RelayedHeartbeat { caller, heartbeat }) in (0..).zip(bundle.heartbeats) {
             let heartbeat = heartbeat.unwrap_or_default();
             let is_allowed = HeaderValue::try_from(caller)
-                .is_ok_and(|caller| check_sender(&snapshot, &caller, &heartbeat).is_ok());
+                .is_ok_and(|caller| self.check_sender(&snapshot, &caller, &heartbeat).is_ok());
             if is_allowed {
                 heartbeats.push((place, heartbeat));
             } else {
@@ -167,16 +183,6 @@ impl RelayedHeartbeats for Heartbeats {
     ) -> Result<Response<HeartbeatBundleResponse>, Status> {
         self.record_bundle(request.into_inner()).map(Response::new)
     }
-}
-
-/// Refuses a heartbeat that the agent of another node sends, or somebody who is no agent (any more).
-fn check_sender(
-    snapshot: &Snapshot,
-    caller: &HeaderValue,
-    heartbeat: &HeartbeatRequest,
-) -> Result<(), Status> {
-    let caller = Caller::from_header(caller).ok_or_else(unknown_agent)?;
-    AgentCaller::of_caller(&caller.recognised(snapshot))?.check(snapshot, heartbeat)
 }
 
 pub(super) fn session_over() -> Status {

@@ -6,6 +6,7 @@
 //! clients with pods. [`rejoining`] says how fast agents come back after a change of leader.
 
 mod agent_caller;
+mod agent_keys;
 mod agent_timeouts;
 mod assignments;
 mod claimed_volumes;

@@ -6,7 +6,7 @@ use bosun_proto::access_v1::Credential;
 use bosun_proto::{Kind, Resource};
 
 use crate::kinds::credential;
-use crate::state::Snapshot;
+use crate::state::{Change, Snapshot};
 
 /// Who proves by a key who they are.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,5 +44,18 @@ pub fn owner_of_key(snapshot: &Snapshot, key: &str) -> Option<KeyOwner> {
         Kind::User => Some(KeyOwner::User(name)),
         Kind::Node => Some(KeyOwner::Node(name)),
         _ => None,
+    }
+}
+
+/// Whether the answer of [`owner_of_key`] may be another one after this change.
+pub(crate) fn may_change_key_owner(change: &Change) -> bool {
+    let is_deleted = || {
+        let new = change.new.as_ref();
+        new.is_none_or(|new| new.metadata().deletion_timestamp.is_some())
+    };
+    match change.key.kind {
+        Kind::Credential => true,
+        Kind::User | Kind::Node => is_deleted(),
+        _ => false,
     }
 }

@@ -20,6 +20,7 @@ use super::protected_pods::ProtectedPodsByBudget;
 use super::requests::{CompletedRequest, RequestId, Requests};
 use super::resource_amounts::ResourceAmounts;
 use super::write::version_of;
+use crate::access::may_change_key_owner;
 use crate::cron::TimeZones;
 use crate::kinds;
 use crate::kinds::bindings::RoleHolder;
@@ -28,6 +29,7 @@ use crate::kinds::bindings::RoleHolder;
 #[derive(Clone, Debug)]
 pub struct Snapshot {
     version: u64,
+    key_owners_version: u64,
     objects: [ObjectMap<Object>; Kind::ALL.len()],
     index: Index,
     history: History,
@@ -45,6 +47,7 @@ impl Snapshot {
     pub(super) fn empty_at(version: u64) -> Self {
         Self {
             version,
+            key_owners_version: version,
             objects: Default::default(),
             index: Index::default(),
             history: History::starting_at(version),
@@ -68,6 +71,12 @@ impl Snapshot {
     /// The number of changes ever made, which is the resourceVersion of lists.
     pub fn version(&self) -> u64 {
         self.version
+    }
+
+    /// Two snapshots with the same number have the same [`owner_of_key`](crate::access::owner_of_key) for each key that has one. It is the
+    /// version of the latest change that may matter for that, or of the restored state. So it differs between servers.
+    pub fn key_owners_version(&self) -> u64 {
+        self.key_owners_version
     }
 
     /// The recent changes.
@@ -362,12 +371,16 @@ impl Snapshot {
         };
         self.version = version;
         self.update_index(&key, old.as_ref(), new.as_ref());
-        self.history.push(Change {
+        let change = Change {
             version,
             key,
             old,
             new,
-        });
+        };
+        if may_change_key_owner(&change) {
+            self.key_owners_version = version;
+        }
+        self.history.push(change);
         version
     }
 

@@ -1,8 +1,9 @@
 //! Notices when keys may have got an owner, or have lost theirs. One task does that for all connections of a server, so that thousands
 //! of idle ones need no timers.
 
-use bosun_core::state::{Change, Snapshot};
-use bosun_proto::Kind;
+use std::mem::replace;
+
+use bosun_core::state::Snapshot;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -18,7 +19,7 @@ impl AccessChanges {
     pub(super) fn follow(snapshots: watch::Receiver<SharedValue<Snapshot>>) -> Self {
         let (changed, receiver) = watch::channel(());
         // Before any connection asks whose its key is, so that no change is missed.
-        let seen = snapshots.borrow().version();
+        let seen = snapshots.borrow().key_owners_version();
         bosun_host::spawn(async move {
             tokio::select! {
                 () = changed.closed() => {}
@@ -37,7 +38,7 @@ impl AccessChanges {
     }
 }
 
-/// Looks at the changes after the version `seen`.
+/// Looks for changes after the [`Snapshot::key_owners_version`] `seen`.
 async fn look_at_changes(
     snapshots: watch::Receiver<SharedValue<Snapshot>>,
     mut seen: u64,
@@ -45,27 +46,9 @@ async fn look_at_changes(
 ) {
     loop {
         sleep(CHECK_INTERVAL).await;
-        let snapshot = snapshots.borrow().clone();
-        let has_news = match snapshot.history().since(seen) {
-            Ok(mut changes) => changes.any(concerns_access),
-            Err(_too_old) => true,
-        };
-        seen = snapshot.version();
-        if has_news {
+        let version = snapshots.borrow().key_owners_version();
+        if replace(&mut seen, version) != version {
             changed.send_replace(());
         }
-    }
-}
-
-/// Whether the answer of [`owner_of_key`](bosun_core::access::owner_of_key) may be another one after this change.
-fn concerns_access(change: &Change) -> bool {
-    let is_deleted = || {
-        let new = change.new.as_ref();
-        new.is_none_or(|new| new.metadata().deletion_timestamp.is_some())
-    };
-    match change.key.kind {
-        Kind::Credential => true,
-        Kind::User | Kind::Node => is_deleted(),
-        _ => false,
     }
 }

@@ -30,6 +30,8 @@ const PODS_PER_SECOND: usize = 3_000;
 const PODS_PER_NODE: usize = 200;
 /// How long so many pods may take.
 const MILLION_MAX: Duration = Duration::from_hours(1);
+/// How often to say how many of them have succeeded.
+const PROGRESS: Duration = Duration::from_mins(1);
 /// The pause between two looks at Jobs that will end.
 const LOOK: Duration = Duration::from_millis(500);
 
@@ -88,6 +90,7 @@ pub(super) async fn million(cluster: &mut ScaleCluster) -> anyhow::Result<Figure
     let start = Instant::now();
     submit(cluster, "million", pods).await?;
     let mut memory = 0;
+    let mut progress_at = start + PROGRESS;
     loop {
         memory = usage.resident_bytes(&cluster.servers)?.max(memory);
         let jobs = jobs(cluster, "million").await?;
@@ -98,6 +101,10 @@ pub(super) async fn million(cluster: &mut ScaleCluster) -> anyhow::Result<Figure
         {
             ensure!(succeeded == JOBS * pods.count, "{succeeded} pods were counted");
             break;
+        }
+        if Instant::now() >= progress_at {
+            println!("    {succeeded} pods after {:.0?}", start.elapsed());
+            progress_at += PROGRESS;
         }
         if start.elapsed() > MILLION_MAX {
             bail!("{succeeded} of {} pods within {MILLION_MAX:?}", JOBS * pods.count);

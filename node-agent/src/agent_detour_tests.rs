@@ -26,18 +26,16 @@ async fn an_agent_keeps_its_session_if_no_server_does_better() {
 #[tokio::test(start_paused = true)]
 async fn a_node_is_heard_and_keeps_its_lease_while_it_changes_to_a_better_server() {
     let script = rig().await;
+    let heard = script.lock().unwrap().heard;
     {
         let mut script = script.lock().unwrap();
         (script.others_forward, script.is_first_deaf) = (true, true);
         // Longer than a lease.
         script.join_delay = Duration::from_secs(9);
     }
-    until(&script, |script| {
-        let silence = script.heard.elapsed();
-        assert!(silence < Duration::from_millis(1_600), "{silence:?}");
-        script.sessions == 2
-    })
-    .await;
+    until(&script, |script| script.calls > 0).await;
+    let silence = heard.elapsed();
+    assert!(silence < Duration::from_millis(1_600), "{silence:?}");
     sleep(Duration::from_mins(1)).await;
     assert_eq!(asked(&script), STARTED);
     let script = script.lock().unwrap();
@@ -47,4 +45,19 @@ async fn a_node_is_heard_and_keeps_its_lease_while_it_changes_to_a_better_server
         [1, 2],
         "it joins over the connection that it has tried"
     );
+}
+
+/// Otherwise the node would be Ready for ever, and get pods that never start.
+#[tokio::test(start_paused = true)]
+async fn an_agent_that_cannot_join_does_not_keep_its_old_session_for_ever() {
+    let script = rig().await;
+    let begun = Instant::now();
+    {
+        let mut script = script.lock().unwrap();
+        (script.others_forward, script.is_first_deaf) = (true, true);
+        script.join_delay = Duration::from_hours(1);
+    }
+    until(&script, |script| script.asked.len() > 2).await;
+    let killed_after = begun.elapsed().as_secs();
+    assert!((20..45).contains(&killed_after), "{killed_after} s");
 }

@@ -14,14 +14,16 @@ use bosun_proto::node::node_agents_client::NodeAgentsClient;
 use tokio::time::{Instant, sleep, sleep_until};
 use tonic::transport::Channel;
 
-use crate::join_attempts::{CONNECT_TIMEOUT_FIRST, ServerHealth};
+use crate::join_attempts::{JoinAttempts, ServerHealth};
 use crate::known_servers::KnownServers;
 use crate::lease::SharedLease;
 use crate::server_clients::{ServerClients, answer_within, health_of_server};
 use crate::session::{ServerSession, ends_session};
 
-/// How long another server may take for a heartbeat: for the connection, and a second in which it waits for a leader.
-const ANSWER_MAX: Duration = CONNECT_TIMEOUT_FIRST.saturating_add(Duration::from_secs(1));
+/// How long another server may take for a heartbeat once it is connected: it waits a second for a leader.
+const ANSWER_MAX: Duration = Duration::from_secs(1);
+/// How long an agent that cannot join keeps its old session alive. Meanwhile the node gets pods that it cannot start.
+const JOINING_MAX: Duration = Duration::from_secs(30);
 /// Another server does better if it has got this many heartbeats accepted, and the session's own one none. One alone may be chance.
 const ACCEPTED_FOR_LEAVING: usize = 2;
 
@@ -34,6 +36,10 @@ pub(crate) struct Detour {
     lease_duration: Duration,
     lease: Arc<SharedLease>,
     servers: Arc<KnownServers>,
+    /// The server that is being tried; `None` unless that of the session is late.
+    tried: Option<String>,
+    /// Until when heartbeats go on while the agent joins. `None` before the session has lost its connection, and once it is over.
+    ends_at: Option<Instant>,
 }
 
 /// What has become of a heartbeat.
@@ -59,11 +65,13 @@ impl Detour {
             lease_duration: session.lease,
             lease,
             servers,
+            tried: None,
+            ends_at: None,
         }
     }
 
-    /// Tries other servers whenever that of the session is late. Returns the one to join instead; `clients` has the connection to it.
-    pub(crate) async fn better_server(&self, session: &ServerSession, clients: &mut ServerClients) -> String {
+    /// Tries other servers whenever that of the session is late. Returns when [`Detour::close`] has one that does better.
+    pub(crate) async fn find_better_server(&mut self, session: &ServerSession, clients: &mut ServerClients) {
         let mut is_late = session.is_late.subscribe();
         loop {
             // These waits cannot fail, because the session has the sender.
@@ -71,28 +79,39 @@ impl Detour {
             tokio::select! {
                 biased;
                 _ = is_late.wait_for(|is_late| !is_late) => {}
-                server = Box::pin(self.try_servers(&session.server, clients)) => return server,
+                () = Box::pin(self.try_servers(&session.server, clients)) => return,
             }
+            self.tried = None;
             clients.keep_only(&session.server, session.client.clone());
         }
     }
 
+    /// Notes that the session has lost its connection. Returns the server that was tried last, if its own one was late.
+    pub(crate) fn close(&mut self) -> Option<String> {
+        self.ends_at = Some(Instant::now() + JOINING_MAX);
+        self.tried.take()
+    }
+
     /// Tries the servers after this one in turn, until one has accepted enough heartbeats or says that the session is over.
-    async fn try_servers(&self, late: &str, clients: &mut ServerClients) -> String {
+    async fn try_servers(&mut self, late: &str, clients: &mut ServerClients) {
         // Perhaps only the connection is broken, so the late server has its turn, too.
         clients.forget(late);
         let mut server = self.servers.after(Some(late));
+        // Only for their timeouts, which grow while handshakes are slow.
+        let mut attempts = JoinAttempts::new(Duration::ZERO);
         let mut accepted = 0;
         loop {
-            let next = Instant::now() + self.interval;
-            let answer = match clients.client(&server, CONNECT_TIMEOUT_FIRST) {
-                Ok(client) => self.send(client).await,
+            self.tried = Some(server.clone());
+            let (begun, timeout) = (Instant::now(), attempts.connect_timeout());
+            let answer = match clients.client(&server, timeout) {
+                Ok(client) => self.send(client, timeout + ANSWER_MAX).await,
                 Err(_invalid_address) => Answer::Failed(ServerHealth::Silent),
             };
             match answer {
                 Answer::Accepted if accepted + 1 < ACCEPTED_FOR_LEAVING => accepted += 1,
-                Answer::Accepted | Answer::Over => return server,
+                Answer::Accepted | Answer::Over => return,
                 Answer::Failed(health) => {
+                    attempts.failed(health, begun, Instant::now());
                     if health == ServerHealth::Silent {
                         clients.forget(&server);
                     }
@@ -100,23 +119,28 @@ impl Detour {
                     accepted = 0;
                 }
             }
-            sleep_until(next).await;
+            sleep_until(begun + self.interval).await;
         }
     }
 
-    /// Sends heartbeats to the server at which the agent waits to join, until the session is over.
-    pub(crate) async fn while_joining(&self, client: NodeAgentsClient<Channel>) -> Infallible {
+    /// Keeps the lease valid through the server at which the agent waits to join.
+    ///
+    /// Sends only when half of the lease has passed, because the leader is busy with joins, and mostly a new one that does not know the
+    /// session. It calls no node NotReady while many agents join.
+    pub(crate) async fn while_joining(&mut self, client: NodeAgentsClient<Channel>) -> Infallible {
         loop {
-            // Most joins are answered sooner.
-            sleep(self.interval).await;
-            if let Answer::Over = self.send(client.clone()).await {
+            sleep(self.lease.until_half().max(self.interval)).await;
+            if self.ends_at.is_none_or(|ends_at| ends_at <= Instant::now()) {
                 return pending().await;
+            }
+            if let Answer::Over = self.send(client.clone(), self.lease_duration / 4).await {
+                self.ends_at = None;
             }
         }
     }
 
     /// Sends one heartbeat as a call of its own. If it is accepted, the lease counts from its sending.
-    async fn send(&self, mut client: NodeAgentsClient<Channel>) -> Answer {
+    async fn send(&self, mut client: NodeAgentsClient<Channel>, timeout: Duration) -> Answer {
         let heartbeat = HeartbeatRequest {
             node_name: self.node_name.clone(),
             session_id: self.session_id.to_string(),
@@ -124,7 +148,7 @@ impl Detour {
             usage: None,
         };
         let sent_at = self.lease.now();
-        match Box::pin(answer_within(ANSWER_MAX, client.heartbeat(heartbeat))).await {
+        match Box::pin(answer_within(timeout, client.heartbeat(heartbeat))).await {
             Ok(answer) => {
                 self.lease
                     .grant(sent_at, self.lease_duration, self.session_number);

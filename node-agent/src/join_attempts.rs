@@ -17,7 +17,7 @@ const PAUSE_FIRST: Duration = Duration::from_millis(50);
 /// leader hears from its nodes in time.
 pub(crate) const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// How long a server may take to accept a connection at first, with the TLS handshake.
-pub(crate) const CONNECT_TIMEOUT_FIRST: Duration = Duration::from_secs(2);
+const CONNECT_TIMEOUT_FIRST: Duration = Duration::from_secs(2);
 /// The longest such time.
 const CONNECT_TIMEOUT_MAX: Duration = Duration::from_secs(16);
 /// How long the leader may keep an agent waiting for its turn.

@@ -125,6 +125,12 @@ impl SharedLease {
         self.change(|lease| Some(Lease::granted(lease, sent_at, duration, session)));
     }
 
+    /// How long it takes until half of the lease has passed; zero if it has, or there is none.
+    pub(crate) fn until_half(&self) -> Duration {
+        let half = self.lease.borrow().map(|lease| lease.extension_due_at());
+        half.map_or(Duration::ZERO, |half| half.saturating_duration_since(self.now()))
+    }
+
     /// Notes that there is a leader, which has no time for this agent yet.
     pub(crate) fn note_leader(&self) {
         *self

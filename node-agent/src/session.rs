@@ -153,7 +153,7 @@ enum Attempt {
     Lost {
         reason: String,
         health: ServerHealth,
-        next: NextServer,
+        next: Option<NextServer>,
         rejoin_within: Duration,
     },
     /// The session could not be opened.
@@ -166,22 +166,12 @@ enum Attempt {
     Over,
 }
 
-/// Where the next attempt goes.
+/// Where the next attempt goes if the agent leaves a server.
 enum NextServer {
-    Same,
     /// The one after it in the list.
     Following,
-    /// This one, which has done better.
-    Better(String),
-}
-
-impl NextServer {
-    fn after(health: ServerHealth) -> Self {
-        match health {
-            ServerHealth::Answers | ServerHealth::Busy => Self::Same,
-            ServerHealth::Silent => Self::Following,
-        }
-    }
+    /// This one, to which the detour has led.
+    Chosen(String),
 }
 
 impl Attempt {
@@ -190,7 +180,7 @@ impl Attempt {
         Self::Lost {
             reason: reason.to_owned(),
             health,
-            next: NextServer::after(health),
+            next: (health == ServerHealth::Silent).then_some(NextServer::Following),
             rejoin_within,
         }
     }
@@ -207,19 +197,19 @@ impl Attempt {
         Self::Lost {
             reason: reason.to_owned(),
             health,
-            next: NextServer::Following,
+            next: Some(NextServer::Following),
             // The node has been silent for long enough.
             rejoin_within: Duration::ZERO,
         }
     }
 
-    /// The result if this server answers heartbeats, while that of the session does not.
-    fn overtaken_by(server: String) -> Self {
+    /// The result if the agent goes on with the server of its detour.
+    fn left_for(server: String) -> Self {
         Self::Lost {
-            reason: format!("it is late with heartbeats, and {server} answers them"),
-            // So its connection stays, which is the new one if the better server is the same.
+            reason: format!("it is late with heartbeats; going on with {server}"),
+            // So its connection stays, which is the new one if both servers are the same.
             health: ServerHealth::Answers,
-            next: NextServer::Better(server),
+            next: Some(NextServer::Chosen(server)),
             rejoin_within: Duration::ZERO,
         }
     }
@@ -293,17 +283,14 @@ impl SessionClient {
             let servers = self.servers.addresses();
             self.address.update(&*self.host.network, &servers).await;
             let begun = Instant::now();
-            let opening = self.open(&server, number, &attempts, &mut clients, detour.as_ref());
+            let opening = self.open(&server, number, &attempts, &mut clients, detour.as_mut());
             let opened = Box::pin(opening).await;
             let attempt = match opened {
                 Ok((session, events)) => {
                     tracing::info!(%server, took = ?begun.elapsed(), "joined the control plane");
                     let (lease, servers) = (Arc::clone(&self.lease), Arc::clone(&self.servers));
                     let detour = detour.insert(Detour::new(self.node_name(), &session, lease, servers));
-                    tokio::select! {
-                        attempt = self.receive(&session, events) => attempt,
-                        better = detour.better_server(&session, &mut clients) => Attempt::overtaken_by(better),
-                    }
+                    self.attend(&session, events, detour, &mut clients).await
                 }
                 Err(status) => Attempt::failed(&status),
             };
@@ -317,20 +304,11 @@ impl SessionClient {
                     ..
                 } => {
                     attempts = JoinAttempts::new(rejoin_within);
-                    // A server that ends a session itself has mostly seen a new leader, which does not know the session.
-                    detour.take_if(|_| matches!(next, NextServer::Same));
                     (health, next)
                 }
                 Attempt::Failed { health, .. } | Attempt::NotAdmitted { health, .. } => {
                     let leaves = attempts.failed(health, begun, Instant::now());
-                    (
-                        health,
-                        if leaves {
-                            NextServer::Following
-                        } else {
-                            NextServer::Same
-                        },
-                    )
+                    (health, leaves.then_some(NextServer::Following))
                 }
                 Attempt::Refused(message) => {
                     return Some(AgentError::Refused {
@@ -345,9 +323,9 @@ impl SessionClient {
                 clients.forget(&server);
             }
             server = match next {
-                NextServer::Same => server,
-                NextServer::Following => self.servers.after(Some(&server)),
-                NextServer::Better(better) => better,
+                None => server,
+                Some(NextServer::Following) => self.servers.after(Some(&server)),
+                Some(NextServer::Chosen(chosen)) => chosen,
             };
             sleep(attempts.next_pause(self.host.entropy.next_u64())).await;
         }
@@ -359,6 +337,27 @@ impl SessionClient {
             .as_ref()
             .map(|meta| meta.name.clone())
             .unwrap_or_default()
+    }
+
+    /// Stays with a session until it ends, or another server does better than its own.
+    async fn attend(
+        &self,
+        session: &ServerSession,
+        events: Streaming<SessionEvent>,
+        detour: &mut Detour,
+        clients: &mut ServerClients,
+    ) -> Attempt {
+        let ended = tokio::select! {
+            attempt = self.receive(session, events) => Some(attempt),
+            () = detour.find_better_server(session, clients) => None,
+        };
+        match (ended, detour.close()) {
+            (None | Some(Attempt::Lost { next: Some(_), .. }), Some(tried)) => Attempt::left_for(tried),
+            (ended, _) => {
+                clients.keep_only(&session.server, session.client.clone());
+                ended.expect("a better server is one that was tried")
+            }
+        }
     }
 
     /// Passes the messages of a session on until it ends.
@@ -411,14 +410,14 @@ impl SessionClient {
         }
     }
 
-    /// Joins and opens the stream. `detour` is that of the session before, if the leader may still have it.
+    /// Joins and opens the stream. `detour` is that of the session before, which the leader may still have.
     async fn open(
         &self,
         server: &str,
         number: u64,
         attempts: &JoinAttempts,
         clients: &mut ServerClients,
-        detour: Option<&Detour>,
+        detour: Option<&mut Detour>,
     ) -> Result<(ServerSession, Streaming<SessionEvent>), Status> {
         let mut client = clients.client(server, attempts.connect_timeout())?;
         let answer_timeout = attempts.answer_timeout();

@@ -2,6 +2,7 @@
 //!
 //! Meanwhile, silence says little about a node. Its agent may wait for a connection or for its turn.
 
+use std::mem::replace;
 use std::time::Duration;
 
 /// A wave has at least this many joins within [`WINDOW`]. The queue for joining lets more than twice as many through, however busy it is.
@@ -19,6 +20,8 @@ pub(super) struct JoinWave {
     recent: Vec<(Duration, usize)>,
     /// When the latest wave began.
     began: Option<Duration>,
+    /// When it had its latest joins.
+    latest: Duration,
 }
 
 impl JoinWave {
@@ -32,7 +35,10 @@ impl JoinWave {
         if self.recent.iter().map(|(_, joins)| joins).sum::<usize>() < JOINS_MIN {
             return false;
         }
-        let current = self.began.filter(|began| now < *began + WAVE_MAX + PAUSE_MIN);
+        let goes_on = now < replace(&mut self.latest, now) + PAUSE_MIN;
+        let current = self
+            .began
+            .filter(|began| goes_on && now < *began + WAVE_MAX + PAUSE_MIN);
         now < *self.began.insert(current.unwrap_or(now)) + WAVE_MAX
     }
 }
@@ -49,10 +55,14 @@ mod tests {
             (1_000, 30, false),
             (1_500, 20, true),
             (1_600, 0, false),
+            (12_000, 500, true),
+            (24_000, 500, true),
             (31_400, 500, true),
             (31_500, 500, false),
             (46_400, 500, false),
             (46_500, 500, true),
+            // The one before was short.
+            (80_000, 500, true),
         ] {
             assert_eq!(
                 wave.add(joins, Duration::from_millis(millis)),

@@ -79,6 +79,7 @@ fn lock(reported: &Mutex<Report>) -> MutexGuard<'_, Report> {
 
 fn add(sum: &mut Report, next: Report) {
     sum.begun += next.begun;
+    sum.leases_expired += next.leases_expired;
     sum.current = next.current;
     sum.late = sum.late.max(next.late);
 }

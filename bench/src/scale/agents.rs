@@ -19,7 +19,7 @@ use tracing_subscriber::filter::Targets;
 use tracing_subscriber::prelude::*;
 
 use super::no_disk;
-use super::pretended_runtime::PretendedRuntime;
+use super::pretended_runtime::{AgentNews, PretendedRuntime};
 use crate::keyring::with_tls;
 
 /// The time between two reports.
@@ -48,6 +48,8 @@ pub(crate) struct Settings {
 pub(super) struct Report {
     /// How many sessions have begun since the report before.
     pub(super) begun: usize,
+    /// How many leases have expired since then.
+    pub(super) leases_expired: usize,
     /// When the current session of each agent began: the first and the last of these times. `None` until every agent has had one.
     pub(super) current: Option<(Duration, Duration)>,
     /// By how much timers were late at worst since the report before.
@@ -58,6 +60,8 @@ pub(super) struct Report {
 struct Sessions {
     /// How many have begun since the latest report.
     begun: usize,
+    /// How many leases have expired since then.
+    leases_expired: usize,
     /// When each agent's latest one began.
     latest: Vec<Option<Duration>>,
 }
@@ -76,6 +80,7 @@ pub(crate) async fn run(settings: &Settings) -> anyhow::Result<()> {
     });
     let sessions = Arc::new(Mutex::new(Sessions {
         begun: 0,
+        leases_expired: 0,
         latest: vec![None; settings.count],
     }));
     let mut agents = JoinSet::new();
@@ -114,10 +119,15 @@ fn start(
         });
     }
     let (clock, sessions) = (Arc::clone(&host.clock), Arc::clone(sessions));
-    let runtime = PretendedRuntime::new(Arc::clone(&host.clock), move || {
+    let runtime = PretendedRuntime::new(Arc::clone(&host.clock), move |news| {
         let mut sessions = lock(&sessions);
-        sessions.begun += 1;
-        sessions.latest[number] = Some(clock.since_boot());
+        match news {
+            AgentNews::SessionBegun => {
+                sessions.begun += 1;
+                sessions.latest[number] = Some(clock.since_boot());
+            }
+            AgentNews::LeaseExpired => sessions.leases_expired += 1,
+        }
     });
     bosun_host::spawn_in(agents, bosun_node_agent::run(config, host, runtime));
     Ok(())
@@ -151,7 +161,12 @@ fn report(sessions: &mut Sessions, late: Duration) -> Report {
     let begun = std::mem::take(&mut sessions.begun);
     let latest: Option<Vec<Duration>> = sessions.latest.iter().copied().collect();
     let current = latest.and_then(|times| times.iter().min().copied().zip(times.iter().max().copied()));
-    Report { begun, current, late }
+    Report {
+        begun,
+        leases_expired: std::mem::take(&mut sessions.leases_expired),
+        current,
+        late,
+    }
 }
 
 /// Logs what `BOSUN_LOG` asks for, as servers do.

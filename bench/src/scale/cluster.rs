@@ -177,8 +177,10 @@ impl ScaleCluster {
         let late = late.unwrap_or_default();
         let late_before = std::mem::replace(&mut self.late_before, late);
         let sessions_lost = begun.saturating_sub(expected);
-        self.health
-            .add(Health::new(not_ready, sessions_lost, late, late_before));
+        self.health.add(Health {
+            leases_expired: reports.iter().map(|report| report.leases_expired).sum(),
+            ..Health::new(not_ready, sessions_lost, late, late_before)
+        });
     }
 
     /// Removes what the phase before has left, so that it does not burden the next one.

@@ -16,6 +16,8 @@ pub(super) struct Health {
     pub(super) starved: usize,
     /// How many sessions ended without a cause, so that their agents joined again.
     pub(super) sessions_lost: usize,
+    /// How many leases expired, so that fenced pods would have been killed.
+    pub(super) leases_expired: usize,
     /// By how much the timers of the agents were late at worst.
     pub(super) late: Duration,
 }
@@ -29,6 +31,7 @@ impl Health {
             not_ready: if is_starved { 0 } else { not_ready },
             starved: if is_starved { not_ready } else { 0 },
             sessions_lost,
+            leases_expired: 0,
             late,
         }
     }
@@ -38,6 +41,7 @@ impl Health {
         self.not_ready += other.not_ready;
         self.starved += other.starved;
         self.sessions_lost += other.sessions_lost;
+        self.leases_expired += other.leases_expired;
         self.late = self.late.max(other.late);
     }
 }
@@ -46,8 +50,8 @@ impl fmt::Display for Health {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             formatter,
-            "healthy nodes called NotReady: {}, sessions lost without a cause: {}, timers of the agents late by at most {:.0?}",
-            self.not_ready, self.sessions_lost, self.late
+            "healthy nodes called NotReady: {}, sessions lost without a cause: {}, leases expired: {}, timers of the agents late by at most {:.0?}",
+            self.not_ready, self.sessions_lost, self.leases_expired, self.late
         )?;
         if self.starved > 0 {
             let starved = self.starved;

@@ -58,7 +58,7 @@ pub(crate) struct Settings {
         default_value = "idle,full-load,half-load,single-pods,cron-jobs,leader-death,node-deaths"
     )]
     phases: Vec<Phase>,
-    /// Fail only if a healthy node is called NotReady, not if sessions are lost. Debug builds answer late and may lose some
+    /// Fail only if a healthy node is called NotReady, not if sessions are lost or leases expire. Debug builds answer late and may lose some
     #[arg(long)]
     allow_lost_sessions: bool,
 }
@@ -98,7 +98,7 @@ struct Results {
 /// Measures and prints the table. Ends everything that it has started also when it is interrupted.
 ///
 /// # Errors
-/// When a healthy node was called NotReady, a session was lost without a cause, or a phase did not come to its end.
+/// When a healthy node was called NotReady, a session was lost without a cause, a lease has expired, or a phase did not come to its end.
 pub(crate) async fn measure(settings: &Settings) -> anyhow::Result<()> {
     tokio::select! {
         biased;
@@ -131,6 +131,7 @@ async fn measure_all(settings: &Settings) -> anyhow::Result<()> {
         not_ready,
         starved: _,
         sessions_lost,
+        leases_expired,
         late: _,
     } = results.health;
     ensure!(
@@ -140,6 +141,10 @@ async fn measure_all(settings: &Settings) -> anyhow::Result<()> {
     ensure!(
         sessions_lost == 0 || settings.allow_lost_sessions,
         "{sessions_lost} sessions were lost without a cause"
+    );
+    ensure!(
+        leases_expired == 0 || settings.allow_lost_sessions,
+        "{leases_expired} leases have expired"
     );
     ensure!(results.failed == 0, "{} phases failed", results.failed);
     Ok(())

@@ -14,30 +14,44 @@ use bosun_node_agent::runtime::{
     RuntimeEvent, StopSignal, Usage,
 };
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 /// The containers that run, each with the way to stop it.
 type Running = Arc<Mutex<BTreeMap<ContainerId, oneshot::Sender<StopSignal>>>>;
 
+/// What a runtime notices about its agent.
+pub(super) enum AgentNews {
+    /// A session has begun, and the agent knows all its pods. The same if the server sends all of them again, which it does only when
+    /// the agent or the server is far behind.
+    SessionBegun,
+    /// The lease was extended after its end, so fenced pods would have been killed.
+    LeaseExpired,
+}
+
 /// The runtime of one node.
 pub(super) struct PretendedRuntime<F> {
     clock: Arc<dyn Clock>,
-    /// Called when a session has begun, and the agent knows all its pods. Also called if the server sends all of them again, which it
-    /// does only when the agent or the server is far behind.
-    on_session: F,
+    notify: F,
+    /// When the lease ends; `None` before the first session, when there are no pods to lose.
+    lease_end: Mutex<Option<Instant>>,
     events: OnceLock<mpsc::Sender<RuntimeEvent>>,
     running: Running,
 }
 
 impl<F> PretendedRuntime<F> {
     /// One without containers.
-    pub(super) fn new(clock: Arc<dyn Clock>, on_session: F) -> Self {
+    pub(super) fn new(clock: Arc<dyn Clock>, notify: F) -> Self {
         Self {
             clock,
-            on_session,
+            notify,
+            lease_end: Mutex::default(),
             events: OnceLock::new(),
             running: Running::default(),
         }
+    }
+
+    fn lease_end(&self) -> MutexGuard<'_, Option<Instant>> {
+        self.lease_end.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -69,7 +83,7 @@ async fn run(time: Option<Duration>, stopped: oneshot::Receiver<StopSignal>) -> 
     }
 }
 
-impl<F: Fn() + Send + Sync + 'static> Runtime for PretendedRuntime<F> {
+impl<F: Fn(AgentNews) + Send + Sync + 'static> Runtime for PretendedRuntime<F> {
     async fn recover(&self, events: mpsc::Sender<RuntimeEvent>) -> Result<Recovery, RuntimeError> {
         self.events.get_or_init(|| events);
         Ok(Recovery {
@@ -106,6 +120,13 @@ impl<F: Fn() + Send + Sync + 'static> Runtime for PretendedRuntime<F> {
         });
     }
 
+    fn extend_lease(&self, until: Instant) {
+        let before = self.lease_end().as_mut().map(|end| std::mem::replace(end, until));
+        if before.is_some_and(|before| before <= self.clock.instant()) {
+            (self.notify)(AgentNews::LeaseExpired);
+        }
+    }
+
     fn signal(&self, id: &ContainerId, signal: StopSignal) {
         if let Some(stop) = lock(&self.running).remove(id) {
             // An error means that the container has just ended.
@@ -116,7 +137,12 @@ impl<F: Fn() + Send + Sync + 'static> Runtime for PretendedRuntime<F> {
     fn clean_up(&self, what: Cleanup) {
         match what {
             // The agent asks for this once in each session, after the full set of its pods.
-            Cleanup::AllPodsExcept(_) => (self.on_session)(),
+            Cleanup::AllPodsExcept(_) => {
+                // The first heartbeat follows at once, and says when it really ends.
+                self.lease_end()
+                    .get_or_insert_with(|| self.clock.instant() + Duration::from_mins(1));
+                (self.notify)(AgentNews::SessionBegun);
+            }
             Cleanup::AllButOutput(_) | Cleanup::Pod(_) | Cleanup::UnusedImages => {}
         }
     }

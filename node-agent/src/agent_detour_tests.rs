@@ -61,3 +61,18 @@ async fn an_agent_that_cannot_join_does_not_keep_its_old_session_for_ever() {
     let killed_after = begun.elapsed().as_secs();
     assert!((20..45).contains(&killed_after), "{killed_after} s");
 }
+
+/// After the death of a leader, the leases of half of 5,000 nodes expired in the queue for joining.
+#[tokio::test(start_paused = true)]
+async fn an_agent_keeps_its_lease_while_a_new_leader_has_no_time_for_its_stream() {
+    let script = rig().await;
+    {
+        let mut script = script.lock().unwrap();
+        // Longer than a lease.
+        script.stream_delay = Duration::from_secs(10);
+        script.sessions = 7;
+    }
+    sleep(Duration::from_mins(1)).await;
+    assert_eq!(script.lock().unwrap().sessions, 8);
+    assert_eq!(asked(&script), STARTED);
+}

@@ -39,6 +39,8 @@ struct Script {
     is_first_deaf: bool,
     /// How long a join waits for its turn.
     join_delay: Duration,
+    /// The same for the stream of a session.
+    stream_delay: Duration,
     /// What each server answers about the leader: the entry that defined its voters, or `None` if it knows a
     /// leader.
     no_leader: BTreeMap<u64, Option<u64>>,
@@ -124,6 +126,8 @@ impl NodeAgents for Server {
     }
 
     async fn session(&self, _: Request<SessionRequest>) -> Result<Response<Self::SessionStream>, Status> {
+        let delay = self.require_lead()?.stream_delay;
+        sleep(delay).await;
         let set = FullSet {
             pods: self.require_lead()?.assigned.clone(),
             finished_uids: Vec::new(),
@@ -281,6 +285,7 @@ async fn rig() -> Shared {
         others_forward: false,
         is_first_deaf: false,
         join_delay: Duration::ZERO,
+        stream_delay: Duration::ZERO,
         no_leader: BTreeMap::from([(1, None), (2, None), (3, None)]),
         assigned: vec![make("fenced", "stop"), make("kept", "keep")],
         heard: Instant::now(),

@@ -2,7 +2,7 @@
 //!
 //! A session is in the leader's memory, so any server can pass its heartbeats on. An agent cannot tell a dead server from a busy one. If it
 //! left each server that is late, a stall of two seconds would end thousands of sessions, and the agents would wait in the queue for joining
-//! until their leases expire. So an agent leaves a server only for one that does better, and keeps its lease while it waits to join there.
+//! until their leases expire. So an agent leaves a server only for one that does better, and keeps its lease while it waits in that queue.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -38,7 +38,7 @@ pub(crate) struct Detour {
     servers: Arc<KnownServers>,
     /// The server that is being tried; `None` unless that of the session is late.
     tried: Option<String>,
-    /// Until when heartbeats go on while the agent joins. `None` before the session has lost its connection, and once it is over.
+    /// Until when heartbeats go on while the agent waits for a stream of assignments. `None` once the session is over.
     ends_at: Option<Instant>,
 }
 
@@ -66,7 +66,7 @@ impl Detour {
             lease,
             servers,
             tried: None,
-            ends_at: None,
+            ends_at: Some(Instant::now() + JOINING_MAX),
         }
     }
 
@@ -123,17 +123,16 @@ impl Detour {
         }
     }
 
-    /// Keeps the lease valid through the server at which the agent waits to join.
+    /// Keeps the lease valid through the server at which the agent waits for its turn: with this session, or with the next one.
     ///
-    /// Sends only when half of the lease has passed, because the leader is busy with joins, and mostly a new one that does not know the
-    /// session. It calls no node NotReady while many agents join.
+    /// Sends only when half of the lease has passed, because the leader is busy. It calls no node NotReady while many agents join.
     pub(crate) async fn while_joining(&mut self, client: NodeAgentsClient<Channel>) -> Infallible {
         loop {
             sleep(self.lease.until_half().max(self.interval)).await;
             if self.ends_at.is_none_or(|ends_at| ends_at <= Instant::now()) {
                 return pending().await;
             }
-            if let Answer::Over = self.send(client.clone(), self.lease_duration / 4).await {
+            if let Answer::Over = self.send(client.clone(), self.lease_duration / 2).await {
                 self.ends_at = None;
             }
         }

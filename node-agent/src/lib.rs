@@ -6,6 +6,7 @@
 
 mod agent;
 mod api_forwarder;
+mod attempt;
 mod config;
 mod container_tasks;
 mod detour;

@@ -20,9 +20,10 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
-use tonic::{Code, Status, Streaming};
+use tonic::{Code, Response, Status, Streaming};
 
 use crate::AgentError;
+use crate::attempt::{Attempt, NextServer, Warnings};
 use crate::detour::Detour;
 use crate::join_attempts::{JoinAttempts, PAUSE_MAX, ServerHealth};
 use crate::known_servers::KnownServers;
@@ -147,129 +148,6 @@ pub(crate) struct SessionClient {
     pub(crate) inbox: mpsc::Sender<ServerMessage>,
 }
 
-/// The result of an attempt.
-enum Attempt {
-    /// The session was open and has ended.
-    Lost {
-        reason: String,
-        health: ServerHealth,
-        next: Option<NextServer>,
-        rejoin_within: Duration,
-    },
-    /// The session could not be opened.
-    Failed { reason: String, health: ServerHealth },
-    /// The server has answered that it does not let this node in: its key was deleted, or another agent serves the node.
-    NotAdmitted { reason: String, health: ServerHealth },
-    /// The server refuses this node for good.
-    Refused(String),
-    /// The agent is stopping.
-    Over,
-}
-
-/// Where the next attempt goes if the agent leaves a server.
-enum NextServer {
-    /// The one after it in the list.
-    Following,
-    /// This one, to which the detour has led.
-    Chosen(String),
-}
-
-impl Attempt {
-    /// The result if the server or the connection has ended the session.
-    fn lost(reason: &str, health: ServerHealth, rejoin_within: Duration) -> Self {
-        Self::Lost {
-            reason: reason.to_owned(),
-            health,
-            next: (health == ServerHealth::Silent).then_some(NextServer::Following),
-            rejoin_within,
-        }
-    }
-
-    /// The result if the agent has ended the session.
-    fn ended(end: SessionEnd, rejoin_within: Duration) -> Self {
-        let (reason, health) = match end {
-            SessionEnd::Over => {
-                return Self::lost("the session has ended", ServerHealth::Answers, rejoin_within);
-            }
-            SessionEnd::Refused => ("the server has accepted no heartbeat", ServerHealth::Answers),
-            SessionEnd::Silent => ("no heartbeat was answered", ServerHealth::Silent),
-        };
-        Self::Lost {
-            reason: reason.to_owned(),
-            health,
-            next: Some(NextServer::Following),
-            // The node has been silent for long enough.
-            rejoin_within: Duration::ZERO,
-        }
-    }
-
-    /// The result if the agent goes on with the server of its detour.
-    fn left_for(server: String) -> Self {
-        Self::Lost {
-            reason: format!("it is late with heartbeats; going on with {server}"),
-            // So its connection stays, which is the new one if both servers are the same.
-            health: ServerHealth::Answers,
-            next: Some(NextServer::Chosen(server)),
-            rejoin_within: Duration::ZERO,
-        }
-    }
-
-    /// The result if opening the session ends with this error.
-    fn failed(status: &Status) -> Self {
-        let (reason, health) = (status.message().to_owned(), health_of_server(status));
-        match status.code() {
-            Code::InvalidArgument => Self::Refused(reason),
-            Code::Unauthenticated | Code::PermissionDenied | Code::AlreadyExists => {
-                Self::NotAdmitted { reason, health }
-            }
-            Code::ResourceExhausted if health == ServerHealth::Answers => Self::Failed {
-                reason,
-                health: ServerHealth::Busy,
-            },
-            _ => Self::Failed { reason, health },
-        }
-    }
-}
-
-/// Decides which failures are logged as warnings: the first one, and again if the outage lasts.
-#[derive(Default)]
-struct Warnings {
-    /// A failure is a warning if the pause after it is at least this long.
-    from: Duration,
-    /// Why the node was not let in when this was last logged as a warning.
-    refusal: Option<String>,
-}
-
-impl Warnings {
-    /// Logs how an attempt has ended. The next one follows after `pause`.
-    fn log(&mut self, server: &str, attempt: &Attempt, pause: Duration) {
-        match attempt {
-            Attempt::Lost { reason, .. } => {
-                tracing::warn!(%server, reason, "lost the connection to the control plane; pods keep running");
-                self.from = PAUSE_MAX;
-                self.refusal = None;
-            }
-            Attempt::NotAdmitted { reason, .. } if self.refusal.as_ref() != Some(reason) => {
-                tracing::warn!(%server, reason, "the control plane does not let this node in; retrying");
-                self.from = Duration::MAX;
-                self.refusal = Some(reason.clone());
-            }
-            Attempt::Failed { reason, .. } if pause >= self.from => {
-                tracing::warn!(%server, reason, "cannot join the control plane; retrying");
-                self.from = if pause < PAUSE_MAX {
-                    PAUSE_MAX
-                } else {
-                    Duration::MAX
-                };
-            }
-            Attempt::Failed { reason, .. } | Attempt::NotAdmitted { reason, .. } => {
-                tracing::debug!(%server, reason, "cannot join the control plane");
-            }
-            Attempt::Refused(_) | Attempt::Over => {}
-        }
-    }
-}
-
 impl SessionClient {
     /// Begins with these attempts, and runs until the agent stops or the node is refused. Returns the reason in the latter case.
     pub(crate) async fn run(mut self, mut attempts: JoinAttempts) -> Option<AgentError> {
@@ -283,14 +161,13 @@ impl SessionClient {
             let servers = self.servers.addresses();
             self.address.update(&*self.host.network, &servers).await;
             let begun = Instant::now();
-            let opening = self.open(&server, number, &attempts, &mut clients, detour.as_mut());
-            let opened = Box::pin(opening).await;
-            let attempt = match opened {
-                Ok((session, events)) => {
-                    tracing::info!(%server, took = ?begun.elapsed(), "joined the control plane");
+            let joining = self.join(&server, number, &attempts, &mut clients, detour.as_mut());
+            let joined = Box::pin(joining).await;
+            let attempt = match joined {
+                Ok(session) => {
                     let (lease, servers) = (Arc::clone(&self.lease), Arc::clone(&self.servers));
                     let detour = detour.insert(Detour::new(self.node_name(), &session, lease, servers));
-                    self.attend(&session, events, detour, &mut clients).await
+                    self.attend(&session, &attempts, detour, &mut clients).await
                 }
                 Err(status) => Attempt::failed(&status),
             };
@@ -339,14 +216,27 @@ impl SessionClient {
             .unwrap_or_default()
     }
 
-    /// Stays with a session until it ends, or another server does better than its own.
+    /// Opens the stream of a session. Stays with it until it ends, or another server does better than its own.
     async fn attend(
         &self,
         session: &ServerSession,
-        events: Streaming<SessionEvent>,
+        attempts: &JoinAttempts,
         detour: &mut Detour,
         clients: &mut ServerClients,
     ) -> Attempt {
+        let request = SessionRequest {
+            node_name: self.node_name(),
+            session_id: session.session_id.to_string(),
+        };
+        let mut client = session.client.clone();
+        let opening = self.wait_for_turn(client.session(request), &session.client, attempts, Some(detour));
+        let opened = Box::pin(opening).await;
+        let events = match opened {
+            Ok(events) => events,
+            Err(status) => return Attempt::failed(&status),
+        };
+        tracing::info!(server = %session.server, "joined the control plane");
+        clients.keep_only(&session.server, client);
         let ended = tokio::select! {
             attempt = self.receive(session, events) => Some(attempt),
             () = detour.find_better_server(session, clients) => None,
@@ -410,17 +300,16 @@ impl SessionClient {
         }
     }
 
-    /// Joins and opens the stream. `detour` is that of the session before, which the leader may still have.
-    async fn open(
+    /// Begins a session, and gets its first lease. `detour` is that of the session before, which the leader may still have.
+    async fn join(
         &self,
         server: &str,
         number: u64,
         attempts: &JoinAttempts,
         clients: &mut ServerClients,
         detour: Option<&mut Detour>,
-    ) -> Result<(ServerSession, Streaming<SessionEvent>), Status> {
-        let mut client = clients.client(server, attempts.connect_timeout())?;
-        let answer_timeout = attempts.answer_timeout();
+    ) -> Result<ServerSession, Status> {
+        let client = clients.client(server, attempts.connect_timeout())?;
         let mut node = self.node.clone();
         set_address(&mut node, self.address.current());
         let request = JoinRequest {
@@ -428,7 +317,6 @@ impl SessionClient {
             boot_id: self.boot_id.clone(),
             proof: self.invitation.clone(),
         };
-        let heartbeats = OptionFuture::from(detour.map(|detour| detour.while_joining(client.clone())));
         let sent_at = self.lease.now();
         let JoinResponse {
             node_uid,
@@ -438,24 +326,16 @@ impl SessionClient {
             servers,
             servers_version,
             rejoin_within_ms,
-        } = tokio::select! {
-            joined = Box::pin(answer_within(answer_timeout, client.join(request))) => joined?,
-            never = self.note_leader_after(attempts.connect_timeout()) => match never {},
-            Some(never) = heartbeats => match never {},
-        };
+        } = self
+            .wait_for_turn(client.clone().join(request), &client, attempts, detour)
+            .await?;
         tracing::debug!(node_uid, session_id, "joined");
         self.server_user.remember();
         let lease = milliseconds(lease_ms).unwrap_or(LEASE_DEFAULT);
         // Joining counts as the first heartbeat.
         self.lease.grant(sent_at, lease, number);
         self.servers.learn(servers_version, servers);
-        let request = SessionRequest {
-            node_name: self.node_name(),
-            session_id: session_id.clone(),
-        };
-        let events = answer_within(answer_timeout, client.session(request)).await?;
-        clients.keep_only(server, client.clone());
-        let session = ServerSession {
+        Ok(ServerSession {
             client,
             server: server.into(),
             session_id: session_id.into(),
@@ -466,11 +346,26 @@ impl SessionClient {
             is_late: watch::Sender::new(false),
             broken: CancellationToken::new(),
             end: Arc::default(),
-        };
-        Ok((session, events))
+        })
     }
 
-    /// A join that is still open after `connected` waits for its turn at a leader. Without one, the server would have refused it.
+    /// The answer to a call that the leader may keep waiting. Meanwhile, `detour` keeps the lease valid through `client`.
+    async fn wait_for_turn<T>(
+        &self,
+        call: impl Future<Output = Result<Response<T>, Status>>,
+        client: &NodeAgentsClient<Channel>,
+        attempts: &JoinAttempts,
+        detour: Option<&mut Detour>,
+    ) -> Result<T, Status> {
+        let heartbeats = OptionFuture::from(detour.map(|detour| detour.while_joining(client.clone())));
+        tokio::select! {
+            answer = Box::pin(answer_within(attempts.answer_timeout(), call)) => answer,
+            never = self.note_leader_after(attempts.connect_timeout()) => match never {},
+            Some(never) = heartbeats => match never {},
+        }
+    }
+
+    /// A call that is still open after `connected` waits for its turn at a leader. Without one, the server would have refused it.
     async fn note_leader_after(&self, connected: Duration) -> Infallible {
         sleep(connected).await;
         loop {

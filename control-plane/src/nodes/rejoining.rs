@@ -2,6 +2,9 @@
 //!
 //! If thousands began their sessions at the same moment, the heartbeats of the first would wait behind the requests of the others. These
 //! agents would leave their servers, and their new connections would make it worse.
+//!
+//! An agent waits for its turn when it opens the stream of its session. It has joined by then, and can extend its lease. If the join
+//! itself waited, leases would expire whenever all agents together need longer than one lasts.
 
 use std::sync::Arc;
 use std::time::Duration;

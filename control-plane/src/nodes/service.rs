@@ -122,11 +122,6 @@ impl NodeAgents for NodeAgentsService {
         };
         let node = request.node.unwrap_or_default();
         let (name, boot_id) = (node.metadata().name.as_str(), request.boot_id.as_str());
-        // Registration has a queue of its own for unknown keys. They must not take the turns of known agents.
-        let beginning = match invitation {
-            Some(_) => None,
-            None => Some(self.join_queue.turn().await.map_err(status_of)?),
-        };
         self.require_unserved(name, boot_id)?;
         let node_uid = match (invitation, &caller) {
             (Some((key, proof)), _) => self.registration.admit_node(key, &proof, &node).await?,
@@ -142,7 +137,6 @@ impl NodeAgents for NodeAgentsService {
                 "the node has sent no heartbeat for too long, and its pods are being given up: try again",
             ));
         }
-        self.sessions.keep_until_heartbeat(name, beginning);
         tracing::info!(node = name, "node joined");
         let (servers_version, servers) = self.replica.node().voter_addresses();
         Ok(Response::new(JoinResponse {
@@ -167,9 +161,12 @@ impl NodeAgents for NodeAgentsService {
             session_id,
         } = request;
         self.require_session(&node_name, &session_id)?;
+        let beginning = self.join_queue.turn().await.map_err(status_of)?;
+        self.require_leader()?;
         let Some(requests) = self.sessions.open_stream(&node_name, &session_id) else {
             return Err(session_over());
         };
+        self.sessions.keep_until_heartbeat(&node_name, beginning);
         let tokens = SentTokens::new(self.pod_keys.clone(), self.host.clone());
         let session_events = SessionEvents::new(node_name, &self.node_changes, requests, tokens);
         let events = stream::unfold(session_events, |mut session_events| async move {

@@ -33,7 +33,7 @@ struct SessionTable {
     given_up: BTreeSet<String>,
     /// The term to which both belong.
     term: u64,
-    /// How many sessions have begun since the node monitor last asked.
+    /// How many sessions have opened their stream since the node monitor last asked.
     begun: usize,
 }
 
@@ -86,19 +86,18 @@ impl Sessions {
             requests: None,
         };
         table.by_node.insert(node.to_owned(), session);
-        table.begun += 1;
         true
     }
 
-    /// How many sessions have begun since the last call.
+    /// How many sessions have opened their stream since the last call.
     pub(crate) fn take_begun(&self) -> usize {
         take(&mut self.lock().begun)
     }
 
     /// Keeps an agent's turn in the queue for joining until the first heartbeat of its session.
-    pub(super) fn keep_until_heartbeat(&self, node: &str, beginning: Option<Beginning>) {
+    pub(super) fn keep_until_heartbeat(&self, node: &str, beginning: Beginning) {
         if let Some(session) = self.lock().by_node.get_mut(node) {
-            session.beginning = beginning;
+            session.beginning = Some(beginning);
         }
     }
 
@@ -227,6 +226,7 @@ impl Sessions {
             .filter(|session| session.id == session_id)?;
         let (sender, receiver) = mpsc::channel(REQUESTS_WAITING_MAX);
         session.requests = Some(sender);
+        table.begun += 1;
         Some(receiver)
     }
 

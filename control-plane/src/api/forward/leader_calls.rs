@@ -36,9 +36,19 @@ impl LeaderCall {
     }
 }
 
-/// Whether thousands of such requests may come at once, each with much work for the leader.
-pub(super) fn comes_in_floods(path: &str) -> bool {
-    path == "/bosun.node.v1.NodeAgents/Report"
+/// Requests of which thousands may come at once, each with much work for the leader.
+pub(super) enum Flood {
+    Reports,
+    Joins,
+}
+
+/// The flood that a request may be part of.
+pub(super) fn flood_of(path: &str) -> Option<Flood> {
+    match path {
+        "/bosun.node.v1.NodeAgents/Report" => Some(Flood::Reports),
+        "/bosun.node.v1.NodeAgents/Join" => Some(Flood::Joins),
+        _ => None,
+    }
 }
 
 /// The kind of request; `None` if every server answers it by itself.

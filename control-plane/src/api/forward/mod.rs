@@ -34,7 +34,7 @@ use tower::{Service, ServiceExt};
 
 pub(crate) use heartbeat_relay::HeartbeatRelay;
 pub(crate) use layer::Forwarding;
-use leader_calls::{LeaderCall, comes_in_floods};
+use leader_calls::{Flood, LeaderCall, flood_of};
 use leader_channel::LeaderChannel;
 use replayable_body::ReplayableBody;
 use turns::Turns;
@@ -58,7 +58,9 @@ pub(crate) struct Forwarder {
     outages: watch::Receiver<Option<Outage>>,
     channel: LeaderChannel,
     entropy: Arc<dyn Entropy>,
-    turns: Turns,
+    report_turns: Turns,
+    /// Their own, so that an agent that needs a lease does not wait behind the reports of all others.
+    join_turns: Turns,
 }
 
 /// Which server answers a request.
@@ -87,7 +89,8 @@ impl Forwarder {
             outages: watch::channel(None).1,
             channel: LeaderChannel::new(Arc::clone(&host.network)),
             entropy: Arc::clone(&host.entropy),
-            turns: Turns::new(),
+            report_turns: Turns::new(),
+            join_turns: Turns::new(),
         }
     }
 
@@ -180,10 +183,13 @@ impl Forwarder {
     where
         S: Service<CallerRequest, Response = Response<Body>, Error = std::convert::Infallible>,
     {
-        let Ok(response) = if comes_in_floods(request.request.uri().path()) {
-            self.turns.run(async { inner.oneshot(request).await }).await
-        } else {
-            inner.oneshot(request).await
+        let turns = flood_of(request.request.uri().path()).map(|flood| match flood {
+            Flood::Reports => &self.report_turns,
+            Flood::Joins => &self.join_turns,
+        });
+        let Ok(response) = match turns {
+            Some(turns) => turns.run(async { inner.oneshot(request).await }).await,
+            None => inner.oneshot(request).await,
         };
         classify(response)
     }

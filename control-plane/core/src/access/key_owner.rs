@@ -6,7 +6,7 @@ use bosun_proto::access_v1::Credential;
 use bosun_proto::{Kind, Resource};
 
 use crate::kinds::credential;
-use crate::state::{Change, Snapshot};
+use crate::state::Snapshot;
 
 /// Who proves by a key who they are.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,7 +28,8 @@ impl fmt::Display for KeyOwner {
 
 /// Whose key has this hash. `None` if it was never let in, or if its Credential or owner is deleted.
 ///
-/// A deletion counts from its beginning, even if finalizers delay it. So access ends at once.
+/// A deletion counts from its beginning, even if finalizers delay it. So access ends at once. Servers ask again only when
+/// [`Snapshot::key_owners_version`] changes, so that has to cover all that is read here.
 pub fn owner_of_key(snapshot: &Snapshot, key: &str) -> Option<KeyOwner> {
     let credential = snapshot.find::<Credential>("", key)?;
     let owner = snapshot.owner("", credential::owner(credential)?)?;
@@ -44,18 +45,5 @@ pub fn owner_of_key(snapshot: &Snapshot, key: &str) -> Option<KeyOwner> {
         Kind::User => Some(KeyOwner::User(name)),
         Kind::Node => Some(KeyOwner::Node(name)),
         _ => None,
-    }
-}
-
-/// Whether the answer of [`owner_of_key`] may be another one after this change.
-pub(crate) fn may_change_key_owner(change: &Change) -> bool {
-    let is_deleted = || {
-        let new = change.new.as_ref();
-        new.is_none_or(|new| new.metadata().deletion_timestamp.is_some())
-    };
-    match change.key.kind {
-        Kind::Credential => true,
-        Kind::User | Kind::Node => is_deleted(),
-        _ => false,
     }
 }

@@ -19,7 +19,6 @@ pub use agent_messages::{AgentMessage, MessageTopic, check_message, relay_id};
 pub(crate) use deletion::{end_access, lasting_bindings};
 pub use founding::{bootstrap, is_founded};
 pub use invitation::{InvitationError, KeyRegistration, admit_node, admit_user};
-pub(crate) use key_owner::may_change_key_owner;
 pub use key_owner::{KeyOwner, owner_of_key};
 
 #[cfg(test)]

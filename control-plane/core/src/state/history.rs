@@ -1,6 +1,6 @@
 //! The recent changes in order, from which watches resume and the leader driver finds the keys to decide about.
 
-use bosun_proto::{Key, Object, Shared};
+use bosun_proto::{Key, Kind, Object, Shared};
 use imbl::Vector;
 use prost::Message;
 
@@ -34,6 +34,19 @@ impl Change {
             .as_ref()
             .or(self.old.as_ref())
             .expect("a change has an old or a new object")
+    }
+
+    /// Whether a key may have another owner after this change, or none.
+    pub(super) fn may_change_key_owner(&self) -> bool {
+        let is_deleted = || {
+            let new = self.new.as_ref();
+            new.is_none_or(|new| new.metadata().deletion_timestamp.is_some())
+        };
+        match self.key.kind {
+            Kind::Credential => true,
+            Kind::User | Kind::Node => is_deleted(),
+            _ => false,
+        }
     }
 
     /// An estimate of the memory that only this change occupies: the old version of the object. The new one is in the

@@ -20,7 +20,6 @@ use super::protected_pods::ProtectedPodsByBudget;
 use super::requests::{CompletedRequest, RequestId, Requests};
 use super::resource_amounts::ResourceAmounts;
 use super::write::version_of;
-use crate::access::may_change_key_owner;
 use crate::cron::TimeZones;
 use crate::kinds;
 use crate::kinds::bindings::RoleHolder;
@@ -73,7 +72,7 @@ impl Snapshot {
         self.version
     }
 
-    /// Two snapshots with the same number have the same [`owner_of_key`](crate::access::owner_of_key) for each key that has one. It is the
+    /// Two snapshots with the same number have the same person or node as the owner of each key that has one. It is the
     /// version of the latest change that may matter for that, or of the restored state. So it differs between servers.
     pub fn key_owners_version(&self) -> u64 {
         self.key_owners_version
@@ -377,7 +376,7 @@ impl Snapshot {
             old,
             new,
         };
-        if may_change_key_owner(&change) {
+        if change.may_change_key_owner() {
             self.key_owners_version = version;
         }
         self.history.push(change);

@@ -78,7 +78,7 @@ pub(crate) async fn measure(settings: &Settings) -> anyhow::Result<()> {
 
 fn median(rates: &mut [f64]) -> f64 {
     rates.sort_by(f64::total_cmp);
-    rates[rates.len() / 2]
+    f64::midpoint(rates[(rates.len() - 1) / 2], rates[rates.len() / 2])
 }
 
 /// Measures one side once with each number of clients, and adds the rates.

@@ -39,7 +39,7 @@ const IDLE: Duration = Duration::from_secs(15);
 /// The size of the measurement.
 #[derive(Args)]
 pub(crate) struct Settings {
-    /// How many nodes; several numbers separated by commas are measured one after the other
+    /// How many nodes, 10 or more; several numbers separated by commas are measured one after the other
     #[arg(long, value_delimiter = ',', default_value = "1000")]
     nodes: Vec<usize>,
     /// For how many minutes full load lasts, and half load

@@ -36,6 +36,7 @@ mod node;
 #[cfg(test)]
 mod node_tests;
 mod opening;
+mod pacing;
 mod peer_silence;
 mod progress_timeout;
 mod recovering;

@@ -23,7 +23,7 @@ use openraft::raft::{
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2, Snapshot};
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tonic::metadata::{Ascii, MetadataValue};
@@ -36,11 +36,12 @@ use super::error::StartError;
 use super::leadership::Leader;
 use super::log::RECORD_BYTES_MAX;
 use super::messages::vote_from_wire;
+use super::pacing::{FollowerProgress, one_at_a_time};
 use super::peer_silence::PeerSilence;
 use super::progress_timeout::with_progress_timeout;
 use super::rpc_messages;
 use super::snapshots::SnapshotFile;
-use super::types::{LeaderId, NodeId, ServerAddress, Types, Vote};
+use super::types::{LeaderId, LogId, NodeId, ServerAddress, Types, Vote};
 use crate::headers::CLUSTER_ID;
 use crate::server_channel;
 
@@ -80,6 +81,7 @@ struct PeerState {
     /// The addresses of the other servers. The library passes an address only when it creates a peer, and keeps that
     /// peer when the server moves.
     addresses: BTreeMap<NodeId, String>,
+    progress: FollowerProgress,
 }
 
 type PeerClient = RaftClient<InterceptedService<Channel, SendClusterId>>;
@@ -120,6 +122,7 @@ impl Peers {
             .connections
             .retain(|(node_id, _), connection| addresses.get(node_id) == Some(&connection.address));
         shared.addresses = addresses;
+        shared.progress = FollowerProgress::default();
     }
 
     pub(super) fn learn_address(&self, node_id: NodeId, address: &str) {
@@ -162,6 +165,16 @@ struct SentRequests {
     count: AtomicU64,
     /// No further one will follow.
     have_ended: AtomicBool,
+}
+
+/// The answers of one stream.
+struct Answers {
+    messages: tonic::Streaming<wire::AppendResponse>,
+    received: u64,
+    /// Lets the next request be made after a pause.
+    turn: mpsc::Sender<Duration>,
+    /// The pause that follows from the latest answer; `None` unless that was a success.
+    pause: Option<Duration>,
 }
 
 /// One other server, over one connection.
@@ -274,8 +287,14 @@ impl RaftPeer {
         // read them, and take what the library's next attempt has to send.
         let given_up = CancellationToken::new();
         let guard = given_up.clone().drop_guard();
+        let (turn, turns) = mpsc::channel(1);
+        let further = match self.connection_use {
+            ConnectionUse::Entries => one_at_a_time(input, turns).left_stream(),
+            // A heartbeat is the only request of its stream, and the library waits for the end of that.
+            ConnectionUse::Heartbeat | ConnectionUse::Snapshot | ConnectionUse::Reads => input.right_stream(),
+        };
         let requests = futures::stream::iter([first])
-            .chain(input)
+            .chain(further)
             .chain(end)
             .take_until(given_up.cancelled_owned())
             .map(move |request| {
@@ -283,11 +302,13 @@ impl RaftPeer {
                 rpc_messages::append_to_wire(target, request)
             });
         let mut client = self.client()?;
-        let answers = self
-            .bounded(patience, client.append(requests))
-            .await?
-            .into_inner();
-        let state = Some((answers, 0));
+        let messages = self.bounded(patience, client.append(requests)).await?;
+        let state = Some(Answers {
+            messages: messages.into_inner(),
+            received: 0,
+            turn,
+            pause: None,
+        });
         Ok(futures::stream::unfold(state, move |state| {
             let _held = &guard;
             self.next_answer(state, Arc::clone(&sent), patience)
@@ -295,23 +316,43 @@ impl RaftPeer {
         .boxed())
     }
 
+    /// The pause before the next request, after the follower has said that it has the log up to this entry.
+    fn pause_after(&self, matched: Option<LogId>) -> Duration {
+        let Some(matched) = matched.filter(|_| self.connection_use == ConnectionUse::Entries) else {
+            return Duration::ZERO;
+        };
+        let mut shared = self.peers.lock();
+        let servers = shared.addresses.len();
+        shared.progress.note(self.target, matched.index, servers)
+    }
+
     /// The next answer on a stream of them. Silence is a fault only while a request is unanswered, or the last one was sent.
     async fn next_answer(
         &self,
-        state: Option<(tonic::Streaming<wire::AppendResponse>, u64)>,
+        state: Option<Answers>,
         sent: Arc<SentRequests>,
         patience: Duration,
     ) -> Option<(
         Result<StreamAppendResult<Types>, RPCError<Types>>,
-        Option<(tonic::Streaming<wire::AppendResponse>, u64)>,
+        Option<Answers>,
     )> {
-        let (mut answers, received) = state?;
+        let mut answers = state?;
+        // The library asks for this answer, so it has taken in the one before.
+        if let Some(pause) = answers.pause.take() {
+            // It fails if the requests have ended.
+            answers.turn.try_send(pause).ok();
+        }
+        let received = answers.received;
         let failure = loop {
-            match tokio::time::timeout(patience, answers.message()).await {
+            match tokio::time::timeout(patience, answers.messages.message()).await {
                 Ok(Ok(Some(answer))) => {
                     self.has_answered();
                     match rpc_messages::append_result_from_wire(answer) {
-                        Ok(result) => return Some((Ok(result), Some((answers, received + 1)))),
+                        Ok(result) => {
+                            answers.received += 1;
+                            answers.pause = result.as_ref().ok().map(|matched| self.pause_after(*matched));
+                            return Some((Ok(result), Some(answers)));
+                        }
                         Err(error) => break Unreachable::new(&error),
                     }
                 }

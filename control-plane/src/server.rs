@@ -15,6 +15,7 @@ use bosun_proto::api::objects_server::ObjectsServer;
 use bosun_proto::api::tails_server::TailsServer;
 use bosun_proto::node::node_agents_server::NodeAgentsServer;
 use bosun_proto::node::relayed_heartbeats_server::RelayedHeartbeatsServer;
+use bosun_proto::node::relayed_requests_server::RelayedRequestsServer;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::sync::watch;
@@ -29,7 +30,6 @@ use crate::api::guard::Guard;
 use crate::api::logs::Logs;
 use crate::api::operations::{Api, Parts};
 use crate::api::pod_streams::PodStreams;
-use crate::api::registration::Registration;
 use crate::api::rest::{self, RestServer};
 use crate::audit::AuditLog;
 use crate::cluster::data_keys::ServerDataKeys;
@@ -41,16 +41,14 @@ use crate::cluster::startup;
 use crate::config::{Config, ServerError};
 use crate::job_records::{JobRecords, JobRecordsService};
 use crate::leader;
-use crate::nodes::{
-    Heartbeats, JoinQueue, LogRelays, NodeAgentsService, NodeChanges, PodKeys, Rendezvous, Sessions,
-};
+use crate::nodes::{PodKeys, Sessions};
 use crate::raft::RaftSettings;
 use crate::replica::Replica;
 use crate::retained_logs::{PeerServers, RetainedLogsService};
 use crate::serving::serve;
 use crate::traces::{Traces, traced};
 use services::{
-    agent_timeouts, cluster, health_service, invitations, metrics, reflection, retained_logs, with_forwarding,
+    cluster, health_service, invitations, metrics, node_agents, reflection, retained_logs, with_forwarding,
 };
 
 /// The largest message accepted on any service, in bytes.
@@ -346,27 +344,13 @@ async fn routes(
         end,
     }: RouteParts<'_>,
 ) -> Result<(Api, Routes), ServerError> {
-    let log_relays = LogRelays::new(host.clone());
     let others = PeerServers::new(replica.clone(), host, membership_loop.server.address.clone());
     let retained_logs = retained_logs(config, host, others.clone());
     bosun_host::spawn(retained_logs.clone().sweep(end.clone()));
-    let logs = Logs::new(replica, sessions, &log_relays, &retained_logs);
-    let heartbeats = Arc::new(Heartbeats::new(replica, sessions, host, agent_timeouts(config)));
-    let rendezvous = Rendezvous::new(host.clone());
-    let pod_streams = PodStreams::new(replica.clone(), sessions.clone(), rendezvous.clone());
-    let agents = NodeAgentsService {
-        replica: replica.clone(),
-        registration: Registration::new(replica.clone(), host.clone()),
-        sessions: sessions.clone(),
-        join_queue: JoinQueue::new(),
-        node_changes: NodeChanges::start(replica.subscribe()),
-        heartbeats: Arc::clone(&heartbeats),
-        log_relays,
-        rendezvous,
-        pod_keys: pod_keys.clone(),
-        host: host.clone(),
-        times: agent_timeouts(config),
-    };
+    let agents = node_agents(replica, sessions, host, config, pod_keys.clone());
+    let (heartbeats, requests) = (Arc::clone(&agents.heartbeats), agents.requests.clone());
+    let logs = Logs::new(replica, &requests, &agents.log_relays, &retained_logs);
+    let pod_streams = PodStreams::new(replica.clone(), requests.clone(), agents.rendezvous.clone());
     let job_records = JobRecords::start(host, replica, &config.data_directory, others, end.clone());
     let api = Api::new(Parts {
         replica: replica.clone(),
@@ -395,6 +379,7 @@ async fn routes(
         .add_service(ClusterServer::from_arc(cluster))
         .add_service(sized!(NodeAgentsServer::new(agents)))
         .add_service(sized!(RelayedHeartbeatsServer::from_arc(heartbeats)))
+        .add_service(sized!(RelayedRequestsServer::new(requests)))
         .add_service(TailsServer::new(RetainedLogsService {
             api: api.clone(),
             logs: retained_logs,

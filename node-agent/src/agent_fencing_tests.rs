@@ -13,8 +13,8 @@ use bosun_proto::node::node_agents_server::{NodeAgents, NodeAgentsServer};
 use bosun_proto::node::session_event::Event;
 use bosun_proto::node::{
     DialogueRelay, FullSet, HeartbeatRequest, HeartbeatResponse, JoinRequest, JoinResponse,
-    LeaderContactRequest, LeaderContactResponse, LogRelay, ReportRequest, ReportResponse, SendLogsResponse,
-    SessionEvent, SessionRequest, VoterSet, Voters,
+    LastingSessionRequest, LeaderContactRequest, LeaderContactResponse, LogRelay, ReportRequest,
+    ReportResponse, SendLogsResponse, SessionEvent, SessionRequest, VoterSet, Voters,
 };
 use tokio::time::Instant;
 use tokio_stream::{Stream, StreamExt};
@@ -28,11 +28,17 @@ use crate::runtime::{
 
 #[path = "agent_detour_tests.rs"]
 mod detours;
+#[path = "agent_takeover_tests.rs"]
+mod takeovers;
 
 /// What the three servers do, and what they have received.
 struct Script {
     /// Whether the leader answers the agent.
     leads: bool,
+    /// Its term. It takes all sessions of earlier ones over.
+    term: u64,
+    /// Whether the servers are too far behind it to serve sessions themselves.
+    are_behind: bool,
     /// Whether the other servers pass requests on to it.
     others_forward: bool,
     /// Whether heartbeats that are sent to the first server get lost.
@@ -88,17 +94,18 @@ impl Server {
         if self.id == 1 && self.script.lock().unwrap().is_first_deaf {
             return std::future::pending().await;
         }
-        let (delay, heartbeat_interval_ms) = {
+        let (delay, heartbeat_interval_ms, term) = {
             let mut script = self.require_lead()?;
             if heartbeat.session_id != format!("session-{}", script.sessions) {
                 return Err(Status::failed_precondition("this session has ended"));
             }
             script.heard = Instant::now();
-            (script.delay, script.interval_ms)
+            (script.delay, script.interval_ms, script.term)
         };
         sleep(delay).await;
         Ok(HeartbeatResponse {
             heartbeat_interval_ms,
+            term,
             ..HeartbeatResponse::default()
         })
     }
@@ -108,6 +115,7 @@ impl Server {
 impl NodeAgents for Server {
     type DialogueStream = tokio_stream::Pending<Result<DialogueInput, Status>>;
     type HeartbeatsStream = Pin<Box<dyn Stream<Item = Result<HeartbeatResponse, Status>> + Send>>;
+    type LastingSessionStream = Self::SessionStream;
     type SessionStream = Pin<Box<dyn Stream<Item = Result<SessionEvent, Status>> + Send>>;
 
     async fn join(&self, _: Request<JoinRequest>) -> Result<Response<JoinResponse>, Status> {
@@ -121,6 +129,7 @@ impl NodeAgents for Server {
             lease_ms: 8_000,
             servers: vec!["one:1".to_owned(), "two:1".to_owned(), "three:1".to_owned()],
             servers_version: 3,
+            term: script.term,
             ..JoinResponse::default()
         }))
     }
@@ -139,6 +148,16 @@ impl NodeAgents for Server {
         };
         let stream = tokio_stream::once(Ok(event)).chain(tokio_stream::pending());
         Ok(Response::new(Box::pin(stream)))
+    }
+
+    async fn lasting_session(
+        &self,
+        _: Request<LastingSessionRequest>,
+    ) -> Result<Response<Self::SessionStream>, Status> {
+        if self.require_lead()?.are_behind {
+            return Err(Status::out_of_range("this server is far behind the leader"));
+        }
+        self.session(Request::new(SessionRequest::default())).await
     }
 
     async fn heartbeat(
@@ -282,6 +301,8 @@ fn make(uid: &str, choice: &str) -> Pod {
 async fn rig() -> Shared {
     let script = Arc::new(Mutex::new(Script {
         leads: true,
+        term: 1,
+        are_behind: false,
         others_forward: false,
         is_first_deaf: false,
         join_delay: Duration::ZERO,

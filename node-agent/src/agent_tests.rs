@@ -14,8 +14,8 @@ use bosun_proto::node::node_agents_server::{NodeAgents, NodeAgentsServer};
 use bosun_proto::node::session_event::Event;
 use bosun_proto::node::{
     Assignments, DialogueRelay, FullSet, HeartbeatRequest, HeartbeatResponse, JoinRequest, JoinResponse,
-    LeaderContactRequest, LeaderContactResponse, LogRelay, OpenLogs, ReportRequest, ReportResponse,
-    SendLogsResponse, SessionEvent, SessionRequest,
+    LastingSessionRequest, LeaderContactRequest, LeaderContactResponse, LogRelay, OpenLogs, ReportRequest,
+    ReportResponse, SendLogsResponse, SessionEvent, SessionRequest,
 };
 use tempfile::TempDir;
 use tokio::net::TcpListener;
@@ -61,6 +61,7 @@ struct Script {
 impl NodeAgents for Script {
     type DialogueStream = tokio_stream::Pending<Result<DialogueInput, Status>>;
     type HeartbeatsStream = tokio_stream::Pending<Result<HeartbeatResponse, Status>>;
+    type LastingSessionStream = Self::SessionStream;
     type SessionStream = Pin<Box<dyn Stream<Item = Result<SessionEvent, Status>> + Send>>;
 
     async fn join(&self, request: Request<JoinRequest>) -> Result<Response<JoinResponse>, Status> {
@@ -87,6 +88,13 @@ impl NodeAgents for Script {
         let (sender, receiver) = mpsc::channel(16);
         self.seen.send(Seen::Session(sender)).await.unwrap();
         Ok(Response::new(Box::pin(ReceiverStream::new(receiver))))
+    }
+
+    async fn lasting_session(
+        &self,
+        _: Request<LastingSessionRequest>,
+    ) -> Result<Response<Self::SessionStream>, Status> {
+        Err(Status::unimplemented("this server is older than the agent"))
     }
 
     async fn heartbeat(&self, _: Request<HeartbeatRequest>) -> Result<Response<HeartbeatResponse>, Status> {

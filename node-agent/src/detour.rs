@@ -30,10 +30,7 @@ const ACCEPTED_FOR_LEAVING: usize = 2;
 /// Sends the heartbeats of one session through any server. May outlive the connection of that session.
 pub(crate) struct Detour {
     node_name: String,
-    session_id: Arc<str>,
-    session_number: u64,
-    interval: Duration,
-    lease_duration: Duration,
+    session: ServerSession,
     lease: Arc<SharedLease>,
     servers: Arc<KnownServers>,
     /// The server that is being tried; `None` unless that of the session is late.
@@ -45,7 +42,7 @@ pub(crate) struct Detour {
 /// What has become of a heartbeat.
 enum Answer {
     Accepted,
-    /// The leader does not know the session.
+    /// The agent has to join again.
     Over,
     Failed(ServerHealth),
 }
@@ -59,10 +56,7 @@ impl Detour {
     ) -> Self {
         Self {
             node_name,
-            session_id: Arc::clone(&session.session_id),
-            session_number: session.number,
-            interval: session.heartbeat_interval,
-            lease_duration: session.lease,
+            session: session.clone(),
             lease,
             servers,
             tried: None,
@@ -119,7 +113,7 @@ impl Detour {
                     accepted = 0;
                 }
             }
-            sleep_until(begun + self.interval).await;
+            sleep_until(begun + self.session.heartbeat_interval).await;
         }
     }
 
@@ -128,11 +122,11 @@ impl Detour {
     /// Sends only when half of the lease has passed, because the leader is busy. It calls no node NotReady while many agents join.
     pub(crate) async fn while_joining(&mut self, client: NodeAgentsClient<Channel>) -> Infallible {
         loop {
-            sleep(self.lease.until_half().max(self.interval)).await;
+            sleep(self.lease.until_half().max(self.session.heartbeat_interval)).await;
             if self.ends_at.is_none_or(|ends_at| ends_at <= Instant::now()) {
                 return pending().await;
             }
-            if let Answer::Over = self.send(client.clone(), self.lease_duration / 2).await {
+            if let Answer::Over = self.send(client.clone(), self.session.lease / 2).await {
                 self.ends_at = None;
             }
         }
@@ -142,15 +136,16 @@ impl Detour {
     async fn send(&self, mut client: NodeAgentsClient<Channel>, timeout: Duration) -> Answer {
         let heartbeat = HeartbeatRequest {
             node_name: self.node_name.clone(),
-            session_id: self.session_id.to_string(),
+            session_id: self.session.session_id.to_string(),
             servers_version: self.servers.version(),
             usage: None,
         };
         let sent_at = self.lease.now();
         match Box::pin(answer_within(timeout, client.heartbeat(heartbeat))).await {
             Ok(answer) => {
-                self.lease
-                    .grant(sent_at, self.lease_duration, self.session_number);
+                if !self.session.extend_lease(&self.lease, sent_at, answer.term) {
+                    return Answer::Over;
+                }
                 self.servers.learn(answer.servers_version, answer.servers);
                 Answer::Accepted
             }

@@ -1,6 +1,6 @@
 //! Sends heartbeats. Each response extends the lease, counted from the time at which the heartbeat was sent.
 
-use std::mem::take;
+use std::mem::{replace, take};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -76,6 +76,7 @@ impl HeartbeatSender {
             stream: None,
             is_older: false,
         };
+        let mut term = session.term;
         let mut accepted = Instant::now();
         // The latest response, which may be a refusal.
         let mut answered = accepted;
@@ -104,7 +105,13 @@ impl HeartbeatSender {
                     accepted = Instant::now();
                     answered = accepted;
                     session.is_late.send_if_modified(take);
-                    self.lease.grant(sent_at, session.lease, session.number);
+                    if !session.extend_lease(&self.lease, sent_at, answer.term) {
+                        session.end(SessionEnd::Over);
+                    }
+                    if replace(&mut term, answer.term) != term {
+                        // The new leader has no usage yet.
+                        measured.mark_changed();
+                    }
                     self.servers.learn(answer.servers_version, answer.servers);
                     interval = milliseconds(answer.heartbeat_interval_ms).unwrap_or(interval);
                 }

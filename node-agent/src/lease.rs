@@ -58,6 +58,15 @@ impl Lease {
         }
     }
 
+    /// The lease after a leader has answered that has taken the session over from an earlier one. `None` if the agent has to join again.
+    /// This does not revive an expired lease either: an earlier leader may have replaced the pods that the agent has from that session.
+    pub fn extended_after_takeover(self, sent_at: Instant, session: u64, now: Instant) -> Option<Self> {
+        (self.session == session && self.is_valid_at(now)).then(|| Self {
+            since: self.since.max(sent_at),
+            ..self
+        })
+    }
+
     /// The number of the session in which it was granted.
     pub fn session(&self) -> u64 {
         self.session
@@ -123,6 +132,16 @@ impl SharedLease {
     /// See [`Lease::granted`].
     pub(crate) fn grant(&self, sent_at: Instant, duration: Duration, session: u64) {
         self.change(|lease| Some(Lease::granted(lease, sent_at, duration, session)));
+    }
+
+    /// See [`Lease::extended_after_takeover`]. False if the agent has to join again.
+    pub(crate) fn extend_after_takeover(&self, sent_at: Instant, session: u64) -> bool {
+        let mut extended = None;
+        self.change(|lease| {
+            extended = lease?.extended_after_takeover(sent_at, session, self.now());
+            extended.or(lease)
+        });
+        extended.is_some()
     }
 
     /// How long it takes until half of the lease has passed; zero if it has, or there is none.

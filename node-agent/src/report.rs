@@ -239,6 +239,7 @@ pub(crate) async fn report(
             events: batch.events.clone(),
             conditions: batch.conditions.clone(),
             volumes: batch.volumes.values().cloned().collect(),
+            lasting_since_term: if session.is_lasting { session.term } else { 0 },
         };
         let mut client = session.client.clone();
         let sent_at = Instant::now();

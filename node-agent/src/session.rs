@@ -12,8 +12,8 @@ use bosun_proto::core_v1::Node;
 use bosun_proto::node::node_agents_client::NodeAgentsClient;
 use bosun_proto::node::session_event::Event;
 use bosun_proto::node::{
-    Assignments, FullSet, JoinRequest, JoinResponse, OpenDialogue, OpenLogs, RemoveVolumes, SessionEvent,
-    SessionRequest, Settings,
+    Assignments, FullSet, JoinRequest, JoinResponse, LastingSessionRequest, OpenDialogue, OpenLogs,
+    RemoveVolumes, SessionEvent, SessionOrigin, SessionRequest, Settings,
 };
 use futures::future::OptionFuture;
 use tokio::sync::{mpsc, watch};
@@ -50,6 +50,10 @@ pub(crate) struct ServerSession {
     pub(crate) heartbeat_interval: Duration,
     /// How long fenced pods may run after a heartbeat was sent that the server has acknowledged.
     pub(crate) lease: Duration,
+    /// The term of the leader that has begun it; 0 if that is too old to say so.
+    pub(crate) term: u64,
+    /// Whether its stream stays open when the leader changes.
+    pub(crate) is_lasting: bool,
     /// The time over which all agents join again if their sessions end at once.
     rejoin_within: Duration,
     /// True while the server is so late with accepting a heartbeat that others are tried.
@@ -81,6 +85,15 @@ impl ServerSession {
     /// The same, for another service.
     pub(crate) fn open_channel(&self, host: &Host) -> Result<Channel, Status> {
         open_channel(host, &self.server)
+    }
+
+    /// Extends the lease after the leader of `term` has accepted a heartbeat. False if the agent has to join again instead.
+    pub(crate) fn extend_lease(&self, lease: &SharedLease, sent_at: Instant, term: u64) -> bool {
+        if term != self.term {
+            return lease.extend_after_takeover(sent_at, self.number);
+        }
+        lease.grant(sent_at, self.lease, self.number);
+        true
     }
 
     /// Ends the session if the server's error says that it is over.
@@ -167,7 +180,7 @@ impl SessionClient {
                 Ok(session) => {
                     let (lease, servers) = (Arc::clone(&self.lease), Arc::clone(&self.servers));
                     let detour = detour.insert(Detour::new(self.node_name(), &session, lease, servers));
-                    self.attend(&session, &attempts, detour, &mut clients).await
+                    self.attend(session, &attempts, detour, &mut clients).await
                 }
                 Err(status) => Attempt::failed(&status),
             };
@@ -219,18 +232,15 @@ impl SessionClient {
     /// Opens the stream of a session. Stays with it until it ends, or another server does better than its own.
     async fn attend(
         &self,
-        session: &ServerSession,
+        mut session: ServerSession,
         attempts: &JoinAttempts,
         detour: &mut Detour,
         clients: &mut ServerClients,
     ) -> Attempt {
-        let request = SessionRequest {
-            node_name: self.node_name(),
-            session_id: session.session_id.to_string(),
-        };
-        let mut client = session.client.clone();
-        let opening = self.wait_for_turn(client.session(request), &session.client, attempts, Some(detour));
+        let client = session.client.clone();
+        let opening = self.wait_for_turn(self.open_stream(&mut session), &client, attempts, Some(detour));
         let opened = Box::pin(opening).await;
+        let session = &session;
         let events = match opened {
             Ok(events) => events,
             Err(status) => return Attempt::failed(&status),
@@ -248,6 +258,39 @@ impl SessionClient {
                 ended.expect("a better server is one that was tried")
             }
         }
+    }
+
+    /// Opens a stream that outlasts the leader, or else one from the leader.
+    async fn open_stream(
+        &self,
+        session: &mut ServerSession,
+    ) -> Result<Response<Streaming<SessionEvent>>, Status> {
+        let (node_name, session_id) = (self.node_name(), session.session_id.to_string());
+        if session.term > 0 {
+            let request = LastingSessionRequest {
+                node_name: node_name.clone(),
+                session_id: session_id.clone(),
+                origin: Some(SessionOrigin {
+                    boot_id: self.boot_id.clone(),
+                    lease_ms: i64::try_from(session.lease.as_millis()).unwrap_or(i64::MAX),
+                    term: session.term,
+                }),
+            };
+            match session.client.lasting_session(request).await {
+                Err(status) if matches!(status.code(), Code::Unimplemented | Code::OutOfRange) => {}
+                opened => {
+                    session.is_lasting = true;
+                    return opened;
+                }
+            }
+        }
+        session
+            .client
+            .session(SessionRequest {
+                node_name,
+                session_id,
+            })
+            .await
     }
 
     /// Passes the messages of a session on until it ends.
@@ -326,6 +369,7 @@ impl SessionClient {
             servers,
             servers_version,
             rejoin_within_ms,
+            term,
         } = self
             .wait_for_turn(client.clone().join(request), &client, attempts, detour)
             .await?;
@@ -342,6 +386,8 @@ impl SessionClient {
             number,
             heartbeat_interval: milliseconds(heartbeat_interval_ms).unwrap_or(HEARTBEAT_DEFAULT),
             lease,
+            term,
+            is_lasting: false,
             rejoin_within: milliseconds(rejoin_within_ms).unwrap_or_default(),
             is_late: watch::Sender::new(false),
             broken: CancellationToken::new(),
@@ -397,6 +443,8 @@ pub(crate) mod testing {
             number: 1,
             heartbeat_interval: Duration::from_secs(1),
             lease: Duration::from_secs(1),
+            term: 0,
+            is_lasting: false,
             rejoin_within: Duration::ZERO,
             is_late: watch::Sender::new(false),
             broken: CancellationToken::new(),

@@ -3,11 +3,10 @@
 use std::io::{BufRead, BufReader};
 use std::process::{ChildStdin, Command, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use anyhow::Context;
 
-use super::agents::{INVITATION, Report};
+use super::agents::{Contact, INVITATION, Report};
 use crate::process::Process;
 use crate::servers::Servers;
 
@@ -52,16 +51,16 @@ impl AgentProcess {
         })
     }
 
-    /// When the current session of each agent began, as [`Report::current`] has it.
-    pub(super) fn current_sessions(&self) -> Option<(Duration, Duration)> {
-        lock(&self.reported).current
+    /// The latest [`Report::contact`].
+    pub(super) fn contact(&self) -> Option<Contact> {
+        lock(&self.reported).contact
     }
 
     /// What was reported since this was last called.
     pub(super) fn take(&self) -> Report {
         let mut reported = lock(&self.reported);
         let left = Report {
-            current: reported.current,
+            contact: reported.contact,
             ..Report::default()
         };
         std::mem::replace(&mut *reported, left)
@@ -80,6 +79,6 @@ fn lock(reported: &Mutex<Report>) -> MutexGuard<'_, Report> {
 fn add(sum: &mut Report, next: Report) {
     sum.begun += next.begun;
     sum.leases_expired += next.leases_expired;
-    sum.current = next.current;
+    sum.contact = next.contact;
     sum.late = sum.late.max(next.late);
 }

@@ -50,10 +50,19 @@ pub(super) struct Report {
     pub(super) begun: usize,
     /// How many leases have expired since then.
     pub(super) leases_expired: usize,
-    /// When the current session of each agent began: the first and the last of these times. `None` until every agent has had one.
-    pub(super) current: Option<(Duration, Duration)>,
+    /// `None` until every agent has had a session.
+    pub(super) contact: Option<Contact>,
     /// By how much timers were late at worst since the report before.
     pub(super) late: Duration,
+}
+
+/// When agents were last in contact with the servers.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) struct Contact {
+    /// When the latest session began.
+    pub(super) session_begun: Duration,
+    /// A leader has answered something that each agent has sent at this time or later.
+    pub(super) all_heard: Duration,
 }
 
 /// The sessions of all agents.
@@ -64,6 +73,8 @@ struct Sessions {
     leases_expired: usize,
     /// When each agent's latest one began.
     latest: Vec<Option<Duration>>,
+    /// When each agent sent the latest message that has extended its lease.
+    heard: Vec<Duration>,
 }
 
 fn lock(sessions: &Mutex<Sessions>) -> MutexGuard<'_, Sessions> {
@@ -82,6 +93,7 @@ pub(crate) async fn run(settings: &Settings) -> anyhow::Result<()> {
         begun: 0,
         leases_expired: 0,
         latest: vec![None; settings.count],
+        heard: vec![Duration::ZERO; settings.count],
     }));
     let mut agents = JoinSet::new();
     for number in 0..settings.count {
@@ -126,6 +138,7 @@ fn start(
                 sessions.begun += 1;
                 sessions.latest[number] = Some(clock.since_boot());
             }
+            AgentNews::Heard(ago) => sessions.heard[number] = clock.since_boot().saturating_sub(ago),
             AgentNews::LeaseExpired => sessions.leases_expired += 1,
         }
     });
@@ -160,11 +173,16 @@ async fn watch(
 fn report(sessions: &mut Sessions, late: Duration) -> Report {
     let begun = std::mem::take(&mut sessions.begun);
     let latest: Option<Vec<Duration>> = sessions.latest.iter().copied().collect();
-    let current = latest.and_then(|times| times.iter().min().copied().zip(times.iter().max().copied()));
+    let contact = latest.and_then(|times| {
+        Some(Contact {
+            session_begun: times.into_iter().max()?,
+            all_heard: *sessions.heard.iter().min()?,
+        })
+    });
     Report {
         begun,
         leases_expired: std::mem::take(&mut sessions.leases_expired),
-        current,
+        contact,
         late,
     }
 }

@@ -96,7 +96,7 @@ impl ScaleCluster {
         .await?;
         let took = start.elapsed();
         // A node is Ready before its agent has its pods.
-        cluster.sessions_after(Duration::ZERO).await?;
+        cluster.until_all_are_heard_after(Duration::ZERO).await?;
         Ok((cluster, took))
     }
 
@@ -111,36 +111,40 @@ impl ScaleCluster {
         Ok(())
     }
 
-    /// Kills the leader, and starts it again when all agents have a session with the next one. Returns how long the agents were without.
-    pub(super) async fn replace_leader(&mut self) -> anyhow::Result<Duration> {
+    /// Kills the leader, and starts it again `watched` after the next one has heard all agents. Returns how long it took until then, or
+    /// until the last of them had a new session.
+    pub(super) async fn replace_leader(&mut self, watched: Duration) -> anyhow::Result<Duration> {
         let leader = self.servers.leader().await?;
-        let killed_at = Host::system().clock.since_boot();
+        let clock = Host::system().clock;
+        let killed_at = clock.since_boot();
         self.servers.kill_server(leader);
         let dead_nodes = match self.doomed {
             Some(_) => 0,
             None => self.nodes / DOOMED_PART,
         };
-        // With the leader, the sessions of all agents end.
+        // Any of them may have been connected to the leader.
         self.sessions_expected += self.nodes - dead_nodes;
-        let took = self.sessions_after(killed_at).await;
+        let heard = self.until_all_are_heard_after(killed_at).await;
+        let heard_at = clock.since_boot();
+        sleep(watched).await;
+        let contacts = self.agent_processes().filter_map(AgentProcess::contact);
+        let back_at = contacts
+            .map(|contact| contact.session_begun)
+            .fold(heard_at, Duration::max);
         // Also if agents are missing: the next phases are measured with all servers.
         self.servers.start_server(leader)?;
         self.servers.whole().await?;
-        took
+        heard.map(|()| back_at.saturating_sub(killed_at))
     }
 
-    /// Waits until every agent has a session that began after `moment`, a time since the boot of the machine. Returns how long after it the
-    /// last of them began.
-    async fn sessions_after(&self, moment: Duration) -> anyhow::Result<Duration> {
+    /// Waits until a leader has answered what each agent has sent after `moment`, a time since the boot of the machine.
+    async fn until_all_are_heard_after(&self, moment: Duration) -> anyhow::Result<()> {
         awaited_within(NODES_MAX, "some agents have no session", async || {
-            let mut latest = moment;
             for process in self.agent_processes() {
-                let sessions = process.current_sessions();
-                let (first, last) = sessions.context("some never had one")?;
-                ensure!(first > moment, "some have not come back");
-                latest = latest.max(last);
+                let contact = process.contact().context("some never had one")?;
+                ensure!(contact.all_heard > moment, "some have not come back");
             }
-            Ok(latest.saturating_sub(moment))
+            Ok(())
         })
         .await
     }

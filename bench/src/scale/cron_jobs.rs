@@ -71,7 +71,7 @@ pub(super) async fn while_leaders_die(cluster: &mut ScaleCluster) -> anyhow::Res
     let mut started = StartedJobs::default();
     let deaths = async {
         for _ in 0..DEATHS {
-            cluster.replace_leader().await?;
+            cluster.replace_leader(Duration::ZERO).await?;
         }
         anyhow::Ok(())
     };

@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 use anyhow::Context;
 use bosun_client::Query;
 use bosun_proto::Kind;
-use tokio::time::sleep;
 
 use super::cluster::{ScaleCluster, is_doomed};
 use super::table::{Figure, Figures};
@@ -17,8 +16,7 @@ const WATCHED: Duration = Duration::from_secs(12);
 
 /// Kills the leader, and measures how long it takes until all agents have a session with the next one.
 pub(super) async fn leader(cluster: &mut ScaleCluster) -> anyhow::Result<Figures> {
-    let took = cluster.replace_leader().await?;
-    sleep(WATCHED).await;
+    let took = cluster.replace_leader(WATCHED).await?;
     Ok(Figures::from([(Figure::LeaderDeath, format!("{took:.2?}"))]))
 }
 

@@ -16,6 +16,9 @@ use bosun_node_agent::runtime::{
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep};
 
+/// How long a lease lasts, by the default settings of servers.
+const LEASE: Duration = Duration::from_secs(8);
+
 /// The containers that run, each with the way to stop it.
 type Running = Arc<Mutex<BTreeMap<ContainerId, oneshot::Sender<StopSignal>>>>;
 
@@ -24,6 +27,8 @@ pub(super) enum AgentNews {
     /// A session has begun, and the agent knows all its pods. The same if the server sends all of them again, which it does only when
     /// the agent or the server is far behind.
     SessionBegun,
+    /// A leader has answered what the agent sent this long ago.
+    Heard(Duration),
     /// The lease was extended after its end, so fenced pods would have been killed.
     LeaseExpired,
 }
@@ -122,9 +127,11 @@ impl<F: Fn(AgentNews) + Send + Sync + 'static> Runtime for PretendedRuntime<F> {
 
     fn extend_lease(&self, until: Instant) {
         let before = self.lease_end().as_mut().map(|end| std::mem::replace(end, until));
-        if before.is_some_and(|before| before <= self.clock.instant()) {
+        let now = self.clock.instant();
+        if before.is_some_and(|before| before <= now) {
             (self.notify)(AgentNews::LeaseExpired);
         }
+        (self.notify)(AgentNews::Heard((now + LEASE).saturating_duration_since(until)));
     }
 
     fn signal(&self, id: &ContainerId, signal: StopSignal) {

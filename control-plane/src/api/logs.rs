@@ -11,7 +11,7 @@ use tonic::Status;
 
 use super::requested_pod::RequestedPod;
 use crate::api::grpc::status_of;
-use crate::nodes::{LogRelays, Sessions};
+use crate::nodes::{AgentRequests, LogRelays};
 use crate::replica::Replica;
 use crate::retained_logs::RetainedLogs;
 
@@ -22,7 +22,7 @@ pub(crate) type Chunks = BoxStream<'static, Result<api::LogChunk, Status>>;
 #[derive(Clone)]
 pub(crate) struct Logs {
     replica: Replica,
-    sessions: Sessions,
+    agents: AgentRequests,
     log_relays: LogRelays,
     retained: RetainedLogs,
 }
@@ -30,13 +30,13 @@ pub(crate) struct Logs {
 impl Logs {
     pub(crate) fn new(
         replica: &Replica,
-        sessions: &Sessions,
+        agents: &AgentRequests,
         log_relays: &LogRelays,
         retained_logs: &RetainedLogs,
     ) -> Self {
         Self {
             replica: replica.clone(),
-            sessions: sessions.clone(),
+            agents: agents.clone(),
             log_relays: log_relays.clone(),
             retained: retained_logs.clone(),
         }
@@ -76,11 +76,7 @@ impl Logs {
             since_time: request.since_time,
             limit_bytes: request.limit_bytes,
         };
-        if !self
-            .sessions
-            .send_request(&node_name, Event::OpenLogs(open))
-            .await
-        {
+        if !self.agents.send_to(&node_name, Event::OpenLogs(open)).await {
             let refusal = requested.node_disconnected(&node_name, "its output is");
             return self.retained(&request, &requested.uid(), refusal).await;
         }

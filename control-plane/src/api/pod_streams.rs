@@ -13,7 +13,7 @@ use tonic::Status;
 
 use super::freshness::Freshness;
 use super::requested_pod::RequestedPod;
-use crate::nodes::{Rendezvous, Sessions};
+use crate::nodes::{AgentRequests, Rendezvous};
 use crate::replica::Replica;
 
 /// What a client wants to be connected with.
@@ -42,15 +42,15 @@ impl StreamKind {
 #[derive(Clone)]
 pub(crate) struct PodStreams {
     replica: Replica,
-    sessions: Sessions,
+    agents: AgentRequests,
     rendezvous: Rendezvous,
 }
 
 impl PodStreams {
-    pub(crate) fn new(replica: Replica, sessions: Sessions, rendezvous: Rendezvous) -> Self {
+    pub(crate) fn new(replica: Replica, agents: AgentRequests, rendezvous: Rendezvous) -> Self {
         Self {
             replica,
-            sessions,
+            agents,
             rendezvous,
         }
     }
@@ -81,7 +81,7 @@ impl PodStreams {
             pod_uid: requested.uid(),
             start: Some(start),
         };
-        if !self.sessions.send_request(&node, Event::OpenDialogue(open)).await {
+        if !self.agents.send_to(&node, Event::OpenDialogue(open)).await {
             return Err(requested.node_disconnected(&node, "the pod is"));
         }
         drop(snapshot);

@@ -24,6 +24,8 @@ mod contact_gap;
 mod data_keys;
 #[path = "job_record_tests.rs"]
 mod job_records;
+#[path = "lasting_session_tests.rs"]
+mod lasting_sessions;
 #[path = "recovery_tests.rs"]
 mod recovered;
 #[path = "removal_tests.rs"]

@@ -61,7 +61,7 @@ pub(crate) async fn run(
             () = notifications::run(&replica, &host, webhooks.as_ref()) => {}
             _ = leadership.wait_for(|leadership| !leadership.elected || leadership.term != term) => {}
         }
-        // Agents join the new leader.
+        // The new leader takes the sessions over, or their agents join it.
         sessions.stop_leading(term);
         tracing::info!(term, "no longer leading");
     }

@@ -8,9 +8,11 @@ use std::sync::Arc;
 use bosun_core::state::Snapshot;
 use bosun_host::{Clock, Host};
 use bosun_proto::Kind;
+use bosun_proto::core_v1::Node;
 use bosun_proto::node::relayed_heartbeats_server::RelayedHeartbeats;
 use bosun_proto::node::{
     HeartbeatBundle, HeartbeatBundleResponse, HeartbeatRequest, HeartbeatResponse, RelayedHeartbeat,
+    SessionOrigin,
 };
 use futures::stream::BoxStream;
 use futures::{StreamExt, stream};
@@ -20,10 +22,11 @@ use tonic::{Request, Response, Status, Streaming};
 use super::agent_caller::AgentCaller;
 use super::agent_keys::AgentKeys;
 use super::agent_timeouts::AgentTimeouts;
+use super::lasting_streams::LastingStreams;
 use super::service::milliseconds;
-use super::sessions::Sessions;
+use super::sessions::{ReceivedHeartbeat, Sessions};
 use crate::api::caller::{Caller, caller_of};
-use crate::api::forward::HeartbeatRelay;
+use crate::api::forward::{HeartbeatRelay, LeaderAnswer};
 use crate::api::registration::unknown_agent;
 use crate::replica::Replica;
 
@@ -31,6 +34,7 @@ use crate::replica::Replica;
 pub(crate) struct Heartbeats {
     replica: Replica,
     sessions: Sessions,
+    streams: LastingStreams,
     clock: Arc<dyn Clock>,
     times: AgentTimeouts,
     relay: HeartbeatRelay,
@@ -38,10 +42,17 @@ pub(crate) struct Heartbeats {
 }
 
 impl Heartbeats {
-    pub(crate) fn new(replica: &Replica, sessions: &Sessions, host: &Host, times: AgentTimeouts) -> Self {
+    pub(crate) fn new(
+        replica: &Replica,
+        sessions: &Sessions,
+        streams: &LastingStreams,
+        host: &Host,
+        times: AgentTimeouts,
+    ) -> Self {
         Self {
             replica: replica.clone(),
             sessions: sessions.clone(),
+            streams: streams.clone(),
             clock: Arc::clone(&host.clock),
             times,
             relay: HeartbeatRelay::new(replica.node().node_id(), replica.leadership(), host),
@@ -77,16 +88,36 @@ impl Heartbeats {
         caller: &HeaderValue,
         heartbeat: HeartbeatRequest,
     ) -> Result<HeartbeatResponse, Status> {
+        let (node, session_id) = (heartbeat.node_name.clone(), heartbeat.session_id.clone());
+        let origin = self.streams.note_heartbeat(&node, &session_id);
+        let Some(answer) = self.ask_leader(agent_caller, caller, heartbeat, origin).await? else {
+            self.streams.end(&node, &session_id);
+            return Err(session_over());
+        };
+        let own = self.replica.snapshot().version();
+        self.streams
+            .compare_versions(own, answer.state_version, self.clock.instant());
+        Ok(answer.response)
+    }
+
+    /// Has the leader record a heartbeat; `None` if its session is over. With `origin`, it also learns that the stream is on this server.
+    pub(super) async fn ask_leader(
+        &self,
+        agent_caller: &AgentCaller,
+        caller: &HeaderValue,
+        request: HeartbeatRequest,
+        origin: Option<SessionOrigin>,
+    ) -> Result<Option<LeaderAnswer>, Status> {
         let leads = self.replica.leadership().borrow().leader;
         if leads {
             // Each time, because the agent's Node may have been deleted.
-            self.check_sender(&self.replica.snapshot(), caller, &heartbeat)?;
-            return self.record_one(heartbeat);
+            self.check_sender(&self.replica.snapshot(), caller, &request)?;
+            let lasting = origin.map(|origin| (self.replica.node().node_id(), origin));
+            return self.record_one(ReceivedHeartbeat { request, lasting });
         }
         // The leader looks whether the key still is that of the agent.
-        agent_caller.check(&self.replica.snapshot(), &heartbeat)?;
-        let answer = self.relay.send(caller, heartbeat).await?;
-        answer.ok_or_else(session_over)
+        agent_caller.check(&self.replica.snapshot(), &request)?;
+        self.relay.send(caller, request, origin).await
     }
 
     /// Refuses a heartbeat that the agent of another node sends, or somebody who is no agent (any more).
@@ -102,27 +133,36 @@ impl Heartbeats {
             .check(snapshot, heartbeat)
     }
 
-    /// Records a heartbeat on the leader.
-    pub(super) fn record_one(&self, heartbeat: HeartbeatRequest) -> Result<HeartbeatResponse, Status> {
-        let HeartbeatRequest {
-            node_name,
-            session_id,
-            servers_version: known_version,
-            usage,
-        } = heartbeat;
-        let (term, now) = (self.certain_term()?, self.clock.instant());
-        if !self.sessions.record_heartbeat(&node_name, &session_id, term, now) {
-            return Err(session_over());
-        }
-        if let Some(usage) = usage {
-            self.sessions.record_usage(&node_name, usage);
+    /// Records a heartbeat on the leader; `None` if its session is over.
+    pub(super) fn record_one(&self, heartbeat: ReceivedHeartbeat) -> Result<Option<LeaderAnswer>, Status> {
+        let known_version = heartbeat.request.servers_version;
+        let term = self.certain_term()?;
+        if self.record_all(&mut [heartbeat], term) != [true] {
+            return Ok(None);
         }
         let (servers_version, servers) = self.servers_since(known_version);
-        Ok(HeartbeatResponse {
+        let snapshot = self.replica.snapshot();
+        let response = HeartbeatResponse {
             servers,
             servers_version,
-            heartbeat_interval_ms: self.interval_ms(&self.replica.snapshot()),
-        })
+            heartbeat_interval_ms: self.interval_ms(&snapshot),
+            term,
+        };
+        Ok(Some(LeaderAnswer {
+            response,
+            state_version: snapshot.version(),
+        }))
+    }
+
+    /// Returns for each heartbeat whether it is recorded.
+    fn record_all(&self, heartbeats: &mut [ReceivedHeartbeat], term: u64) -> Vec<bool> {
+        // An agent has to join to get another lease, or to create its Node again.
+        let may_take_over = |node: &str, origin: &SessionOrigin| {
+            origin.lease_ms == milliseconds(self.times.lease)
+                && self.replica.snapshot().find::<Node>("", node).is_some()
+        };
+        self.sessions
+            .record_heartbeats(heartbeats, term, self.clock.instant(), may_take_over)
     }
 
     /// How often each agent sends a heartbeat from now on.
@@ -132,27 +172,41 @@ impl Heartbeats {
 
     /// Records heartbeats that another server passes on.
     fn record_bundle(&self, bundle: HeartbeatBundle) -> Result<HeartbeatBundleResponse, Status> {
-        let (term, now) = (self.certain_term()?, self.clock.instant());
+        let term = self.certain_term()?;
         let snapshot = self.replica.snapshot();
-        let mut refused = Vec::new();
+        let (mut refused, mut places) = (Vec::new(), Vec::new());
         let mut heartbeats = Vec::with_capacity(bundle.heartbeats.len());
-        for (place, RelayedHeartbeat { caller, heartbeat }) in (0..).zip(bundle.heartbeats) {
-            let heartbeat = heartbeat.unwrap_or_default();
+        for (
+            place,
+            RelayedHeartbeat {
+                caller,
+                heartbeat,
+                origin,
+            },
+        ) in (0..).zip(bundle.heartbeats)
+        {
+            let request = heartbeat.unwrap_or_default();
             let is_allowed = HeaderValue::try_from(caller)
-                .is_ok_and(|caller| self.check_sender(&snapshot, &caller, &heartbeat).is_ok());
+                .is_ok_and(|caller| self.check_sender(&snapshot, &caller, &request).is_ok());
             if is_allowed {
-                heartbeats.push((place, heartbeat));
+                let lasting = origin.map(|origin| (bundle.server_id, origin));
+                heartbeats.push(ReceivedHeartbeat { request, lasting });
+                places.push(place);
             } else {
                 refused.push(place);
             }
         }
-        refused.extend(self.sessions.record_heartbeats(heartbeats, term, now));
+        let recorded = places.into_iter().zip(self.record_all(&mut heartbeats, term));
+        refused.extend(recorded.filter_map(|(place, is_recorded)| (!is_recorded).then_some(place)));
         let (servers_version, servers) = self.replica.node().voter_addresses();
         Ok(HeartbeatBundleResponse {
             refused,
             servers,
             servers_version,
             heartbeat_interval_ms: self.interval_ms(&snapshot),
+            term,
+            // Read anew: it has to include everything from before the sessions began.
+            state_version: self.replica.snapshot().version(),
         })
     }
 

@@ -20,6 +20,7 @@ fn relayed(caller: &str, node: &str, session_id: &str) -> RelayedHeartbeat {
             session_id: session_id.to_owned(),
             ..HeartbeatRequest::default()
         }),
+        origin: None,
     }
 }
 
@@ -33,7 +34,7 @@ async fn only_the_agent_of_a_node_sends_its_heartbeats() {
         lease: Duration::from_secs(8),
         not_ready_after: Duration::from_secs(3),
     };
-    let heartbeats = Heartbeats::new(&replica, &sessions, &host, times);
+    let heartbeats = Heartbeats::new(&replica, &sessions, &LastingStreams::default(), &host, times);
     let keys = [1, 2, 3].map(|byte| KeyDigest([byte; 32]));
     let callers = keys.map(|key| format!("key/{key}"));
     let [first, second, unknown] = callers.each_ref().map(String::as_str);
@@ -48,6 +49,7 @@ async fn only_the_agent_of_a_node_sends_its_heartbeats() {
             .map(|(caller, node, session_id)| relayed(caller, node, session_id));
         let bundle = HeartbeatBundle {
             heartbeats: relayed.collect(),
+            server_id: 2,
         };
         heartbeats.record_bundle(bundle).unwrap().refused
     };

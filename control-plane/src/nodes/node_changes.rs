@@ -187,7 +187,7 @@ impl Subscriptions {
     fn catch_up(&mut self) -> SharedValue<Snapshot> {
         let snapshot = self.snapshots.borrow().clone();
         let reached = mem::replace(&mut self.reached, snapshot.version());
-        // Servers that do not lead have no sessions.
+        // No agent is connected to this server.
         if self.inboxes.is_empty() {
             return snapshot;
         }

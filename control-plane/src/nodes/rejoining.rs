@@ -1,4 +1,4 @@
-//! How fast agents come back when all their sessions have ended at once, as after a change of leader.
+//! How fast agents come back when many sessions have ended at once, as after the loss of a server.
 //!
 //! If thousands began their sessions at the same moment, the heartbeats of the first would wait behind the requests of the others. These
 //! agents would leave their servers, and their new connections would make it worse.

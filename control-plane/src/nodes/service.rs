@@ -1,6 +1,5 @@
 //! The NodeAgents service, which agents call.
 
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,26 +8,30 @@ use bosun_host::Host;
 use bosun_proto::api::DialogueInput;
 use bosun_proto::node::node_agents_server::NodeAgents;
 use bosun_proto::node::{
-    DialogueRelay, HeartbeatRequest, HeartbeatResponse, JoinRequest, JoinResponse, LeaderContactRequest,
-    LeaderContactResponse, LogRelay, ReportRequest, ReportResponse, SendLogsResponse, SessionEvent,
-    SessionRequest, VoterSet, Voters,
+    DialogueRelay, HeartbeatRequest, HeartbeatResponse, JoinRequest, JoinResponse, LastingSessionRequest,
+    LeaderContactRequest, LeaderContactResponse, LogRelay, ReportRequest, ReportResponse, SendLogsResponse,
+    SessionEvent, SessionRequest, VoterSet, Voters,
 };
 use bosun_proto::{Kind, Resource};
+use futures::StreamExt;
 use futures::stream::BoxStream;
-use futures::{Stream, StreamExt, stream};
+use tokio::time::{sleep, timeout};
 use tonic::{Request, Response, Status, Streaming};
 
 use super::agent_caller::{AgentCaller, receive};
+use super::agent_requests::AgentRequests;
 use super::agent_timeouts::AgentTimeouts;
 use super::heartbeats::{Heartbeats, session_over};
+use super::lasting_streams::LastingStreams;
 use super::log_relay::LogRelays;
 use super::node_changes::NodeChanges;
 use super::pod_tokens::{PodKeys, SentTokens};
 use super::rejoining::{JoinQueue, rejoin_time};
 use super::rendezvous::Rendezvous;
 use super::report;
+use super::request_queue::Requests;
 use super::session_events::SessionEvents;
-use super::sessions::Sessions;
+use super::sessions::{ReceivedHeartbeat, Sessions};
 use crate::api::caller::{Caller, caller_of};
 use crate::api::grpc::status_of;
 use crate::api::registration::Registration;
@@ -36,12 +39,20 @@ use crate::replica::Replica;
 
 /// An agent that has missed this many heartbeats no longer reserves the name of its node.
 const HEARTBEATS_MISSED_MAX: u32 = 3;
+/// How long a lasting stream waits for this server to apply what the leader has. Together with its turn, a little less than an agent waits.
+const CATCH_UP_MAX: Duration = Duration::from_secs(2);
+/// How long a report waits for a new leader to take its session over, and how often it looks. If it were refused at once, thousands of
+/// agents would repeat their reports until their next heartbeat.
+const TAKEOVER_WAIT_MAX: Duration = Duration::from_secs(5);
+const TAKEOVER_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The service on one server.
 pub(crate) struct NodeAgentsService {
     pub(crate) replica: Replica,
     pub(crate) registration: Registration,
     pub(crate) sessions: Sessions,
+    pub(crate) streams: LastingStreams,
+    pub(crate) requests: AgentRequests,
     pub(crate) join_queue: JoinQueue,
     pub(crate) node_changes: NodeChanges,
     pub(crate) heartbeats: Arc<Heartbeats>,
@@ -70,13 +81,13 @@ impl NodeAgentsService {
         Err(status_of(Refusal::NotLed(message)))
     }
 
-    /// Refuses an agent while another one serves the node. An agent that has just ended does not count, because its
-    /// stream has ended.
-    fn require_unserved(&self, node: &str, boot_id: &str) -> Result<(), Status> {
+    /// Refuses an agent while another one serves the node. Two agents of the same name would end each other's sessions again and again, and
+    /// would both run the node's pods. An agent that has just ended does not count, because its stream has ended.
+    async fn require_unserved(&self, node: &str, boot_id: &str) -> Result<(), Status> {
         let now = self.host.clock.instant();
         let silence = self.heartbeat_interval() * HEARTBEATS_MISSED_MAX;
         let since = now.checked_sub(silence).unwrap_or(now);
-        if self.sessions.is_served_by_another(node, boot_id, since) {
+        if self.sessions.has_heard_another(node, boot_id, since) && self.requests.is_connected(node).await {
             return Err(Status::already_exists(format!(
                 "another agent that is alive serves node \"{node}\": stop one of the two, or give this one another --node-name"
             )));
@@ -102,11 +113,53 @@ impl NodeAgentsService {
         }
         Err(session_over())
     }
+
+    /// If a report belongs to a lasting session of an earlier leader, waits for the next heartbeat of that.
+    async fn wait_for_takeover(&self, report: &ReportRequest) -> Result<(), Status> {
+        let term = self.replica.leadership().borrow().term;
+        if !(1..term).contains(&report.lasting_since_term) {
+            return Ok(());
+        }
+        let taken_over = async {
+            while self.sessions.is_vacant(&report.node_name) {
+                self.require_leader()?;
+                sleep(TAKEOVER_CHECK_INTERVAL).await;
+            }
+            Ok(())
+        };
+        let late =
+            |_| Status::unavailable("the new leader has had no heartbeat of this session yet: try again");
+        timeout(TAKEOVER_WAIT_MAX, taken_over).await.map_err(late)?
+    }
+
+    /// Waits until this server has applied this version of the leader's state. An earlier one may have pods that were given up before the
+    /// session began.
+    async fn catch_up(&self, state_version: u64) -> Result<(), Status> {
+        if state_version == 0 {
+            return Err(Status::unimplemented(
+                "the leader is older than this server, and serves all sessions itself",
+            ));
+        }
+        let mut snapshots = self.replica.subscribe();
+        let caught_up = snapshots.wait_for(|snapshot| snapshot.version() >= state_version);
+        match timeout(CATCH_UP_MAX, caught_up).await {
+            Ok(Ok(_)) => Ok(()),
+            Ok(Err(_)) | Err(_) => Err(Status::out_of_range(
+                "this server is far behind the leader: use Session",
+            )),
+        }
+    }
+
+    fn events(&self, node: String, requests: Requests) -> SessionEvents {
+        let tokens = SentTokens::new(self.pod_keys.clone(), self.host.clone());
+        SessionEvents::new(node, &self.node_changes, requests, tokens)
+    }
 }
 
 #[tonic::async_trait]
 impl NodeAgents for NodeAgentsService {
-    type SessionStream = Pin<Box<dyn Stream<Item = Result<SessionEvent, Status>> + Send>>;
+    type SessionStream = BoxStream<'static, Result<SessionEvent, Status>>;
+    type LastingSessionStream = Self::SessionStream;
     type DialogueStream = BoxStream<'static, Result<DialogueInput, Status>>;
     type HeartbeatsStream = BoxStream<'static, Result<HeartbeatResponse, Status>>;
 
@@ -122,7 +175,7 @@ impl NodeAgents for NodeAgentsService {
         };
         let node = request.node.unwrap_or_default();
         let (name, boot_id) = (node.metadata().name.as_str(), request.boot_id.as_str());
-        self.require_unserved(name, boot_id)?;
+        self.require_unserved(name, boot_id).await?;
         let node_uid = match (invitation, &caller) {
             (Some((key, proof)), _) => self.registration.admit_node(key, &proof, &node).await?,
             (None, Caller::Node { .. }) => self.registration.update_known_node(&node).await?,
@@ -148,6 +201,7 @@ impl NodeAgents for NodeAgentsService {
             servers,
             servers_version,
             rejoin_within_ms: milliseconds(self.rejoin_within()),
+            term,
         }))
     }
 
@@ -167,14 +221,37 @@ impl NodeAgents for NodeAgentsService {
             return Err(session_over());
         };
         self.sessions.keep_until_heartbeat(&node_name, beginning);
-        let tokens = SentTokens::new(self.pod_keys.clone(), self.host.clone());
-        let session_events = SessionEvents::new(node_name, &self.node_changes, requests, tokens);
-        let events = stream::unfold(session_events, |mut session_events| async move {
-            let events = session_events.next().await?;
-            let events: Vec<Result<SessionEvent, Status>> = events.into_iter().map(Ok).collect();
-            Some((events, session_events))
-        });
-        Ok(Response::new(Box::pin(events.flat_map(stream::iter))))
+        Ok(Response::new(self.events(node_name, requests).into_stream(())))
+    }
+
+    async fn lasting_session(
+        &self,
+        request: Request<LastingSessionRequest>,
+    ) -> Result<Response<Self::LastingSessionStream>, Status> {
+        let caller = caller_of(&request)?.to_header();
+        let (agent_caller, request) = receive(request, &self.replica)?;
+        let LastingSessionRequest {
+            node_name,
+            session_id,
+            origin,
+        } = request;
+        let origin = origin.ok_or_else(|| {
+            Status::invalid_argument("origin: required, with the term and the lease of the join")
+        })?;
+        let beginning = self.join_queue.turn().await.map_err(status_of)?;
+        // The leader confirms the session as for a heartbeat. The agent gets no lease from that.
+        let heartbeat = HeartbeatRequest {
+            node_name: node_name.clone(),
+            session_id: session_id.clone(),
+            ..HeartbeatRequest::default()
+        };
+        let asking = self
+            .heartbeats
+            .ask_leader(&agent_caller, &caller, heartbeat, Some(origin.clone()));
+        let answer = asking.await?.ok_or_else(session_over)?;
+        self.catch_up(answer.state_version).await?;
+        let (open, requests) = self.streams.open(&node_name, session_id, origin, beginning);
+        Ok(Response::new(self.events(node_name, requests).into_stream(open)))
     }
 
     async fn heartbeat(
@@ -183,7 +260,11 @@ impl NodeAgents for NodeAgentsService {
     ) -> Result<Response<HeartbeatResponse>, Status> {
         let (_, request) = receive(request, &self.replica)?;
         self.require_leader()?;
-        self.heartbeats.record_one(request).map(Response::new)
+        let answer = self.heartbeats.record_one(ReceivedHeartbeat {
+            request,
+            lasting: None,
+        })?;
+        Ok(Response::new(answer.ok_or_else(session_over)?.response))
     }
 
     async fn heartbeats(
@@ -221,6 +302,7 @@ impl NodeAgents for NodeAgentsService {
 
     async fn report(&self, request: Request<ReportRequest>) -> Result<Response<ReportResponse>, Status> {
         let (agent_caller, request) = receive(request, &self.replica)?;
+        self.wait_for_takeover(&request).await?;
         let (node, session_id) = (request.node_name.clone(), request.session_id.clone());
         let check_session = || self.require_session(&node, &session_id);
         check_session()?;

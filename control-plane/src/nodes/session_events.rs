@@ -9,19 +9,22 @@ use bosun_proto::Key;
 use bosun_proto::core_v1::Pod;
 use bosun_proto::node::session_event::Event;
 use bosun_proto::node::{RemoveVolumes, SessionEvent, Settings};
-use tokio::sync::mpsc;
+use futures::stream::BoxStream;
+use futures::{StreamExt, stream};
+use tonic::Status;
 
 use super::assignments;
 use super::claimed_volumes::SentVolumes;
 use super::node_changes::{NodeChanges, Subscription, Unsent};
 use super::pod_tokens::{SentTokens, has_tokens};
+use super::request_queue::Requests;
 use super::settings::SentSettings;
 
 /// The stream of one session.
 pub(super) struct SessionEvents {
     node: String,
     changes: Subscription,
-    requests: mpsc::Receiver<Box<Event>>,
+    requests: Requests,
     /// The ConfigMaps and Secrets that the agent has.
     sent_settings: SentSettings,
     sent_volumes: SentVolumes,
@@ -33,7 +36,7 @@ impl SessionEvents {
     pub(super) fn new(
         node: String,
         changes: &NodeChanges,
-        requests: mpsc::Receiver<Box<Event>>,
+        requests: Requests,
         sent_tokens: SentTokens,
     ) -> Self {
         Self {
@@ -45,6 +48,18 @@ impl SessionEvents {
             sent_tokens,
             sequence: 0,
         }
+    }
+
+    /// The events as the response to a call. It keeps `held` for as long as it is open.
+    pub(super) fn into_stream(
+        self,
+        held: impl Send + 'static,
+    ) -> BoxStream<'static, Result<SessionEvent, Status>> {
+        let events = stream::unfold((self, held), |(mut this, held)| async move {
+            let events = this.next().await?;
+            Some((stream::iter(events), (this, held)))
+        });
+        events.flatten().map(Ok).boxed()
     }
 
     /// The next events, perhaps none; `None` when a newer stream has replaced this one, or the server stops.

@@ -1,6 +1,7 @@
 //! The sessions of agents, and their latest heartbeats.
 //!
-//! They are only in memory, and use this server's monotonic clock. Heartbeats never enter the log.
+//! They are only in the leader's memory, and use its monotonic clock. Heartbeats never enter the log. A new leader takes over the sessions
+//! whose streams are still open ([`super::lasting_streams`]).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
@@ -8,17 +9,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bosun_core::metrics::HeardNode;
-use bosun_proto::node::session_event::Event;
-use bosun_proto::node::{HeartbeatRequest, NodeUsage};
-use tokio::sync::mpsc;
+use bosun_proto::node::{HeartbeatRequest, NodeUsage, SessionOrigin};
 use tokio::time::Instant;
 
 use super::rejoining::Beginning;
-
-/// Requests to an agent that may wait in its session.
-const REQUESTS_WAITING_MAX: usize = 64;
-/// How long the next request waits for a free place.
-const REQUEST_WAIT_MAX: Duration = Duration::from_secs(5);
+use super::request_queue::{RequestQueue, Requests};
+use crate::raft::NodeId;
 
 /// The sessions by node name. Cheap to clone.
 #[derive(Clone, Default)]
@@ -39,7 +35,7 @@ struct SessionTable {
 
 struct Session {
     id: String,
-    /// The term of the leader that began it. The session ends with that lead.
+    /// The term of the leader that began it or took it over.
     term: u64,
     /// Identifies the run of the agent's process; empty if the agent sent none.
     boot_id: String,
@@ -50,22 +46,33 @@ struct Session {
     beginning: Option<Beginning>,
     /// The latest resource usage of the node.
     usage: Option<Arc<NodeUsage>>,
-    /// Sends requests to the agent; `None` until the agent has opened the stream. In boxes, because a channel reserves room for 32
-    /// values, which would be 6 KB for each node.
-    requests: Option<mpsc::Sender<Box<Event>>>,
+    /// `None` until the agent has opened it.
+    stream: Option<SessionStream>,
+}
+
+/// Where the stream of a session is.
+#[derive(Clone)]
+pub(super) enum SessionStream {
+    /// Here, for as long as the leader has the session.
+    Leader(RequestQueue),
+    /// On this server, which may be the leader.
+    Lasting(NodeId),
+}
+
+/// A heartbeat, as the leader gets it.
+pub(super) struct ReceivedHeartbeat {
+    pub(super) request: HeartbeatRequest,
+    /// The server that has the lasting stream of the session, if the heartbeat comes from there.
+    pub(super) lasting: Option<(NodeId, SessionOrigin)>,
 }
 
 impl Sessions {
-    /// Whether another agent than the one with `boot_id` serves the node: its stream is open, and its latest heartbeat
-    /// came after `since`. Two agents of the same name would end each other's sessions again and again, and would both
-    /// run the node's pods.
-    pub(crate) fn is_served_by_another(&self, node: &str, boot_id: &str, since: Instant) -> bool {
-        self.lock().by_node.get(node).is_some_and(|session| {
-            let connected = session
-                .requests
-                .as_ref()
-                .is_some_and(|requests| !requests.is_closed());
-            connected && session.boot_id != boot_id && !boot_id.is_empty() && session.last_heard > since
+    /// Whether the node has a session of another agent than the one with `boot_id`, with a heartbeat after `since`.
+    pub(super) fn has_heard_another(&self, node: &str, boot_id: &str, since: Instant) -> bool {
+        let table = self.lock();
+        let session = table.by_node.get(node);
+        session.is_some_and(|session| {
+            session.boot_id != boot_id && !boot_id.is_empty() && session.last_heard > since
         })
     }
 
@@ -75,16 +82,7 @@ impl Sessions {
         if table.given_up.contains(node) {
             return false;
         }
-        let session = Session {
-            id: session_id.to_owned(),
-            term,
-            boot_id: boot_id.to_owned(),
-            last_heard: now,
-            is_newly_heard: true,
-            beginning: None,
-            usage: None,
-            requests: None,
-        };
+        let session = Session::new(session_id, term, boot_id, now);
         table.by_node.insert(node.to_owned(), session);
         true
     }
@@ -138,7 +136,7 @@ impl Sessions {
         table.term = term;
     }
 
-    /// This server no longer leads `term`. Ends the sessions of that term and earlier ones, and their streams.
+    /// This server no longer leads `term`. Forgets the sessions of that term and earlier ones. Only lasting streams stay open.
     pub(crate) fn stop_leading(&self, term: u64) {
         self.lock().by_node.retain(|_, session| session.term > term);
     }
@@ -151,39 +149,45 @@ impl Sessions {
             .is_some_and(|session| session.id == session_id)
     }
 
-    /// Records a heartbeat. False if the session is not the node's current one, or belongs to an earlier lead.
-    pub(crate) fn record_heartbeat(&self, node: &str, session_id: &str, term: u64, now: Instant) -> bool {
-        self.lock().note_heartbeat(node, session_id, term, now).is_some()
+    /// Whether the node has no session, but could get one.
+    pub(super) fn is_vacant(&self, node: &str) -> bool {
+        self.lock().is_vacant(node)
     }
 
-    /// The same for heartbeats that came together, each with its place among them, and for the usage in them. Locks once. Returns the
-    /// places of those that are not recorded.
-    pub(crate) fn record_heartbeats(
+    /// Records heartbeats that came together, and the usage in them. Locks once. Returns for each of them whether it is recorded: its session
+    /// is the node's current one. A lasting session of an earlier leader becomes that if the node has none, and `may_take_over` agrees.
+    pub(super) fn record_heartbeats(
         &self,
-        mut heartbeats: Vec<(u32, HeartbeatRequest)>,
+        heartbeats: &mut [ReceivedHeartbeat],
         term: u64,
         now: Instant,
-    ) -> Vec<u32> {
-        let mut refused = Vec::new();
-        // Usage has many parts. They are freed after the lock, like the heartbeats.
+        may_take_over: impl Fn(&str, &SessionOrigin) -> bool,
+    ) -> Vec<bool> {
+        // Usage has many parts. They are freed after the lock.
         let mut outdated = Vec::new();
         let mut table = self.lock();
-        for (place, heartbeat) in &mut heartbeats {
-            let noted = table.note_heartbeat(&heartbeat.node_name, &heartbeat.session_id, term, now);
-            match (noted, heartbeat.usage.take()) {
-                (Some(session), Some(usage)) => outdated.extend(session.usage.replace(Arc::new(usage))),
-                (Some(_), None) => {}
-                (None, _) => refused.push(*place),
-            }
-        }
-        refused
-    }
-
-    /// Records the resource usage of a node.
-    pub(crate) fn record_usage(&self, node: &str, usage: NodeUsage) {
-        if let Some(session) = self.lock().by_node.get_mut(node) {
-            session.usage = Some(Arc::new(usage));
-        }
+        let recorded = heartbeats
+            .iter_mut()
+            .map(|ReceivedHeartbeat { request, lasting }| {
+                let node = &request.node_name;
+                if let Some((_, origin)) = lasting
+                    && origin.term < term
+                    && table.is_vacant(node)
+                    && may_take_over(node, origin)
+                {
+                    let session = Session::new(&request.session_id, term, &origin.boot_id, now);
+                    table.by_node.insert(node.clone(), session);
+                }
+                let server = lasting.as_ref().map(|(server, _)| *server);
+                let Some(session) = table.note_heartbeat(request, server, term, now) else {
+                    return false;
+                };
+                if let Some(usage) = request.usage.take() {
+                    outdated.extend(session.usage.replace(Arc::new(usage)));
+                }
+                true
+            });
+        recorded.collect()
     }
 
     /// The resource usage of the nodes that have reported it to this leader.
@@ -216,34 +220,25 @@ impl Sessions {
         heard.collect()
     }
 
-    /// Opens the stream of a session and returns the requests for the agent; `None` if the session is not the node's
-    /// current one. An earlier stream of the session ends.
-    pub(crate) fn open_stream(&self, node: &str, session_id: &str) -> Option<mpsc::Receiver<Box<Event>>> {
+    /// Opens a stream that ends with the session, and returns the requests for the agent; `None` if the session is not the node's
+    /// current one. An earlier such stream of the session ends.
+    pub(super) fn open_stream(&self, node: &str, session_id: &str) -> Option<Requests> {
         let mut table = self.lock();
         let session = table
             .by_node
             .get_mut(node)
             .filter(|session| session.id == session_id)?;
-        let (sender, receiver) = mpsc::channel(REQUESTS_WAITING_MAX);
-        session.requests = Some(sender);
+        let (queue, requests) = RequestQueue::new();
+        session.stream = Some(SessionStream::Leader(queue));
         table.begun += 1;
-        Some(receiver)
+        Some(requests)
     }
 
-    /// Sends a request to a node's agent. False if the agent is not connected, or has too many requests for too long.
-    pub(crate) async fn send_request(&self, node: &str, request: Event) -> bool {
-        let requests = self
-            .lock()
-            .by_node
-            .get(node)
-            .and_then(|session| session.requests.clone());
-        match requests {
-            Some(requests) => {
-                let sent = requests.send_timeout(Box::new(request), REQUEST_WAIT_MAX);
-                sent.await.is_ok()
-            }
-            None => false,
-        }
+    /// The id of the node's session, and its stream.
+    pub(super) fn stream_of(&self, node: &str) -> Option<(String, SessionStream)> {
+        let table = self.lock();
+        let session = table.by_node.get(node)?;
+        Some((session.id.clone(), session.stream.clone()?))
     }
 
     fn lock(&self) -> MutexGuard<'_, SessionTable> {
@@ -251,121 +246,48 @@ impl Sessions {
     }
 }
 
+impl Session {
+    fn new(id: &str, term: u64, boot_id: &str, now: Instant) -> Self {
+        Self {
+            id: id.to_owned(),
+            term,
+            boot_id: boot_id.to_owned(),
+            last_heard: now,
+            is_newly_heard: true,
+            beginning: None,
+            usage: None,
+            stream: None,
+        }
+    }
+}
+
 impl SessionTable {
-    /// Returns the session of a heartbeat. `None` if it is not the node's current one, or belongs to an earlier lead.
+    fn is_vacant(&self, node: &str) -> bool {
+        !self.by_node.contains_key(node) && !self.given_up.contains(node)
+    }
+
+    /// Returns the session of a heartbeat. `None` if it is not the node's current one, or belongs to an earlier lead. `server` has its
+    /// lasting stream.
     fn note_heartbeat(
         &mut self,
-        node: &str,
-        session_id: &str,
+        heartbeat: &HeartbeatRequest,
+        server: Option<NodeId>,
         term: u64,
         now: Instant,
     ) -> Option<&mut Session> {
-        let session = self.by_node.get_mut(node);
-        let session = session.filter(|session| session.id == session_id && session.term == term)?;
+        let session = self.by_node.get_mut(&heartbeat.node_name);
+        let session = session.filter(|session| session.id == heartbeat.session_id && session.term == term)?;
         session.last_heard = now;
         session.is_newly_heard = true;
         session.beginning = None;
+        if let Some(server) = server {
+            self.begun += usize::from(session.stream.is_none());
+            session.stream = Some(SessionStream::Lasting(server));
+        }
         Some(session)
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use std::time::Duration;
-
-    use super::*;
-
-    #[tokio::test]
-    async fn a_node_is_served_by_another_while_that_is_connected_and_heard() {
-        let sessions = Sessions::default();
-        let now = Instant::now();
-        let before = now.checked_sub(Duration::from_secs(1)).unwrap();
-        let by_another = |boot_id, since| sessions.is_served_by_another("n", boot_id, since);
-        assert!(!by_another("b", before));
-        assert!(sessions.begin("n", "s1", 1, "a", now));
-        assert!(!by_another("b", before), "it has not opened its stream");
-        let requests = sessions.open_stream("n", "s1");
-        assert!(by_another("b", before));
-        assert!(!by_another("a", before), "it comes back itself");
-        assert!(!by_another("b", now), "it was not heard for long");
-        drop(requests);
-        assert!(!by_another("b", before), "its stream has ended");
-    }
-
-    #[tokio::test]
-    async fn heartbeats_that_came_together_are_recorded_for_current_sessions_and_told_once() {
-        let sessions = Sessions::default();
-        let now = Instant::now();
-        for node in ["a", "b", "c"] {
-            assert!(sessions.begin(node, "s", 1, "", now));
-        }
-        assert_eq!(sessions.newly_heard().len(), 3);
-        let heartbeat = |node: &str, session_id: &str| HeartbeatRequest {
-            node_name: node.to_owned(),
-            session_id: session_id.to_owned(),
-            usage: Some(NodeUsage::default()),
-            ..HeartbeatRequest::default()
-        };
-        let heartbeats = vec![
-            (0, heartbeat("a", "s")),
-            (2, heartbeat("b", "older")),
-            (3, heartbeat("x", "s")),
-            (5, heartbeat("c", "s")),
-        ];
-        let later = now + Duration::from_secs(1);
-        assert_eq!(sessions.record_heartbeats(heartbeats, 1, later), [2, 3]);
-        let heard = ["a", "c"].map(|node| (node.to_owned(), later));
-        assert_eq!(sessions.newly_heard(), heard);
-        assert!(sessions.newly_heard().is_empty());
-        assert_eq!(sessions.usages().len(), 2);
-    }
-
-    #[tokio::test]
-    async fn a_node_that_is_given_up_gets_no_session_until_that_is_written() {
-        let sessions = Sessions::default();
-        let now = Instant::now();
-        let seconds = Duration::from_secs;
-        assert!(sessions.begin("n", "s1", 1, "a", now));
-        assert!(!sessions.give_up("n", seconds(10), now + seconds(9)), "heard");
-        assert!(sessions.record_heartbeat("n", "s1", 1, now + seconds(9)));
-        assert!(
-            !sessions.give_up("n", seconds(10), now + seconds(10)),
-            "heard again"
-        );
-        assert!(sessions.give_up("n", seconds(10), now + seconds(19)));
-        assert!(
-            !sessions.record_heartbeat("n", "s1", 1, now + seconds(19)),
-            "a late heartbeat is not answered"
-        );
-        assert!(!sessions.begin("n", "s2", 1, "a", now + seconds(19)));
-        sessions.finish_giving_up("n");
-        assert!(sessions.begin("n", "s2", 1, "a", now + seconds(20)));
-        assert!(sessions.record_heartbeat("n", "s2", 1, now + seconds(20)));
-    }
-
-    #[tokio::test]
-    async fn a_session_ends_with_the_lead_that_it_was_begun_under() {
-        let sessions = Sessions::default();
-        let now = Instant::now();
-        assert!(sessions.begin("n", "s1", 1, "a", now));
-        let mut requests = sessions.open_stream("n", "s1").unwrap();
-        assert!(
-            !sessions.record_heartbeat("n", "s1", 3, now),
-            "this server leads again, others did meanwhile"
-        );
-        assert!(sessions.begin("faster", "s2", 3, "b", now));
-        sessions.stop_leading(1);
-        sessions.start_leading(3);
-        assert!(!sessions.is_current("n", "s1"));
-        assert!(requests.recv().await.is_none(), "its stream ends");
-        assert!(
-            sessions.is_current("faster", "s2"),
-            "it joined before the leader's tasks ran"
-        );
-        assert!(sessions.give_up("n", Duration::ZERO, now));
-        sessions.start_leading(3);
-        assert!(!sessions.begin("n", "s3", 3, "a", now), "it may still be written");
-        sessions.start_leading(4);
-        assert!(sessions.begin("n", "s4", 4, "a", now));
-    }
-}
+#[path = "sessions_tests.rs"]
+mod tests;

@@ -1,6 +1,7 @@
 //! Makes the services of a server from its parts.
 
 use std::convert::Infallible;
+use std::sync::Arc;
 
 use bosun_host::Host;
 use bosun_identity::Keyring;
@@ -30,7 +31,10 @@ use crate::cluster::membership_loop::MembershipLoop;
 use crate::cluster::recovery::ServerRecovery;
 use crate::config::Config;
 use crate::metrics::{AboutServer, Metrics};
-use crate::nodes::{AgentTimeouts, NodeAgentsService, Sessions};
+use crate::nodes::{
+    AgentRequests, AgentTimeouts, Heartbeats, JoinQueue, LastingStreams, LogRelays, NodeAgentsService,
+    NodeChanges, PodKeys, Rendezvous, Sessions,
+};
 use crate::replica::Replica;
 use crate::retained_logs::{PeerServers, RetainedLogs};
 use crate::traces::Traces;
@@ -84,12 +88,34 @@ pub(super) fn metrics(
     })
 }
 
-/// What agents have to know about the times of the cluster.
-pub(super) fn agent_timeouts(config: &Config) -> AgentTimeouts {
-    AgentTimeouts {
+/// The service that agents call.
+pub(super) fn node_agents(
+    replica: &Replica,
+    sessions: &Sessions,
+    host: &Host,
+    config: &Config,
+    pod_keys: Option<PodKeys>,
+) -> NodeAgentsService {
+    let times = AgentTimeouts {
         heartbeat_interval: config.nodes.heartbeat_interval,
         lease: config.nodes.lease,
         not_ready_after: config.nodes.not_ready_after,
+    };
+    let streams = LastingStreams::default();
+    NodeAgentsService {
+        replica: replica.clone(),
+        registration: Registration::new(replica.clone(), host.clone()),
+        sessions: sessions.clone(),
+        requests: AgentRequests::new(replica, sessions, &streams, host),
+        heartbeats: Arc::new(Heartbeats::new(replica, sessions, &streams, host, times)),
+        streams,
+        join_queue: JoinQueue::new(),
+        node_changes: NodeChanges::start(replica.subscribe()),
+        log_relays: LogRelays::new(host.clone()),
+        rendezvous: Rendezvous::new(host.clone()),
+        pod_keys,
+        host: host.clone(),
+        times,
     }
 }
 

@@ -34,6 +34,9 @@ pub struct JoinResponse {
     /// do not come at once after a change of leader. It grows with the number of nodes. 0 from older servers.
     #[prost(int64, tag = "7")]
     pub rejoin_within_ms: i64,
+    /// The term of the leader that has begun the session. 0 from older servers, which have no LastingSession.
+    #[prost(uint64, tag = "8")]
+    pub term: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SessionRequest {
@@ -41,6 +44,27 @@ pub struct SessionRequest {
     pub node_name: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub session_id: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LastingSessionRequest {
+    #[prost(string, tag = "1")]
+    pub node_name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub session_id: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "3")]
+    pub origin: ::core::option::Option<SessionOrigin>,
+}
+/// What a later leader has to know to take a session over.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SessionOrigin {
+    /// As in JoinRequest.
+    #[prost(string, tag = "1")]
+    pub boot_id: ::prost::alloc::string::String,
+    /// As in JoinResponse. A leader with another lease takes no session over.
+    #[prost(int64, tag = "2")]
+    pub lease_ms: i64,
+    #[prost(uint64, tag = "3")]
+    pub term: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SessionEvent {
@@ -288,12 +312,19 @@ pub struct HeartbeatResponse {
     /// more heartbeats than they can answer. 0 from older servers: as before.
     #[prost(int64, tag = "3")]
     pub heartbeat_interval_ms: i64,
+    /// The term of the leader. If it is not that of JoinResponse, this leader has taken the session over, and does not know whether
+    /// the node was given up before. Then the answer only extends a lease that is still valid; otherwise the agent has to join again.
+    #[prost(uint64, tag = "4")]
+    pub term: u64,
 }
 /// Heartbeats that a server has got from its agents within a few milliseconds.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct HeartbeatBundle {
     #[prost(message, repeated, tag = "1")]
     pub heartbeats: ::prost::alloc::vec::Vec<RelayedHeartbeat>,
+    /// The number of that server.
+    #[prost(uint64, tag = "2")]
+    pub server_id: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RelayedHeartbeat {
@@ -302,6 +333,9 @@ pub struct RelayedHeartbeat {
     pub caller: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "2")]
     pub heartbeat: ::core::option::Option<HeartbeatRequest>,
+    /// Present if the agent has its LastingSession with that server.
+    #[prost(message, optional, tag = "3")]
+    pub origin: ::core::option::Option<SessionOrigin>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HeartbeatBundleResponse {
@@ -316,6 +350,27 @@ pub struct HeartbeatBundleResponse {
     /// As in HeartbeatResponse.
     #[prost(int64, tag = "4")]
     pub heartbeat_interval_ms: i64,
+    #[prost(uint64, tag = "5")]
+    pub term: u64,
+    /// The version of the leader's state after it has recorded the heartbeats. 0 from older servers.
+    #[prost(uint64, tag = "6")]
+    pub state_version: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct RelayedRequest {
+    #[prost(string, tag = "1")]
+    pub node_name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub session_id: ::prost::alloc::string::String,
+    /// Without a sequence. It has no event if the leader only asks whether the agent is connected.
+    #[prost(message, optional, tag = "3")]
+    pub request: ::core::option::Option<SessionEvent>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RelayedRequestResponse {
+    /// The stream of that session is open, and has taken the request.
+    #[prost(bool, tag = "1")]
+    pub is_connected: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LeaderContactRequest {
@@ -372,6 +427,9 @@ pub struct ReportRequest {
     /// What has become of directories of PersistentVolumes.
     #[prost(message, repeated, tag = "6")]
     pub volumes: ::prost::alloc::vec::Vec<VolumeReport>,
+    /// The term of a LastingSession; otherwise 0. A later leader lets the report wait until it has taken the session over.
+    #[prost(uint64, tag = "7")]
+    pub lasting_since_term: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VolumeReport {
@@ -588,6 +646,7 @@ pub mod node_agents_client {
         }
         /// Opens a session and receives what the node shall run: the full set first, then increments in sequence; the settings that
         /// pods name come before the pods. A node has one session; a newer one ends the older.
+        /// The stream comes from the leader, and the session ends with its lead.
         pub async fn session(
             &mut self,
             request: impl tonic::IntoRequest<super::SessionRequest>,
@@ -610,6 +669,33 @@ pub mod node_agents_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("bosun.node.v1.NodeAgents", "Session"));
+            self.inner.server_streaming(req, path, codec).await
+        }
+        /// The same stream from the server that is called, out of its own copy of the state. It stays open when the leader changes, and
+        /// the next leader takes the session over with its next heartbeat on Heartbeats. The agent uses Session instead if the status is
+        /// UNIMPLEMENTED (a server is too old for this) or OUT_OF_RANGE (this server is too far behind the leader).
+        pub async fn lasting_session(
+            &mut self,
+            request: impl tonic::IntoRequest<super::LastingSessionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::SessionEvent>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBufferCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/bosun.node.v1.NodeAgents/LastingSession",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("bosun.node.v1.NodeAgents", "LastingSession"));
             self.inner.server_streaming(req, path, codec).await
         }
         /// Says that the agent lives. Never stored; the answer extends the agent's lease.
@@ -796,10 +882,27 @@ pub mod node_agents_server {
             + 'static;
         /// Opens a session and receives what the node shall run: the full set first, then increments in sequence; the settings that
         /// pods name come before the pods. A node has one session; a newer one ends the older.
+        /// The stream comes from the leader, and the session ends with its lead.
         async fn session(
             &self,
             request: tonic::Request<super::SessionRequest>,
         ) -> std::result::Result<tonic::Response<Self::SessionStream>, tonic::Status>;
+        /// Server streaming response type for the LastingSession method.
+        type LastingSessionStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::SessionEvent, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// The same stream from the server that is called, out of its own copy of the state. It stays open when the leader changes, and
+        /// the next leader takes the session over with its next heartbeat on Heartbeats. The agent uses Session instead if the status is
+        /// UNIMPLEMENTED (a server is too old for this) or OUT_OF_RANGE (this server is too far behind the leader).
+        async fn lasting_session(
+            &self,
+            request: tonic::Request<super::LastingSessionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<Self::LastingSessionStream>,
+            tonic::Status,
+        >;
         /// Says that the agent lives. Never stored; the answer extends the agent's lease.
         async fn heartbeat(
             &self,
@@ -1012,6 +1115,52 @@ pub mod node_agents_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SessionSvc(inner);
+                        let codec = crate::codec::SmallBufferCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/bosun.node.v1.NodeAgents/LastingSession" => {
+                    #[allow(non_camel_case_types)]
+                    struct LastingSessionSvc<T: NodeAgents>(pub Arc<T>);
+                    impl<
+                        T: NodeAgents,
+                    > tonic::server::ServerStreamingService<super::LastingSessionRequest>
+                    for LastingSessionSvc<T> {
+                        type Response = super::SessionEvent;
+                        type ResponseStream = T::LastingSessionStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::LastingSessionRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as NodeAgents>::lasting_session(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = LastingSessionSvc(inner);
                         let codec = crate::codec::SmallBufferCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -1643,6 +1792,310 @@ pub mod relayed_heartbeats_server {
     /// Generated gRPC service name
     pub const SERVICE_NAME: &str = "bosun.node.v1.RelayedHeartbeats";
     impl<T> tonic::server::NamedService for RelayedHeartbeatsServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
+/// Generated client implementations.
+#[cfg(feature = "grpc")]
+pub mod relayed_requests_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// What the leader uses for agents that have their LastingSession with another server.
+    #[derive(Debug, Clone)]
+    pub struct RelayedRequestsClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl RelayedRequestsClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> RelayedRequestsClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> RelayedRequestsClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            RelayedRequestsClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Hands a request to an agent that is connected to this server.
+        pub async fn send(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RelayedRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RelayedRequestResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBufferCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/bosun.node.v1.RelayedRequests/Send",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("bosun.node.v1.RelayedRequests", "Send"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+#[cfg(feature = "grpc")]
+pub mod relayed_requests_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with RelayedRequestsServer.
+    #[async_trait]
+    pub trait RelayedRequests: std::marker::Send + std::marker::Sync + 'static {
+        /// Hands a request to an agent that is connected to this server.
+        async fn send(
+            &self,
+            request: tonic::Request<super::RelayedRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::RelayedRequestResponse>,
+            tonic::Status,
+        >;
+    }
+    /// What the leader uses for agents that have their LastingSession with another server.
+    #[derive(Debug)]
+    pub struct RelayedRequestsServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> RelayedRequestsServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for RelayedRequestsServer<T>
+    where
+        T: RelayedRequests,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/bosun.node.v1.RelayedRequests/Send" => {
+                    #[allow(non_camel_case_types)]
+                    struct SendSvc<T: RelayedRequests>(pub Arc<T>);
+                    impl<
+                        T: RelayedRequests,
+                    > tonic::server::UnaryService<super::RelayedRequest> for SendSvc<T> {
+                        type Response = super::RelayedRequestResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RelayedRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as RelayedRequests>::send(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SendSvc(inner);
+                        let codec = crate::codec::SmallBufferCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for RelayedRequestsServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "bosun.node.v1.RelayedRequests";
+    impl<T> tonic::server::NamedService for RelayedRequestsServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

@@ -13,6 +13,8 @@ use crate::world::{Clock, Message, Who, World};
 const HEARTBEAT: u64 = 500;
 /// After this time without an answer, the agent tries another server.
 const GIVE_UP_SESSION: u64 = 1_500;
+/// The same in a lasting session. Much longer than a real agent waits: safety must not depend on that.
+const GIVE_UP_LASTING_SESSION: u64 = 30_000;
 
 pub(crate) struct Agent {
     pub(crate) clock: Clock,
@@ -21,6 +23,8 @@ pub(crate) struct Agent {
     /// Until when fenced processes may live, as the supervisor was told.
     pub(crate) until: Option<Instant>,
     session: Option<(usize, u64)>,
+    /// The term in which the latest session began.
+    term: u64,
     /// Sessions are numbered as they come; the servers' names for them are other ones.
     answered: u64,
     complete: bool,
@@ -35,6 +39,7 @@ pub(crate) struct Agent {
     round: Option<(u64, Instant, Vec<LeaderContactResponse>)>,
     rounds: u64,
     pub(crate) prolonged: usize,
+    pub(crate) taken_over: usize,
     pub(crate) stopped: usize,
 }
 
@@ -46,6 +51,7 @@ impl Agent {
             trust: FencingState::default(),
             until: None,
             session: None,
+            term: 0,
             answered: 0,
             complete: false,
             next_heartbeat: 0,
@@ -56,6 +62,7 @@ impl Agent {
             round: None,
             rounds: 0,
             prolonged: 0,
+            taken_over: 0,
             stopped: 0,
         }
     }
@@ -64,6 +71,20 @@ impl Agent {
         let granted = Lease::granted(self.lease, sent, lease, session);
         self.until = self.until.max(Some(granted.expires_at()));
         self.lease = Some(granted);
+    }
+
+    fn extend_after_takeover(&mut self, sent: Instant, session: u64, here: Instant) {
+        let extended = self
+            .lease
+            .and_then(|lease| lease.extended_after_takeover(sent, session, here));
+        match extended {
+            Some(lease) => {
+                self.until = self.until.max(Some(lease.expires_at()));
+                self.lease = extended;
+                self.taken_over += 1;
+            }
+            None => self.session = self.session.filter(|(_, current)| *current != session),
+        }
     }
 }
 
@@ -92,7 +113,8 @@ fn take_in(world: &mut World, from: Who, message: Message) {
         }
     };
     match message {
-        Message::Joined { sent, session } if agent.session.is_none() => {
+        Message::Joined { sent, session, term } if agent.session.is_none() => {
+            agent.term = term;
             agent.granted(counted(sent), session, lease);
             agent.session = Some((place, session));
             agent.trust.opened();
@@ -111,11 +133,20 @@ fn take_in(world: &mut World, from: Who, message: Message) {
             agent.trust.completed(session);
             agent.complete = true;
         }
-        Message::Answered { session, sent } => {
-            agent.granted(counted(sent), session, lease);
+        // The agent drops the calls of a session when it ends.
+        Message::Answered { session, .. }
+            if world.has_lasting_sessions && agent.session.is_none_or(|(_, current)| current != session) => {}
+        Message::Answered { session, sent, term } => {
+            if world.has_lasting_sessions && term != agent.term && world.rules.revive_only_by_joining {
+                agent.extend_after_takeover(counted(sent), session, here);
+            } else {
+                agent.granted(counted(sent), session, lease);
+            }
             agent.answered = now;
         }
-        Message::Refused { session } if agent.session == Some((place, session)) => agent.session = None,
+        Message::Refused { session } if agent.session.is_some_and(|(_, current)| current == session) => {
+            agent.session = None;
+        }
         Message::LeaderContact { round, answer } => {
             if let Some((current, began, answers)) = &mut agent.round
                 && *current == round
@@ -160,8 +191,17 @@ fn look(world: &mut World) {
 
 fn beat(world: &mut World) {
     let now = world.now;
+    let lasts = world.has_lasting_sessions && world.agent.complete;
+    let leaders: Vec<usize> = (0..world.servers.len())
+        .filter(|place| world.servers[*place].leads())
+        .collect();
     let agent = &mut world.agent;
-    if agent.session.is_some() && now - agent.answered > GIVE_UP_SESSION {
+    let patience = if lasts {
+        GIVE_UP_LASTING_SESSION
+    } else {
+        GIVE_UP_SESSION
+    };
+    if agent.session.is_some() && now - agent.answered > patience {
         agent.session = None;
     }
     let sent = agent.clock.at(now);
@@ -169,11 +209,19 @@ fn beat(world: &mut World) {
         if now >= agent.next_heartbeat {
             agent.next_heartbeat = now + HEARTBEAT;
             let complete = agent.complete;
-            world.send(
-                Who::Agent,
-                Who::Server(place),
-                Message::Heartbeat { session, sent },
-            );
+            let lasting_since = lasts.then_some(agent.term);
+            // The server of a lasting session passes heartbeats on to anybody who may be taken for the leader.
+            for leader in if lasts { leaders } else { vec![place] } {
+                world.send(
+                    Who::Agent,
+                    Who::Server(leader),
+                    Message::Heartbeat {
+                        session,
+                        sent,
+                        lasting_since,
+                    },
+                );
+            }
             if !complete {
                 world.send(Who::Agent, Who::Server(place), Message::Open { session });
             }

@@ -6,7 +6,7 @@ mod agent;
 mod server;
 mod world;
 
-use world::{Rules, SUSPENDING, World};
+use world::{LASTING, Rules, SUSPENDING, World};
 
 /// How long each world goes on, in milliseconds.
 const SPAN: u64 = 90_000;
@@ -23,6 +23,8 @@ struct Seen {
     given_up: usize,
     /// Times a lease was prolonged without a leader.
     prolonged: usize,
+    /// Times a lease was extended in a session that a later leader had taken over.
+    taken_over: usize,
     /// Times an agent stopped its pods.
     stopped: usize,
 }
@@ -33,6 +35,7 @@ fn play(seed: u64, rules: Rules, seen: &mut Seen) -> Option<String> {
     let violation = (0..SPAN / world::STEP).find_map(|_| world.step());
     seen.given_up += world.pods.given_up_count();
     seen.prolonged += world.agent.prolonged;
+    seen.taken_over += world.agent.taken_over;
     seen.stopped += world.agent.stopped;
     violation.map(|violation| format!("seed {seed}: {violation}"))
 }
@@ -40,12 +43,14 @@ fn play(seed: u64, rules: Rules, seen: &mut Seen) -> Option<String> {
 #[test]
 fn no_pod_lives_after_it_was_replaced() {
     let mut seen = Seen::default();
-    let mut seeds = (0..WORLDS).chain(SUSPENDING..SUSPENDING + WORLDS);
+    let mut seeds = [0, SUSPENDING, LASTING]
+        .into_iter()
+        .flat_map(|first| first..first + WORLDS);
     let violation = seeds.find_map(|seed| play(seed, Rules::default(), &mut seen));
     assert_eq!(violation, None);
     // The worlds are hard enough to mean something.
     assert!(
-        seen.given_up > 60 && seen.prolonged > 60 && seen.stopped > 60,
+        seen.given_up > 60 && seen.prolonged > 60 && seen.stopped > 60 && seen.taken_over > 60,
         "{seen:?}"
     );
 }
@@ -107,4 +112,13 @@ fn the_attack_finds_out_a_leader_that_forgets_that_it_was_cut_off() {
         ..Rules::default()
     };
     assert!(is_found_out(rules, 6));
+}
+
+#[test]
+fn the_attack_finds_out_a_lease_that_is_revived_in_a_session_of_an_earlier_leader() {
+    let rules = Rules {
+        revive_only_by_joining: false,
+        ..Rules::default()
+    };
+    assert!(is_found_out(rules, LASTING));
 }

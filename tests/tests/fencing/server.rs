@@ -228,16 +228,27 @@ fn take_in(world: &mut World, place: usize, from: Who, message: Message) {
             join(world, place, sent);
             None
         }
-        Message::Heartbeat { session, sent } => {
+        Message::Heartbeat {
+            session,
+            sent,
+            lasting_since,
+        } => {
             let certain = server.contact(now, rules).is_some() || !rules.answer_only_when_certain;
-            match &mut server.office {
-                Some(Office {
-                    session: Some((current, heard)),
-                    ..
-                }) if *current == session && certain => {
-                    *heard = here;
-                    Some(Message::Answered { session, sent })
+            let term = server.term;
+            let office = server.office.as_mut().filter(|_| certain);
+            let current = office.and_then(|office| {
+                if lasting_since.is_some_and(|began| began < term) {
+                    office.session.get_or_insert((session, here));
                 }
+                office.session.as_mut()
+            });
+            match current {
+                Some((current, heard)) if *current == session => {
+                    *heard = here;
+                    Some(Message::Answered { session, sent, term })
+                }
+                // The agent tries again.
+                None if lasting_since.is_some() && !certain => None,
                 _ => Some(Message::Refused { session }),
             }
         }
@@ -274,7 +285,12 @@ fn join(world: &mut World, place: usize, sent: Instant) {
     if let Some(office) = &mut server.office {
         office.session = Some((session, here));
         office.pods = world.pods.assigned();
-        world.send(Who::Server(place), Who::Agent, Message::Joined { sent, session });
+        let term = server.term;
+        world.send(
+            Who::Server(place),
+            Who::Agent,
+            Message::Joined { sent, session, term },
+        );
     }
 }
 

@@ -17,6 +17,8 @@ pub(crate) const STEP: u64 = 10;
 const SERVERS: [usize; 2] = [3, 5];
 /// The worlds with this seed and later ones suspend the machines of leaders, too.
 pub(crate) const SUSPENDING: u64 = 1_000_000;
+/// From this seed on, sessions also outlast their leaders.
+pub(crate) const LASTING: u64 = 2_000_000;
 /// The longest that a message is under way unless something is wrong.
 const DELAY_MAX: u64 = 60;
 /// By when the processes of a pod are dead once its lease has run out.
@@ -31,6 +33,8 @@ pub(crate) struct Rules {
     pub(crate) grace_after_a_break: bool,
     /// A leader counts the time for which its machine was suspended.
     pub(crate) count_suspended: bool,
+    /// An answer in a session that was taken over extends only a valid lease.
+    pub(crate) revive_only_by_joining: bool,
     /// Milliseconds.
     pub(crate) lease: u64,
 }
@@ -43,6 +47,7 @@ impl Default for Rules {
             ask_for_silence: true,
             grace_after_a_break: true,
             count_suspended: true,
+            revive_only_by_joining: true,
             lease: 8_000,
         }
     }
@@ -79,6 +84,7 @@ pub(crate) enum Message {
     Joined {
         sent: Instant,
         session: u64,
+        term: u64,
     },
     Open {
         session: u64,
@@ -90,10 +96,13 @@ pub(crate) enum Message {
     Heartbeat {
         session: u64,
         sent: Instant,
+        /// The term in which the session began, if a later leader may take it over.
+        lasting_since: Option<u64>,
     },
     Answered {
         session: u64,
         sent: Instant,
+        term: u64,
     },
     Refused {
         session: u64,
@@ -182,6 +191,7 @@ pub(crate) struct World {
     /// Whose machines are suspended, and until when.
     suspended: BTreeMap<Who, u64>,
     suspends_leaders: bool,
+    pub(crate) has_lasting_sessions: bool,
     /// What came to a process that stands still.
     waiting: BTreeMap<Who, Vec<(Who, Message)>>,
 }
@@ -213,6 +223,7 @@ impl World {
             stopped: BTreeMap::new(),
             suspended: BTreeMap::new(),
             suspends_leaders: seed >= SUSPENDING,
+            has_lasting_sessions: seed >= LASTING,
             waiting: BTreeMap::new(),
         }
     }

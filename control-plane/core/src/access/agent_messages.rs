@@ -11,8 +11,8 @@ use bosun_proto::Resource;
 use bosun_proto::api::{KeepTailsRequest, Tail, WholeOutput};
 use bosun_proto::core_v1::Pod;
 use bosun_proto::node::{
-    DialogueRelay, EventReport, HeartbeatRequest, JoinRequest, LeaderContactRequest, LogRelay, ReportRequest,
-    SessionRequest,
+    DialogueRelay, EventReport, HeartbeatRequest, JoinRequest, LastingSessionRequest, LeaderContactRequest,
+    LogRelay, ReportRequest, SessionRequest,
 };
 
 use crate::kinds::pod;
@@ -134,6 +134,17 @@ impl AgentMessage for SessionRequest {
     }
 }
 
+impl AgentMessage for LastingSessionRequest {
+    fn topics(&self) -> Vec<MessageTopic<'_>> {
+        let Self {
+            node_name,
+            session_id: _,
+            origin: _,
+        } = self;
+        vec![MessageTopic::Node(node_name)]
+    }
+}
+
 impl AgentMessage for HeartbeatRequest {
     /// Of the usage, servers read only that of pods on this node.
     fn topics(&self) -> Vec<MessageTopic<'_>> {
@@ -158,6 +169,7 @@ impl AgentMessage for ReportRequest {
             events: _,
             conditions: _,
             volumes: _,
+            lasting_since_term: _,
         } = self;
         vec![MessageTopic::Node(node_name)]
     }

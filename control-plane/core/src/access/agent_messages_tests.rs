@@ -72,6 +72,10 @@ fn messages_about(node: &str, fixture: &Fixture) -> Vec<Row> {
         node_name: node_name.clone(),
         ..SessionRequest::default()
     };
+    let lasting_session = LastingSessionRequest {
+        node_name: node_name.clone(),
+        ..LastingSessionRequest::default()
+    };
     let heartbeat = HeartbeatRequest {
         node_name: node_name.clone(),
         ..HeartbeatRequest::default()
@@ -99,6 +103,7 @@ fn messages_about(node: &str, fixture: &Fixture) -> Vec<Row> {
     vec![
         row("NodeAgents/Join", join),
         row("NodeAgents/Session", session),
+        row("NodeAgents/LastingSession", lasting_session),
         row("NodeAgents/Heartbeat", heartbeat.clone()),
         row("NodeAgents/Heartbeats", heartbeat),
         row("NodeAgents/Report", report),

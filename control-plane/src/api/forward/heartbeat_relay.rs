@@ -12,6 +12,7 @@ use bosun_host::Host;
 use bosun_proto::node::relayed_heartbeats_client::RelayedHeartbeatsClient;
 use bosun_proto::node::{
     HeartbeatBundle, HeartbeatBundleResponse, HeartbeatRequest, HeartbeatResponse, RelayedHeartbeat,
+    SessionOrigin,
 };
 use http::HeaderValue;
 use prost::Message as _;
@@ -54,8 +55,15 @@ struct WaitingAgent {
     answer: oneshot::Sender<HeartbeatResult>,
 }
 
-/// The leader's answer to one heartbeat; `None` if its session is over.
-type HeartbeatResult = Result<Option<HeartbeatResponse>, Status>;
+/// The leader's answer to one heartbeat.
+pub(crate) struct LeaderAnswer {
+    pub(crate) response: HeartbeatResponse,
+    /// The version of the leader's state at that time; 0 if the leader is too old to say so.
+    pub(crate) state_version: u64,
+}
+
+/// `None` if the session is over.
+type HeartbeatResult = Result<Option<LeaderAnswer>, Status>;
 
 impl HeartbeatRelay {
     /// A relay for the server with this number.
@@ -71,10 +79,16 @@ impl HeartbeatRelay {
     }
 
     /// Has the leader record a heartbeat, and returns its answer; `None` if the session is over. `caller` is who has sent the heartbeat, as
-    /// in the header of forwarded requests. Fails with `UNIMPLEMENTED` if the leader is too old for bundles.
-    pub(crate) async fn send(&self, caller: &HeaderValue, heartbeat: HeartbeatRequest) -> HeartbeatResult {
+    /// in the header of forwarded requests, and `origin` that of a session whose stream is on this server. Fails with `UNIMPLEMENTED` if the
+    /// leader is too old for bundles.
+    pub(crate) async fn send(
+        &self,
+        caller: &HeaderValue,
+        heartbeat: HeartbeatRequest,
+        origin: Option<SessionOrigin>,
+    ) -> HeartbeatResult {
         let (answer, answered) = oneshot::channel();
-        self.add(caller, heartbeat, answer);
+        self.add(caller, heartbeat, origin, answer);
         let stopped = |_| Err(Status::unavailable("this server is shutting down"));
         answered.await.unwrap_or_else(stopped)
     }
@@ -84,6 +98,7 @@ impl HeartbeatRelay {
         &self,
         caller: &HeaderValue,
         heartbeat: HeartbeatRequest,
+        origin: Option<SessionOrigin>,
         answer: oneshot::Sender<HeartbeatResult>,
     ) {
         let mut waiting = self.lock();
@@ -96,6 +111,7 @@ impl HeartbeatRelay {
         waiting.bundle.heartbeats.push(RelayedHeartbeat {
             caller: caller.to_str().unwrap_or_default().to_owned(),
             heartbeat: Some(heartbeat),
+            origin,
         });
         let full = (waiting.bytes >= BUNDLE_BYTES_MAX).then(|| take(&mut *waiting));
         drop(waiting);
@@ -113,7 +129,7 @@ impl HeartbeatRelay {
 
     async fn deliver(&self, waiting: WaitingBundle) {
         let WaitingBundle {
-            bundle,
+            mut bundle,
             bytes: _,
             agents,
         } = waiting;
@@ -121,6 +137,7 @@ impl HeartbeatRelay {
         if agents.is_empty() {
             return;
         }
+        bundle.server_id = self.forwarder.node_id;
         let answer = self.ask_leader(bundle).await;
         let refused: BTreeSet<u32> = match &answer {
             Ok(answer) => answer.refused.iter().copied().collect(),
@@ -129,7 +146,7 @@ impl HeartbeatRelay {
         for (place, agent) in (0..).zip(agents) {
             let answer = match &answer {
                 Ok(_) if refused.contains(&place) => Ok(None),
-                Ok(answer) => Ok(Some(response(answer, agent.servers_version))),
+                Ok(answer) => Ok(Some(leader_answer(answer, agent.servers_version))),
                 Err(status) => Err(status.clone()),
             };
             // The agent may have disconnected.
@@ -178,16 +195,21 @@ impl HeartbeatRelay {
 }
 
 /// The answer to an agent that has this version of the list of servers.
-fn response(answer: &HeartbeatBundleResponse, known_version: u64) -> HeartbeatResponse {
+fn leader_answer(answer: &HeartbeatBundleResponse, known_version: u64) -> LeaderAnswer {
     let servers = if answer.servers_version == known_version {
         Vec::new()
     } else {
         answer.servers.clone()
     };
-    HeartbeatResponse {
+    let response = HeartbeatResponse {
         servers,
         servers_version: answer.servers_version,
         heartbeat_interval_ms: answer.heartbeat_interval_ms,
+        term: answer.term,
+    };
+    LeaderAnswer {
+        response,
+        state_version: answer.state_version,
     }
 }
 

@@ -51,6 +51,8 @@ impl RelayedHeartbeats for TestLeader {
                 servers: vec!["s2:1".to_owned()],
                 servers_version: SERVERS_VERSION,
                 heartbeat_interval_ms: 1_000,
+                term: 4,
+                state_version: 9,
             })),
             Behaviour::IsSilent => std::future::pending().await,
             Behaviour::IsOlder => Err(Status::unimplemented("")),
@@ -97,7 +99,9 @@ fn heartbeat(node: &str) -> HeartbeatRequest {
 
 /// Whether the leader records a heartbeat.
 async fn send(relay: &HeartbeatRelay, heartbeat: HeartbeatRequest) -> Result<bool, Code> {
-    let answer = relay.send(&HeaderValue::from_static("anybody"), heartbeat).await;
+    let answer = relay
+        .send(&HeaderValue::from_static("anybody"), heartbeat, None)
+        .await;
     answer
         .map(|response| response.is_some())
         .map_err(|status| status.code())
@@ -116,7 +120,11 @@ async fn heartbeats_of_a_moment_share_a_bundle_and_each_gets_its_own_answer() {
             servers_version,
             ..heartbeat("a")
         };
-        let response = relay.send(&caller, heartbeat).await.unwrap().unwrap();
+        let LeaderAnswer {
+            response,
+            state_version,
+        } = relay.send(&caller, heartbeat, None).await.unwrap().unwrap();
+        assert_eq!((response.term, state_version), (4, 9));
         assert_eq!(
             (response.servers.len(), response.servers_version),
             (servers, SERVERS_VERSION)

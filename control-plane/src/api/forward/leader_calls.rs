@@ -129,6 +129,7 @@ mod tests {
             ),
             // The server that an agent is connected to bundles them.
             ("/bosun.node.v1.NodeAgents/Heartbeats", None),
+            ("/bosun.node.v1.NodeAgents/LastingSession", None),
             ("/bosun.node.v1.RelayedHeartbeats/Record", None),
             ("/bosun.api.v1.Invitations/Accept", Some(LeaderCall::Idempotent)),
             ("/bosun.node.v1.NodeAgents/SendLogs", Some(LeaderCall::Upload)),

@@ -32,7 +32,7 @@ use tonic::body::Body;
 use tonic::{Code, Status};
 use tower::{Service, ServiceExt};
 
-pub(crate) use heartbeat_relay::HeartbeatRelay;
+pub(crate) use heartbeat_relay::{HeartbeatRelay, LeaderAnswer};
 pub(crate) use layer::Forwarding;
 use leader_calls::{Flood, LeaderCall, flood_of};
 use leader_channel::LeaderChannel;

@@ -7,7 +7,7 @@
 use bosun_proto::api::{
     cluster_server, invitations_server, job_records_server, objects_server, tails_server,
 };
-use bosun_proto::node::{node_agents_server, relayed_heartbeats_server};
+use bosun_proto::node::{node_agents_server, relayed_heartbeats_server, relayed_requests_server};
 use bosun_proto::raft::raft_server;
 
 use super::rules::BlockReason;
@@ -40,7 +40,12 @@ impl Route {
             .and_then(|path| path.split_once('/'))
             .unwrap_or_default();
         match (service, method) {
-            (raft_server::SERVICE_NAME | relayed_heartbeats_server::SERVICE_NAME, _)
+            (
+                raft_server::SERVICE_NAME
+                | relayed_heartbeats_server::SERVICE_NAME
+                | relayed_requests_server::SERVICE_NAME,
+                _,
+            )
             | (cluster_server::SERVICE_NAME, "JoinServer" | "ShareDataKeys") => Self::Servers,
             (node_agents_server::SERVICE_NAME, "Join") => Self::Join,
             (node_agents_server::SERVICE_NAME, _) | (tails_server::SERVICE_NAME, "Keep" | "KeepWhole") => {
@@ -167,6 +172,7 @@ mod tests {
             ("/bosun.node.v1.NodeAgents/SendLogs", "++--+-"),
             ("/bosun.node.v1.NodeAgents/Dialogue", "++--+-"),
             ("/bosun.node.v1.RelayedHeartbeats/Record", "++----"),
+            ("/bosun.node.v1.RelayedRequests/Send", "++----"),
             ("/bosun.raft.v1.Raft/Append", "++----"),
             ("/bosun.api.v1.Cluster/JoinServer", "++----"),
             ("/bosun.api.v1.Cluster/ShareDataKeys", "++----"),

@@ -1,0 +1,208 @@
+//! An agent that has its session with a server that does not lead.
+
+use bosun_proto::api::LogsRequest;
+use bosun_proto::api::objects_client::ObjectsClient;
+use bosun_proto::core_v1::{
+    Container, ContainerState, ContainerStateRunning, ContainerStatus, Node, Pod, PodSpec, PodStatus,
+};
+use bosun_proto::node::node_agents_client::NodeAgentsClient;
+use bosun_proto::node::session_event::Event;
+use bosun_proto::node::{
+    HeartbeatRequest, JoinRequest, JoinResponse, LastingSessionRequest, ReportRequest, SessionEvent,
+    SessionOrigin,
+};
+use futures::stream;
+use tonic::transport::Channel;
+use tonic::{Code, Streaming};
+
+use super::*;
+use crate::server_channel;
+
+const NODE: &str = "n1";
+
+struct Agent {
+    channel: Channel,
+    joined: JoinResponse,
+    events: Streaming<SessionEvent>,
+}
+
+fn named(namespace: &str, name: &str) -> ObjectMeta {
+    ObjectMeta {
+        namespace: namespace.into(),
+        name: name.into(),
+        uid: name.into(),
+        ..ObjectMeta::default()
+    }
+}
+
+impl Agent {
+    /// Joins, and reads the full set. `lease_ms` is what it claims to have got, if not the truth.
+    async fn join(world: &World, server: &str, boot_id: &str, lease_ms: Option<i64>) -> Result<Self, Code> {
+        let channel = server_channel::open(&world.network.at("10.0.0.99:1"), &address(server)).unwrap();
+        let mut client = NodeAgentsClient::new(channel.clone());
+        let join = JoinRequest {
+            node: Some(Node {
+                metadata: Some(named("", NODE)),
+                ..Node::default()
+            }),
+            boot_id: boot_id.into(),
+            proof: None,
+        };
+        let joined = client
+            .join(join)
+            .await
+            .map_err(|status| status.code())?
+            .into_inner();
+        let request = LastingSessionRequest {
+            node_name: NODE.into(),
+            session_id: joined.session_id.clone(),
+            origin: Some(SessionOrigin {
+                boot_id: boot_id.into(),
+                lease_ms: lease_ms.unwrap_or(joined.lease_ms),
+                term: joined.term,
+            }),
+        };
+        let events = client.lasting_session(request).await.unwrap().into_inner();
+        let mut agent = Self {
+            channel,
+            joined,
+            events,
+        };
+        assert!(matches!(agent.next_event().await, Some(Event::FullSet(_))));
+        Ok(agent)
+    }
+
+    async fn next_event(&mut self) -> Option<Event> {
+        timeout(PATIENCE, self.events.message())
+            .await
+            .unwrap()
+            .unwrap()?
+            .event
+    }
+
+    /// The term of the leader that accepts a heartbeat.
+    async fn heartbeat(&self) -> Result<u64, Code> {
+        let heartbeat = HeartbeatRequest {
+            node_name: NODE.into(),
+            session_id: self.joined.session_id.clone(),
+            ..HeartbeatRequest::default()
+        };
+        let mut client = NodeAgentsClient::new(self.channel.clone());
+        let answers = client.heartbeats(stream::iter([heartbeat])).await;
+        let answer = async { answers?.into_inner().message().await }.await;
+        Ok(answer.map_err(|status| status.code())?.unwrap().term)
+    }
+
+    async fn report(&self) -> Result<(), Code> {
+        let report = ReportRequest {
+            node_name: NODE.into(),
+            session_id: self.joined.session_id.clone(),
+            lasting_since_term: self.joined.term,
+            ..ReportRequest::default()
+        };
+        let answer = NodeAgentsClient::new(self.channel.clone()).report(report).await;
+        answer.map(drop).map_err(|status| status.code())
+    }
+}
+
+async fn three_with_leader() -> World {
+    let mut world = World::of_three().await;
+    world.write().await;
+    world.until_equal().await;
+    world
+}
+
+async fn stop_leader(world: &mut World) {
+    world.stop(&world.leader().unwrap()).await;
+    world.write().await;
+    world.until_equal().await;
+}
+
+async fn create_running_pod(world: &World) {
+    let status = ContainerStatus {
+        name: "main".into(),
+        state: Some(ContainerState {
+            running: Some(ContainerStateRunning::default()),
+            ..ContainerState::default()
+        }),
+        ..ContainerStatus::default()
+    };
+    let spec = PodSpec {
+        node_name: NODE.into(),
+        containers: vec![Container {
+            name: "main".into(),
+            ..Container::default()
+        }]
+        .into(),
+        ..PodSpec::default()
+    };
+    let pod = Pod {
+        metadata: Some(named("written-1", "p")),
+        spec: Some(spec.into()),
+        status: Some(PodStatus {
+            phase: "Running".into(),
+            container_statuses: vec![status],
+            ..PodStatus::default()
+        }),
+    };
+    let replica = &world.running[&world.leader().unwrap()].replica;
+    let outcome = replica.propose(vec![Write::Create(pod.into())]).await.unwrap();
+    assert!(matches!(outcome, Outcome::Applied(_)), "{outcome:?}");
+}
+
+/// Thousands of agents joined the next leader at once, and some leases expired before they were through.
+#[tokio::test(start_paused = true)]
+async fn the_next_leader_takes_the_session_over_whether_or_not_it_has_the_stream() {
+    for place in 0..2 {
+        let mut world = three_with_leader().await;
+        let leader = world.leader().unwrap();
+        let follower = world.running.keys().filter(|name| **name != leader).nth(place);
+        let mut agent = Agent::join(&world, follower.unwrap(), "a", None).await.unwrap();
+        assert_eq!(agent.heartbeat().await, Ok(agent.joined.term));
+        stop_leader(&mut world).await;
+
+        let late_heartbeat = async {
+            sleep(Duration::from_secs(1)).await;
+            agent.heartbeat().await
+        };
+        let (reported, term) = tokio::join!(agent.report(), late_heartbeat);
+        assert_eq!(reported, Ok(()), "it has waited for the heartbeat");
+        assert!(term.unwrap() > agent.joined.term);
+
+        create_running_pod(&world).await;
+        assert!(matches!(agent.next_event().await, Some(Event::Assignments(_))));
+        let logs = LogsRequest {
+            namespace: "written-1".into(),
+            pod: "p".into(),
+            ..LogsRequest::default()
+        };
+        let mut objects = ObjectsClient::new(agent.channel.clone());
+        let (_unanswered, request) = tokio::join!(objects.logs(logs), agent.next_event());
+        assert!(matches!(request, Some(Event::OpenLogs(_))));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_with_another_lease_ends_the_session() {
+    let mut world = three_with_leader().await;
+    let mut agent = Agent::join(&world, &world.follower(), "a", Some(16_000))
+        .await
+        .unwrap();
+    stop_leader(&mut world).await;
+    assert_eq!(agent.heartbeat().await, Err(Code::FailedPrecondition));
+    assert!(agent.next_event().await.is_none());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_second_agent_of_the_node_is_refused_until_the_stream_of_the_first_ends() {
+    let world = three_with_leader().await;
+    for server in world.running.keys() {
+        let first = Agent::join(&world, server, "a", None).await.unwrap();
+        let second = Agent::join(&world, "b", "b", None).await;
+        assert_eq!(second.err(), Some(Code::AlreadyExists), "{server}");
+        drop(first);
+        sleep(LOOK).await;
+        drop(Agent::join(&world, "b", "b", None).await.unwrap());
+        sleep(LOOK).await;
+    }
+}

@@ -24,7 +24,7 @@ pub use key_digest::{KeyDigest, MalformedDigest};
 pub use network::{
     ByteStream, Connection, Encryption, Listener, LocalListener, Network, POD_SOURCE, Peer, PeerIdentity,
 };
-pub use tasks::{run_long, spawn, spawn_in};
+pub use tasks::{spawn, spawn_in};
 pub use workers::Workers;
 
 /// The world as one program sees it. Cheap to clone.

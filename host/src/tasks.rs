@@ -1,9 +1,8 @@
-//! Starts async tasks, and keeps long work from holding up the others.
+//! Starts async tasks.
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use tokio::runtime::{Handle, RuntimeFlavor};
-use tokio::task::{AbortHandle, JoinHandle, JoinSet, block_in_place};
+use tokio::task::{AbortHandle, JoinHandle, JoinSet};
 
 /// Starts a task, as `tokio::spawn` does.
 ///
@@ -21,14 +20,4 @@ pub fn spawn_in<T: Send + 'static>(
 ) -> AbortHandle {
     let task: BoxFuture<'static, T> = task.boxed();
     tasks.spawn(task)
-}
-
-/// Runs work that takes long on this thread, while another thread runs the other tasks. On a runtime with a single thread, as in
-/// simulations, they wait.
-pub fn run_long<T>(work: impl FnOnce() -> T) -> T {
-    if Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread {
-        block_in_place(work)
-    } else {
-        work()
-    }
 }

@@ -2,6 +2,7 @@
 //! leader.
 
 use std::io::{self, Read};
+use std::mem::take;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -10,6 +11,7 @@ use futures::{FutureExt, Stream, StreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{OptionalSend, RaftSnapshotBuilder, Snapshot};
 
+use super::apply_thread::ApplyThread;
 use super::encryption::{self, Encryption};
 use super::snapshots::{SnapshotFile, Snapshots};
 use super::types::{
@@ -21,7 +23,7 @@ use super::{SnapshotEncoder, StateMachine};
 const RUN_ENTRIES_MAX: usize = 256;
 /// How long entries are applied before other tasks get a turn. On small machines, raft's heartbeats share this thread.
 const TURN_MAX: Duration = Duration::from_millis(10);
-/// A larger entry may take longer than that by itself. Another thread runs the other tasks meanwhile.
+/// A larger entry may take longer than that by itself, so another thread applies it.
 const QUICK_ENTRY_BYTES_MAX: usize = 32 << 10;
 
 type LibrarySnapshot = Snapshot<LeaderId, NodeId, ServerAddress, SnapshotFile>;
@@ -58,8 +60,11 @@ pub(super) struct OpenraftMachine {
     host: Host,
     encryption: Encryption,
     snapshots: Snapshots,
-    /// Behind a lock only so that a worker can restore it; nothing else is under way then.
+    /// Behind a lock only so that workers can change it; nothing else is under way then.
     state: Arc<Mutex<dyn AnyMachine>>,
+    thread: ApplyThread,
+    /// Whether that thread has applied an entry since the state was last published.
+    is_thread_involved: bool,
     applied: Option<LogId>,
     membership: StoredMembership,
     /// The newest snapshot, shared with the builder, which finishes later.
@@ -80,25 +85,26 @@ impl OpenraftMachine {
             encryption,
             snapshots,
             state: Arc::new(Mutex::new(machine)),
+            thread: ApplyThread::default(),
+            is_thread_involved: false,
             applied: None,
             membership: StoredMembership::default(),
             current: Arc::new(Mutex::new(newest)),
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, dyn AnyMachine + 'static> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn apply_entry(&mut self, entry: Entry) -> io::Result<Outcomes> {
+    async fn apply_entry(&mut self, entry: Entry) -> io::Result<Outcomes> {
         let outcomes = match entry.payload {
             Payload::Blank => Outcomes::none(),
             Payload::Normal(proposal) => {
-                let apply = || self.state().apply(self.encryption.commands_of(&proposal)?);
                 let applied = if proposal.bytes.len() > QUICK_ENTRY_BYTES_MAX {
-                    bosun_host::run_long(apply)
+                    let (state, encryption) = (Arc::clone(&self.state), self.encryption.clone());
+                    let apply = move || lock(&state).apply(encryption.commands_of(&proposal)?);
+                    self.is_thread_involved = true;
+                    self.thread.run(&*self.host.workers, apply).await?
                 } else {
-                    apply()
+                    let commands = self.encryption.commands_of(&proposal);
+                    commands.and_then(|commands| lock(&self.state).apply(commands))
                 };
                 applied.map_err(|error| unreadable(&entry.log_id, &error))?
             }
@@ -112,12 +118,25 @@ impl OpenraftMachine {
     }
 
     /// Publishes the state, then sends the outcomes. In this order, callers can read what they have written.
-    fn answer(&mut self, waiting: &mut Vec<(ApplyResponder<Types>, Outcomes)>) {
-        self.state().publish();
+    async fn answer(&mut self, waiting: &mut Vec<(ApplyResponder<Types>, Outcomes)>) -> io::Result<()> {
+        // This frees what the entries have replaced.
+        if take(&mut self.is_thread_involved) {
+            let state = Arc::clone(&self.state);
+            self.thread
+                .run(&*self.host.workers, move || lock(&state).publish())
+                .await?;
+        } else {
+            lock(&self.state).publish();
+        }
         for (responder, outcomes) in waiting.drain(..) {
             responder.send(outcomes);
         }
+        Ok(())
     }
+}
+
+fn lock(state: &Mutex<dyn AnyMachine>) -> MutexGuard<'_, dyn AnyMachine + 'static> {
+    state.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn unreadable(log_id: &LogId, error: &io::Error) -> io::Error {
@@ -150,7 +169,7 @@ impl RaftStateMachine<Types> for OpenraftMachine {
             let next = if let Some(next) = entries.next().now_or_never() {
                 next
             } else {
-                self.answer(&mut waiting);
+                self.answer(&mut waiting).await?;
                 run = 0;
                 let next = entries.next().await;
                 turn_began = self.host.clock.instant();
@@ -158,11 +177,11 @@ impl RaftStateMachine<Types> for OpenraftMachine {
             };
             let Some(entry) = next else { break };
             let (entry, responder) = entry?;
-            let outcomes = self.apply_entry(entry)?;
+            let outcomes = self.apply_entry(entry).await?;
             waiting.extend(responder.map(|responder| (responder, outcomes)));
             run += 1;
             if run == RUN_ENTRIES_MAX {
-                self.answer(&mut waiting);
+                self.answer(&mut waiting).await?;
                 run = 0;
             }
             if self.host.clock.instant() - turn_began > TURN_MAX {
@@ -170,8 +189,7 @@ impl RaftStateMachine<Types> for OpenraftMachine {
                 turn_began = self.host.clock.instant();
             }
         }
-        self.answer(&mut waiting);
-        Ok(())
+        self.answer(&mut waiting).await
     }
 
     async fn get_snapshot_builder(&mut self) -> Self::SnapshotBuilder {
@@ -182,7 +200,7 @@ impl RaftStateMachine<Types> for OpenraftMachine {
                 last_log_id: self.applied,
                 last_membership: self.membership.clone(),
             },
-            encoder: Mutex::new(Some(self.state().snapshot())),
+            encoder: Mutex::new(Some(lock(&self.state).snapshot())),
             current: Arc::clone(&self.current),
         }
     }
@@ -192,7 +210,7 @@ impl RaftStateMachine<Types> for OpenraftMachine {
         // A large one takes seconds, in which this server must go on answering its leader.
         let install = move || {
             let snapshot = snapshots.keep(snapshot)?;
-            let mut state = state.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut state = lock(&state);
             state.restore(&mut snapshot.content()?)?;
             state.publish();
             Ok::<_, io::Error>(snapshot)

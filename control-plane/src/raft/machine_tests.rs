@@ -110,9 +110,10 @@ async fn reading_a_large_snapshot_holds_up_nobody_else() {
 }
 
 /// On two processors, raft has one thread. While it applied a large entry, other servers began an election.
-#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[tokio::test]
 async fn applying_a_large_entry_holds_up_nobody_else() {
-    let (host, _) = bosun_host_testing::host(1, WallTime::UNIX_EPOCH);
+    let (mut host, _) = bosun_host_testing::host(1, WallTime::UNIX_EPOCH);
+    host.workers = bosun_host::Host::system().workers;
     let encryption = Encryption::with(DataKeys::default());
     let snapshots = Snapshots::new(host.disk.clone(), "/snapshots".into(), encryption.clone());
     let (go_on, wait) = mpsc::channel();

@@ -10,6 +10,7 @@
 //!                 └─▶ network.rs ─▶ (gRPC) ─▶ service.rs of another server
 //! ```
 
+mod apply_thread;
 mod backup_file;
 #[cfg(test)]
 mod backup_file_tests;

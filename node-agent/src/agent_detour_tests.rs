@@ -76,3 +76,24 @@ async fn an_agent_keeps_its_lease_while_a_new_leader_has_no_time_for_its_stream(
     assert_eq!(script.lock().unwrap().sessions, 8);
     assert_eq!(asked(&script), STARTED);
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_agent_moves_to_an_emptier_server_only_if_it_knows_that_and_gets_through_there() {
+    for (server, forwards, sessions, connected) in [
+        ("three:1", true, 2, vec![1, 3]),
+        ("three:1", false, 1, vec![1, 3]),
+        ("unknown:1", true, 1, vec![1]),
+    ] {
+        let script = rig().await;
+        script.lock().unwrap().others_forward = forwards;
+        script.lock().unwrap().emptier_server = server.to_owned();
+        sleep(Duration::from_mins(1)).await;
+        assert_eq!(asked(&script), STARTED);
+        let script = script.lock().unwrap();
+        assert_eq!(
+            (script.sessions, &script.connected),
+            (sessions, &connected),
+            "{server}"
+        );
+    }
+}

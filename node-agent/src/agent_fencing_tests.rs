@@ -31,6 +31,8 @@ mod detours;
 #[path = "agent_takeover_tests.rs"]
 mod takeovers;
 
+const STATE_VERSION: u64 = 17;
+
 /// What the three servers do, and what they have received.
 struct Script {
     /// Whether the leader answers the agent.
@@ -39,6 +41,8 @@ struct Script {
     term: u64,
     /// Whether the servers are too far behind it to serve sessions themselves.
     are_behind: bool,
+    /// The server to which the answers of the first one ask the agent to move.
+    emptier_server: String,
     /// Whether the other servers pass requests on to it.
     others_forward: bool,
     /// Whether heartbeats that are sent to the first server get lost.
@@ -103,7 +107,13 @@ impl Server {
             (script.delay, script.interval_ms, script.term)
         };
         sleep(delay).await;
+        let emptier_server = self.script.lock().unwrap().emptier_server.clone();
         Ok(HeartbeatResponse {
+            emptier_server: if self.id == 1 {
+                emptier_server
+            } else {
+                String::new()
+            },
             heartbeat_interval_ms,
             term,
             ..HeartbeatResponse::default()
@@ -145,6 +155,7 @@ impl NodeAgents for Server {
         let event = SessionEvent {
             sequence: 1,
             event: Some(Event::FullSet(set)),
+            state_version: STATE_VERSION,
         };
         let stream = tokio_stream::once(Ok(event)).chain(tokio_stream::pending());
         Ok(Response::new(Box::pin(stream)))
@@ -207,7 +218,9 @@ impl NodeAgents for Server {
 
     async fn report(&self, request: Request<ReportRequest>) -> Result<Response<ReportResponse>, Status> {
         let mut script = self.require_lead()?;
-        for pod in request.into_inner().pods {
+        let report = request.into_inner();
+        for pod in report.pods {
+            assert_eq!(report.state_version, STATE_VERSION);
             let status = pod.status.unwrap();
             script.told.insert(pod.uid, (status.phase, status.reason));
         }
@@ -303,6 +316,7 @@ async fn rig() -> Shared {
         leads: true,
         term: 1,
         are_behind: false,
+        emptier_server: String::new(),
         others_forward: false,
         is_first_deaf: false,
         join_delay: Duration::ZERO,

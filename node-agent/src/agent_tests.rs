@@ -253,6 +253,7 @@ impl Rig {
         let event = SessionEvent {
             sequence: self.sequence,
             event: Some(event),
+            state_version: self.sequence,
         };
         self.events.as_ref().unwrap().send(Ok(event)).await.unwrap();
     }

@@ -17,6 +17,8 @@ pub(crate) enum Attempt {
         next: Option<NextServer>,
         rejoin_within: Duration,
     },
+    /// The agent has left the session for this server, as the leader has asked.
+    Moved(String),
     /// The session could not be opened.
     Failed { reason: String, health: ServerHealth },
     /// The server has answered that it does not let this node in: its key was deleted, or another agent serves the node.
@@ -110,6 +112,7 @@ impl Warnings {
                 self.from = PAUSE_MAX;
                 self.refusal = None;
             }
+            Attempt::Moved(to) => tracing::info!(%server, %to, "moving to a server that has fewer agents"),
             Attempt::NotAdmitted { reason, .. } if self.refusal.as_ref() != Some(reason) => {
                 tracing::warn!(%server, reason, "the control plane does not let this node in; retrying");
                 self.from = Duration::MAX;

@@ -3,6 +3,7 @@
 //! A session is in the leader's memory, so any server can pass its heartbeats on. An agent cannot tell a dead server from a busy one. If it
 //! left each server that is late, a stall of two seconds would end thousands of sessions, and the agents would wait in the queue for joining
 //! until their leases expire. So an agent leaves a server only for one that does better, and keeps its lease while it waits in that queue.
+//! In the same way, it tries a server to which the leader asks it to move.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -11,9 +12,11 @@ use std::time::Duration;
 
 use bosun_proto::node::HeartbeatRequest;
 use bosun_proto::node::node_agents_client::NodeAgentsClient;
+use futures::FutureExt;
 use tokio::time::{Instant, sleep, sleep_until};
 use tonic::transport::Channel;
 
+use crate::attempt::Attempt;
 use crate::join_attempts::{JoinAttempts, ServerHealth};
 use crate::known_servers::KnownServers;
 use crate::lease::SharedLease;
@@ -26,6 +29,8 @@ const ANSWER_MAX: Duration = Duration::from_secs(1);
 const JOINING_MAX: Duration = Duration::from_secs(30);
 /// Another server does better if it has got this many heartbeats accepted, and the session's own one none. One alone may be chance.
 const ACCEPTED_FOR_LEAVING: usize = 2;
+/// How long an agent stays where it is after it has not reached the server to which it was asked to move. A firewall may be in between.
+const MOVE_PAUSE: Duration = Duration::from_mins(10);
 
 /// Sends the heartbeats of one session through any server. May outlive the connection of that session.
 pub(crate) struct Detour {
@@ -64,19 +69,43 @@ impl Detour {
         }
     }
 
-    /// Tries other servers whenever that of the session is late. Returns when [`Detour::close`] has one that does better.
-    pub(crate) async fn find_better_server(&mut self, session: &ServerSession, clients: &mut ServerClients) {
+    /// Tries other servers whenever that of the session is late, or the leader asks for it. Returns when the agent should leave for one.
+    pub(crate) async fn find_better_server(&mut self, clients: &mut ServerClients) -> Attempt {
+        let session = self.session.clone();
         let mut is_late = session.is_late.subscribe();
+        let mut may_move_at = Instant::now();
         loop {
-            // These waits cannot fail, because the session has the sender.
-            drop(is_late.wait_for(|is_late| *is_late).await);
+            // These waits cannot fail, because the session has the senders.
+            tokio::select! {
+                biased;
+                () = is_late.wait_for(|is_late| *is_late).map(drop) => {}
+                emptier = self.reach_emptier_server(&mut may_move_at, clients) => return Attempt::Moved(emptier),
+            }
             tokio::select! {
                 biased;
                 _ = is_late.wait_for(|is_late| !is_late) => {}
-                () = Box::pin(self.try_servers(&session.server, clients)) => return,
+                better = Box::pin(self.try_servers(&session.server, clients)) => return Attempt::left_for(better),
             }
             self.tried = None;
             clients.keep_only(&session.server, session.client.clone());
+        }
+    }
+
+    /// Returns a server to which the leader asks the agent to move, once a heartbeat has got through there.
+    async fn reach_emptier_server(&self, may_move_at: &mut Instant, clients: &mut ServerClients) -> String {
+        let mut asked = self.session.emptier_server.subscribe();
+        loop {
+            drop(asked.changed().await);
+            let server = asked.borrow().clone();
+            if Instant::now() < *may_move_at || !self.servers.addresses().contains(&server) {
+                continue;
+            }
+            *may_move_at = Instant::now() + MOVE_PAUSE;
+            let timeout = JoinAttempts::new(Duration::ZERO).connect_timeout();
+            if let Answer::Accepted = Box::pin(self.send_through(&server, timeout, clients)).await {
+                return server;
+            }
+            clients.forget(&server);
         }
     }
 
@@ -86,8 +115,8 @@ impl Detour {
         self.tried.take()
     }
 
-    /// Tries the servers after this one in turn, until one has accepted enough heartbeats or says that the session is over.
-    async fn try_servers(&mut self, late: &str, clients: &mut ServerClients) {
+    /// Tries the servers after this one in turn, until one has accepted enough heartbeats or says that the session is over. Returns that one.
+    async fn try_servers(&mut self, late: &str, clients: &mut ServerClients) -> String {
         // Perhaps only the connection is broken, so the late server has its turn, too.
         clients.forget(late);
         let mut server = self.servers.after(Some(late));
@@ -96,14 +125,13 @@ impl Detour {
         let mut accepted = 0;
         loop {
             self.tried = Some(server.clone());
-            let (begun, timeout) = (Instant::now(), attempts.connect_timeout());
-            let answer = match clients.client(&server, timeout) {
-                Ok(client) => self.send(client, timeout + ANSWER_MAX).await,
-                Err(_invalid_address) => Answer::Failed(ServerHealth::Silent),
-            };
-            match answer {
+            let begun = Instant::now();
+            match self
+                .send_through(&server, attempts.connect_timeout(), clients)
+                .await
+            {
                 Answer::Accepted if accepted + 1 < ACCEPTED_FOR_LEAVING => accepted += 1,
-                Answer::Accepted | Answer::Over => return,
+                Answer::Accepted | Answer::Over => return server,
                 Answer::Failed(health) => {
                     attempts.failed(health, begun, Instant::now());
                     if health == ServerHealth::Silent {
@@ -129,6 +157,19 @@ impl Detour {
             if let Answer::Over = self.send(client.clone(), self.session.lease / 2).await {
                 self.ends_at = None;
             }
+        }
+    }
+
+    /// Sends one heartbeat through this server, which may take `connect_timeout` for a new connection.
+    async fn send_through(
+        &self,
+        server: &str,
+        connect_timeout: Duration,
+        clients: &mut ServerClients,
+    ) -> Answer {
+        match clients.client(server, connect_timeout) {
+            Ok(client) => self.send(client, connect_timeout + ANSWER_MAX).await,
+            Err(_invalid_address) => Answer::Failed(ServerHealth::Silent),
         }
     }
 

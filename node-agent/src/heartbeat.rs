@@ -113,6 +113,9 @@ impl HeartbeatSender {
                         measured.mark_changed();
                     }
                     self.servers.learn(answer.servers_version, answer.servers);
+                    if !answer.emptier_server.is_empty() {
+                        session.emptier_server.send_replace(answer.emptier_server);
+                    }
                     interval = milliseconds(answer.heartbeat_interval_ms).unwrap_or(interval);
                 }
                 Ok(Err(status)) => {

@@ -1,7 +1,7 @@
 //! How the agent goes on when a session has ended or could not be opened: with which server, after which pause, and how
 //! long the next attempt may take. Pure.
 //!
-//! After a change of leader, thousands of agents join again at the same time. A new connection costs a TLS handshake, so
+//! After the loss of a server, thousands of agents join again at the same time. A new connection costs a TLS handshake, so
 //! an agent stays with a server that answers: any server forwards its requests to the new leader. An attempt that took
 //! too long is not repeated with the same timeout, because a busy server would do its part of the work in vain each time.
 

@@ -2,6 +2,7 @@
 //! each pod, and changes during a report are sent with the next one.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -240,6 +241,7 @@ pub(crate) async fn report(
             conditions: batch.conditions.clone(),
             volumes: batch.volumes.values().cloned().collect(),
             lasting_since_term: if session.is_lasting { session.term } else { 0 },
+            state_version: session.state_version.load(Ordering::Relaxed),
         };
         let mut client = session.client.clone();
         let sent_at = Instant::now();

@@ -3,6 +3,7 @@
 
 use std::convert::Infallible;
 use std::net::IpAddr;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -54,10 +55,14 @@ pub(crate) struct ServerSession {
     pub(crate) term: u64,
     /// Whether its stream stays open when the leader changes.
     pub(crate) is_lasting: bool,
+    /// The latest version of the state that its events were made from.
+    pub(crate) state_version: Arc<AtomicU64>,
     /// The time over which all agents join again if their sessions end at once.
     rejoin_within: Duration,
     /// True while the server is so late with accepting a heartbeat that others are tried.
     pub(crate) is_late: watch::Sender<bool>,
+    /// The server to which the leader last asked the agent to move.
+    pub(crate) emptier_server: watch::Sender<String>,
     /// Cancelled when the agent has ended the session.
     pub(crate) broken: CancellationToken,
     /// Why; set before `broken` is cancelled.
@@ -196,6 +201,10 @@ impl SessionClient {
                     attempts = JoinAttempts::new(rejoin_within);
                     (health, next)
                 }
+                Attempt::Moved(emptier) => {
+                    attempts = JoinAttempts::new(Duration::ZERO);
+                    (ServerHealth::Answers, Some(NextServer::Chosen(emptier)))
+                }
                 Attempt::Failed { health, .. } | Attempt::NotAdmitted { health, .. } => {
                     let leaves = attempts.failed(health, begun, Instant::now());
                     (health, leaves.then_some(NextServer::Following))
@@ -248,14 +257,15 @@ impl SessionClient {
         tracing::info!(server = %session.server, "joined the control plane");
         clients.keep_only(&session.server, client);
         let ended = tokio::select! {
-            attempt = self.receive(session, events) => Some(attempt),
-            () = detour.find_better_server(session, clients) => None,
+            attempt = self.receive(session, events) => attempt,
+            attempt = detour.find_better_server(clients) => attempt,
         };
         match (ended, detour.close()) {
-            (None | Some(Attempt::Lost { next: Some(_), .. }), Some(tried)) => Attempt::left_for(tried),
+            (Attempt::Lost { next: Some(_), .. }, Some(tried)) => Attempt::left_for(tried),
+            (moved @ Attempt::Moved(_), _) => moved,
             (ended, _) => {
                 clients.keep_only(&session.server, session.client.clone());
-                ended.expect("a better server is one that was tried")
+                ended
             }
         }
     }
@@ -318,6 +328,7 @@ impl SessionClient {
             let SessionEvent {
                 sequence: number,
                 event,
+                state_version,
             } = match event {
                 Ok(Some(event)) => event,
                 Ok(None) => return lost("the server ended the session", ServerHealth::Answers),
@@ -328,6 +339,7 @@ impl SessionClient {
                 let reason = format!("message {sequence} is missing: {number} came");
                 return lost(&reason, ServerHealth::Answers);
             }
+            session.state_version.fetch_max(state_version, Ordering::Relaxed);
             let message = match event {
                 Some(Event::FullSet(part)) => ServerMessage::FullSet(part),
                 Some(Event::Assignments(assignments)) => ServerMessage::Assignments(assignments),
@@ -388,8 +400,10 @@ impl SessionClient {
             lease,
             term,
             is_lasting: false,
+            state_version: Arc::default(),
             rejoin_within: milliseconds(rejoin_within_ms).unwrap_or_default(),
             is_late: watch::Sender::new(false),
+            emptier_server: watch::Sender::default(),
             broken: CancellationToken::new(),
             end: Arc::default(),
         })
@@ -445,8 +459,10 @@ pub(crate) mod testing {
             lease: Duration::from_secs(1),
             term: 0,
             is_lasting: false,
+            state_version: Arc::default(),
             rejoin_within: Duration::ZERO,
             is_late: watch::Sender::new(false),
+            emptier_server: watch::Sender::default(),
             broken: CancellationToken::new(),
             end: Arc::default(),
         }

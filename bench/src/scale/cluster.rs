@@ -31,6 +31,9 @@ const CONNECTIONS_PER_AGENT: u64 = 4;
 const OTHER_FILES: u64 = 1_000;
 /// The nodes are Ready by then, and agents have a session again, or something is broken.
 const NODES_MAX: Duration = Duration::from_mins(5);
+/// A leader asks agents to move to an emptier server by then, and goes on without a longer pause than this.
+const MOVES_BEGIN_WITHIN: Duration = Duration::from_secs(33);
+const MOVES_PAUSE_MAX: Duration = Duration::from_secs(3);
 /// How often the health of the nodes is noted in a long phase. Agents that were starved for a moment do not excuse a node that is NotReady
 /// minutes later.
 const HEALTH_INTERVAL: Duration = Duration::from_secs(10);
@@ -127,14 +130,30 @@ impl ScaleCluster {
         let heard = self.until_all_are_heard_after(killed_at).await;
         let heard_at = clock.since_boot();
         sleep(watched).await;
-        let contacts = self.agent_processes().filter_map(AgentProcess::contact);
-        let back_at = contacts
-            .map(|contact| contact.session_begun)
-            .fold(heard_at, Duration::max);
+        let back_at = heard_at.max(self.latest_session_begun());
         // Also if agents are missing: the next phases are measured with all servers.
         self.servers.start_server(leader)?;
         self.servers.whole().await?;
         heard.map(|()| back_at.saturating_sub(killed_at))
+    }
+
+    /// Waits until the agents have spread over all servers, after one of these was restarted. Their moves are no lost sessions.
+    pub(super) async fn until_agents_have_moved(&mut self) {
+        self.sessions_expected += self.nodes;
+        let clock = Host::system().clock;
+        sleep(MOVES_BEGIN_WITHIN).await;
+        while clock.since_boot() < self.latest_session_begun() + MOVES_PAUSE_MAX {
+            sleep(REPORT_INTERVAL).await;
+        }
+    }
+
+    /// A time since the boot of the machine.
+    fn latest_session_begun(&self) -> Duration {
+        let contacts = self.agent_processes().filter_map(AgentProcess::contact);
+        contacts
+            .map(|contact| contact.session_begun)
+            .max()
+            .unwrap_or_default()
     }
 
     /// Waits until a leader has answered what each agent has sent after `moment`, a time since the boot of the machine.

@@ -17,6 +17,7 @@ const WATCHED: Duration = Duration::from_secs(12);
 /// Kills the leader, and measures how long it takes until all agents have a session with the next one.
 pub(super) async fn leader(cluster: &mut ScaleCluster) -> anyhow::Result<Figures> {
     let took = cluster.replace_leader(WATCHED).await?;
+    cluster.until_agents_have_moved().await;
     Ok(Figures::from([(Figure::LeaderDeath, format!("{took:.2?}"))]))
 }
 

@@ -93,11 +93,12 @@ impl Agent {
         Ok(answer.map_err(|status| status.code())?.unwrap().term)
     }
 
-    async fn report(&self) -> Result<(), Code> {
+    async fn report(&self, state_version: u64) -> Result<(), Code> {
         let report = ReportRequest {
             node_name: NODE.into(),
             session_id: self.joined.session_id.clone(),
             lasting_since_term: self.joined.term,
+            state_version,
             ..ReportRequest::default()
         };
         let answer = NodeAgentsClient::new(self.channel.clone()).report(report).await;
@@ -165,7 +166,7 @@ async fn the_next_leader_takes_the_session_over_whether_or_not_it_has_the_stream
             sleep(Duration::from_secs(1)).await;
             agent.heartbeat().await
         };
-        let (reported, term) = tokio::join!(agent.report(), late_heartbeat);
+        let (reported, term) = tokio::join!(agent.report(0), late_heartbeat);
         assert_eq!(reported, Ok(()), "it has waited for the heartbeat");
         assert!(term.unwrap() > agent.joined.term);
 
@@ -205,4 +206,30 @@ async fn a_second_agent_of_the_node_is_refused_until_the_stream_of_the_first_end
         drop(Agent::join(&world, "b", "b", None).await.unwrap());
         sleep(LOOK).await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_second_agent_is_also_refused_if_the_server_of_the_first_does_not_say_whether_that_is_connected() {
+    let world = three_with_leader().await;
+    let follower = world.follower();
+    let _first = Agent::join(&world, &follower, "a", None).await.unwrap();
+    world.network.deafen(&address(&follower));
+    let second = Agent::join(&world, &world.leader().unwrap(), "b", None).await;
+    assert_eq!(second.err(), Some(Code::AlreadyExists));
+}
+
+/// A follower may apply a binding before the leader does. The leader must not answer that it does not know the pod.
+#[tokio::test(start_paused = true)]
+async fn a_report_waits_until_the_leader_has_the_state_that_the_agent_has_got() {
+    let world = three_with_leader().await;
+    let agent = Agent::join(&world, &world.follower(), "a", None).await.unwrap();
+    sleep(Duration::from_millis(500)).await;
+    let next = world.running[&world.leader().unwrap()]
+        .replica
+        .snapshot()
+        .version()
+        + 1;
+    assert_eq!(agent.report(next + 1_000).await, Err(Code::Unavailable));
+    let (reported, ()) = tokio::join!(agent.report(next), create_running_pod(&world));
+    assert_eq!(reported, Ok(()));
 }

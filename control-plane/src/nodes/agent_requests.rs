@@ -47,31 +47,34 @@ impl AgentRequests {
 
     /// Sends a request to a node's agent. False if the agent is not connected, or has too many requests for too long.
     pub(crate) async fn send_to(&self, node: &str, request: Event) -> bool {
-        self.offer(node, Some(request), ANSWER_MAX + REQUEST_WAIT_MAX)
-            .await
+        let answer = self
+            .offer(node, Some(request), ANSWER_MAX + REQUEST_WAIT_MAX)
+            .await;
+        answer.unwrap_or(false)
     }
 
-    /// Whether the stream of the node's session is open.
-    pub(super) async fn is_connected(&self, node: &str) -> bool {
-        self.offer(node, None, ANSWER_MAX).await
+    /// False only if the stream of the node's session has certainly ended.
+    pub(super) async fn may_be_connected(&self, node: &str) -> bool {
+        self.offer(node, None, ANSWER_MAX).await.unwrap_or(true)
     }
 
-    async fn offer(&self, node: &str, request: Option<Event>, answer_max: Duration) -> bool {
+    /// Whether the stream is open and takes the request; `None` if its server does not say.
+    async fn offer(&self, node: &str, request: Option<Event>, answer_max: Duration) -> Option<bool> {
         let Some((session_id, stream)) = self.sessions.stream_of(node) else {
-            return false;
+            return Some(false);
         };
         match stream {
-            SessionStream::Leader(queue) => queue.offer(request).await,
+            SessionStream::Leader(queue) => Some(queue.offer(request).await),
             SessionStream::Lasting(server) if server == self.replica.node().node_id() => {
-                self.offer_here(node, &session_id, request).await
+                Some(self.offer_here(node, &session_id, request).await)
             }
             SessionStream::Lasting(server) => {
                 let relayed = RelayedRequest {
                     node_name: node.to_owned(),
                     session_id,
                     request: Some(SessionEvent {
-                        sequence: 0,
                         event: request,
+                        ..SessionEvent::default()
                     }),
                 };
                 Box::pin(self.offer_through(server, relayed, answer_max)).await
@@ -86,12 +89,15 @@ impl AgentRequests {
         }
     }
 
-    async fn offer_through(&self, server: NodeId, relayed: RelayedRequest, answer_max: Duration) -> bool {
-        let Some((address, channel)) = self.channel_to(server) else {
-            return false;
-        };
+    async fn offer_through(
+        &self,
+        server: NodeId,
+        relayed: RelayedRequest,
+        answer_max: Duration,
+    ) -> Option<bool> {
+        let (address, channel) = self.channel_to(server)?;
         match timeout(answer_max, RelayedRequestsClient::new(channel).send(relayed)).await {
-            Ok(Ok(answer)) => answer.get_ref().is_connected,
+            Ok(Ok(answer)) => Some(answer.get_ref().is_connected),
             failure => {
                 tracing::debug!(
                     address,
@@ -103,7 +109,7 @@ impl AgentRequests {
                     .lock()
                     .unwrap_or_else(PoisonError::into_inner)
                     .remove(&address);
-                false
+                None
             }
         }
     }

@@ -3,7 +3,8 @@
 //! An answer extends the lease of an agent. So the leader looks whether it certainly leads when it has the heartbeat, and not before
 //! (docs/fencing.md).
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use bosun_core::state::Snapshot;
 use bosun_host::{Clock, Host};
@@ -25,10 +26,15 @@ use super::agent_timeouts::AgentTimeouts;
 use super::lasting_streams::LastingStreams;
 use super::service::milliseconds;
 use super::sessions::{ReceivedHeartbeat, Sessions};
+use super::spreading::{Moves, ServerLoad, Spreading};
 use crate::api::caller::{Caller, caller_of};
 use crate::api::forward::{HeartbeatRelay, LeaderAnswer};
 use crate::api::registration::unknown_agent;
+use crate::raft::NodeId;
 use crate::replica::Replica;
+
+/// No agent is asked to move to a server that has not answered the leader for this long.
+const SERVER_SILENCE_MAX: Duration = Duration::from_millis(500);
 
 /// Answers the heartbeats that come to one server.
 pub(crate) struct Heartbeats {
@@ -39,6 +45,7 @@ pub(crate) struct Heartbeats {
     times: AgentTimeouts,
     relay: HeartbeatRelay,
     agent_keys: AgentKeys,
+    spreading: Mutex<Spreading>,
 }
 
 impl Heartbeats {
@@ -57,6 +64,7 @@ impl Heartbeats {
             times,
             relay: HeartbeatRelay::new(replica.node().node_id(), replica.leadership(), host),
             agent_keys: AgentKeys::default(),
+            spreading: Mutex::default(),
         }
     }
 
@@ -136,6 +144,7 @@ impl Heartbeats {
     /// Records a heartbeat on the leader; `None` if its session is over.
     pub(super) fn record_one(&self, heartbeat: ReceivedHeartbeat) -> Result<Option<LeaderAnswer>, Status> {
         let known_version = heartbeat.request.servers_version;
+        let server = heartbeat.lasting.as_ref().map(|(server, _)| *server);
         let term = self.certain_term()?;
         if self.record_all(&mut [heartbeat], term) != [true] {
             return Ok(None);
@@ -147,6 +156,7 @@ impl Heartbeats {
             servers_version,
             heartbeat_interval_ms: self.interval_ms(&snapshot),
             term,
+            emptier_server: server.map(|server| self.moves(server, 1).to).unwrap_or_default(),
         };
         Ok(Some(LeaderAnswer {
             response,
@@ -156,13 +166,40 @@ impl Heartbeats {
 
     /// Returns for each heartbeat whether it is recorded.
     fn record_all(&self, heartbeats: &mut [ReceivedHeartbeat], term: u64) -> Vec<bool> {
-        // An agent has to join to get another lease, or to create its Node again.
+        // An agent has to join to get a lease of another duration, or to create its Node again.
         let may_take_over = |node: &str, origin: &SessionOrigin| {
             origin.lease_ms == milliseconds(self.times.lease)
                 && self.replica.snapshot().find::<Node>("", node).is_some()
         };
         self.sessions
             .record_heartbeats(heartbeats, term, self.clock.instant(), may_take_over)
+    }
+
+    /// How many of these agents of a server should move to another one.
+    fn moves(&self, server: NodeId, agents: usize) -> Moves {
+        let mut spreading = self.spreading.lock().unwrap_or_else(PoisonError::into_inner);
+        spreading.take(server, agents, self.clock.instant(), || self.server_loads())
+    }
+
+    /// The voters that answer, and their agents. None while the leader is overloaded, because moves can wait.
+    fn server_loads(&self) -> Vec<ServerLoad> {
+        if self.replica.is_overloaded() {
+            return Vec::new();
+        }
+        let now = self.clock.instant();
+        let agents = self
+            .sessions
+            .agents_by_server(now.checked_sub(self.times.not_ready_after).unwrap_or(now));
+        let members = self.replica.node().members();
+        let answering = members
+            .voters()
+            .filter(|member| member.heard.is_some_and(|ago| ago < SERVER_SILENCE_MAX));
+        let loads = answering.map(|member| ServerLoad {
+            id: member.node_id,
+            address: member.server.address.clone(),
+            agents: agents.get(&member.node_id).copied().unwrap_or(0),
+        });
+        loads.collect()
     }
 
     /// How often each agent sends a heartbeat from now on.
@@ -199,7 +236,10 @@ impl Heartbeats {
         let recorded = places.into_iter().zip(self.record_all(&mut heartbeats, term));
         refused.extend(recorded.filter_map(|(place, is_recorded)| (!is_recorded).then_some(place)));
         let (servers_version, servers) = self.replica.node().voter_addresses();
+        let moves = self.moves(bundle.server_id, heartbeats.len());
         Ok(HeartbeatBundleResponse {
+            emptier_server: moves.to,
+            moves: moves.count,
             refused,
             servers,
             servers_version,

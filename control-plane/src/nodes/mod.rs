@@ -4,7 +4,8 @@
 //! [`node_changes`] finds the sessions that a change concerns, and [`session_events`] sends their agents the assignments.
 //! [`report`] processes the status of pods, [`log_relay`] passes container output to clients, and [`rendezvous`] connects
 //! clients with pods. The leader has the [`sessions`], and each server the [`lasting_streams`] of its own agents; [`agent_requests`] leads
-//! from the former to the latter. [`rejoining`] says how fast agents come back after the loss of their server.
+//! from the former to the latter. [`rejoining`] says how fast agents come back after the loss of their server, and [`spreading`]
+//! keeps their number small.
 
 mod agent_caller;
 mod agent_keys;
@@ -25,6 +26,7 @@ mod service;
 mod session_events;
 mod sessions;
 mod settings;
+mod spreading;
 
 pub(crate) use agent_caller::{AgentCaller, receive};
 pub(crate) use agent_requests::AgentRequests;

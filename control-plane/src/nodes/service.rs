@@ -33,13 +33,16 @@ use super::request_queue::Requests;
 use super::session_events::SessionEvents;
 use super::sessions::{ReceivedHeartbeat, Sessions};
 use crate::api::caller::{Caller, caller_of};
+use crate::api::freshness::Freshness;
 use crate::api::grpc::status_of;
 use crate::api::registration::Registration;
 use crate::replica::Replica;
 
 /// An agent that has missed this many heartbeats no longer reserves the name of its node.
 const HEARTBEATS_MISSED_MAX: u32 = 3;
-/// How long a lasting stream waits for this server to apply what the leader has. Together with its turn, a little less than an agent waits.
+/// The longest id of a run of an agent. It goes to the leader with each heartbeat.
+const BOOT_ID_BYTES_MAX: usize = 64;
+/// How long a call waits for this server to apply what another one has. Together with its turn, a little less than an agent waits.
 const CATCH_UP_MAX: Duration = Duration::from_secs(2);
 /// How long a report waits for a new leader to take its session over, and how often it looks. If it were refused at once, thousands of
 /// agents would repeat their reports until their next heartbeat.
@@ -87,7 +90,8 @@ impl NodeAgentsService {
         let now = self.host.clock.instant();
         let silence = self.heartbeat_interval() * HEARTBEATS_MISSED_MAX;
         let since = now.checked_sub(silence).unwrap_or(now);
-        if self.sessions.has_heard_another(node, boot_id, since) && self.requests.is_connected(node).await {
+        if self.sessions.has_heard_another(node, boot_id, since) && self.requests.may_be_connected(node).await
+        {
             return Err(Status::already_exists(format!(
                 "another agent that is alive serves node \"{node}\": stop one of the two, or give this one another --node-name"
             )));
@@ -132,22 +136,11 @@ impl NodeAgentsService {
         timeout(TAKEOVER_WAIT_MAX, taken_over).await.map_err(late)?
     }
 
-    /// Waits until this server has applied this version of the leader's state. An earlier one may have pods that were given up before the
-    /// session began.
-    async fn catch_up(&self, state_version: u64) -> Result<(), Status> {
-        if state_version == 0 {
-            return Err(Status::unimplemented(
-                "the leader is older than this server, and serves all sessions itself",
-            ));
-        }
+    /// Waits until this server has applied this version of the state. False if that takes too long.
+    async fn catch_up(&self, state_version: u64) -> bool {
         let mut snapshots = self.replica.subscribe();
         let caught_up = snapshots.wait_for(|snapshot| snapshot.version() >= state_version);
-        match timeout(CATCH_UP_MAX, caught_up).await {
-            Ok(Ok(_)) => Ok(()),
-            Ok(Err(_)) | Err(_) => Err(Status::out_of_range(
-                "this server is far behind the leader: use Session",
-            )),
-        }
+        matches!(timeout(CATCH_UP_MAX, caught_up).await, Ok(Ok(_)))
     }
 
     fn events(&self, node: String, requests: Requests) -> SessionEvents {
@@ -181,6 +174,11 @@ impl NodeAgents for NodeAgentsService {
             (None, Caller::Node { .. }) => self.registration.update_known_node(&node).await?,
             (None, _) => self.registration.update_node(&node).await?,
         };
+        // The server of the session before may have been ahead. The full set must not be older than what that has sent.
+        Freshness::MostRecent
+            .snapshot(&self.replica)
+            .await
+            .map_err(status_of)?;
         let session_id = self.host.entropy.uuid().to_string();
         let now = self.host.clock.instant();
         self.require_leader()?;
@@ -235,8 +233,11 @@ impl NodeAgents for NodeAgentsService {
             session_id,
             origin,
         } = request;
+        let origin = origin.filter(|origin| origin.boot_id.len() <= BOOT_ID_BYTES_MAX);
         let origin = origin.ok_or_else(|| {
-            Status::invalid_argument("origin: required, with the term and the lease of the join")
+            Status::invalid_argument(format!(
+                "origin: required, with a boot_id of at most {BOOT_ID_BYTES_MAX} bytes"
+            ))
         })?;
         let beginning = self.join_queue.turn().await.map_err(status_of)?;
         // The leader confirms the session as for a heartbeat. The agent gets no lease from that.
@@ -249,7 +250,17 @@ impl NodeAgents for NodeAgentsService {
             .heartbeats
             .ask_leader(&agent_caller, &caller, heartbeat, Some(origin.clone()));
         let answer = asking.await?.ok_or_else(session_over)?;
-        self.catch_up(answer.state_version).await?;
+        if answer.state_version == 0 {
+            return Err(Status::unimplemented(
+                "the leader is older than this server, and serves all sessions itself",
+            ));
+        }
+        // An earlier state may have pods that were given up before the session began.
+        if !self.catch_up(answer.state_version).await {
+            return Err(Status::out_of_range(
+                "this server is far behind the leader: use Session",
+            ));
+        }
         let (open, requests) = self.streams.open(&node_name, session_id, origin, beginning);
         Ok(Response::new(self.events(node_name, requests).into_stream(open)))
     }
@@ -303,6 +314,12 @@ impl NodeAgents for NodeAgentsService {
     async fn report(&self, request: Request<ReportRequest>) -> Result<Response<ReportResponse>, Status> {
         let (agent_caller, request) = receive(request, &self.replica)?;
         self.wait_for_takeover(&request).await?;
+        // Otherwise the agent would be told to remove a pod that was just bound to its node.
+        if !self.catch_up(request.state_version).await {
+            return Err(Status::unavailable(
+                "the leader has not yet applied what the agent has got: try again",
+            ));
+        }
         let (node, session_id) = (request.node_name.clone(), request.session_id.clone());
         let check_session = || self.require_session(&node, &session_id);
         check_session()?;

@@ -62,7 +62,7 @@ impl SessionEvents {
         events.flatten().map(Ok).boxed()
     }
 
-    /// The next events, perhaps none; `None` when a newer stream has replaced this one, or the server stops.
+    /// The next events, perhaps none; `None` when the stream has been ended, or the server stops.
     pub(super) async fn next(&mut self) -> Option<Vec<SessionEvent>> {
         let mut are_tokens_due = false;
         // The full set comes before any request.
@@ -70,7 +70,7 @@ impl SessionEvents {
             tokio::select! {
                 () = self.changes.changed() => {}
                 request = self.requests.recv() => {
-                    let event = self.event(*request?);
+                    let event = self.event(*request?, 0);
                     return Some(vec![event]);
                 }
                 () = self.sent_tokens.renewal() => are_tokens_due = true,
@@ -108,7 +108,11 @@ impl SessionEvents {
         // Pods come after what they need.
         let events = settings.into_iter().map(Event::Settings).chain(assignments);
         let events = events.chain(removals.map(Event::RemoveVolumes));
-        Some(events.map(|event| self.event(event)).collect())
+        Some(
+            events
+                .map(|event| self.event(event, snapshot.version()))
+                .collect(),
+        )
     }
 
     /// The ConfigMaps, Secrets, claims and tokens that the agent needs and does not have.
@@ -123,11 +127,12 @@ impl SessionEvents {
         settings
     }
 
-    fn event(&mut self, event: Event) -> SessionEvent {
+    fn event(&mut self, event: Event, state_version: u64) -> SessionEvent {
         self.sequence += 1;
         SessionEvent {
             sequence: self.sequence,
             event: Some(event),
+            state_version,
         }
     }
 }

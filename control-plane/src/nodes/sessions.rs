@@ -234,6 +234,22 @@ impl Sessions {
         Some(requests)
     }
 
+    /// How many lasting sessions with a heartbeat after `since` each server has.
+    pub(super) fn agents_by_server(&self, since: Instant) -> BTreeMap<NodeId, usize> {
+        let mut agents = BTreeMap::new();
+        for session in self
+            .lock()
+            .by_node
+            .values()
+            .filter(|session| session.last_heard > since)
+        {
+            if let Some(SessionStream::Lasting(server)) = session.stream {
+                *agents.entry(server).or_default() += 1;
+            }
+        }
+        agents
+    }
+
     /// The id of the node's session, and its stream.
     pub(super) fn stream_of(&self, node: &str) -> Option<(String, SessionStream)> {
         let table = self.lock();

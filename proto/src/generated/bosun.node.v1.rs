@@ -57,10 +57,10 @@ pub struct LastingSessionRequest {
 /// What a later leader has to know to take a session over.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SessionOrigin {
-    /// As in JoinRequest.
+    /// As in JoinRequest; at most 64 bytes.
     #[prost(string, tag = "1")]
     pub boot_id: ::prost::alloc::string::String,
-    /// As in JoinResponse. A leader with another lease takes no session over.
+    /// As in JoinResponse. A leader whose leases have another duration takes no session over.
     #[prost(int64, tag = "2")]
     pub lease_ms: i64,
     #[prost(uint64, tag = "3")]
@@ -71,6 +71,9 @@ pub struct SessionEvent {
     /// 1, 2, 3 ... within a session; a gap means that the session must be opened again.
     #[prost(uint64, tag = "1")]
     pub sequence: u64,
+    /// The version of the state that the event is made from; 0 for requests, and from older servers.
+    #[prost(uint64, tag = "8")]
+    pub state_version: u64,
     #[prost(oneof = "session_event::Event", tags = "2, 3, 4, 5, 6, 7")]
     pub event: ::core::option::Option<session_event::Event>,
 }
@@ -316,6 +319,9 @@ pub struct HeartbeatResponse {
     /// the node was given up before. Then the answer only extends a lease that is still valid; otherwise the agent has to join again.
     #[prost(uint64, tag = "4")]
     pub term: u64,
+    /// One of the servers, if that has far fewer agents than this one. The agent moves there if it reaches it.
+    #[prost(string, tag = "5")]
+    pub emptier_server: ::prost::alloc::string::String,
 }
 /// Heartbeats that a server has got from its agents within a few milliseconds.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -355,6 +361,11 @@ pub struct HeartbeatBundleResponse {
     /// The version of the leader's state after it has recorded the heartbeats. 0 from older servers.
     #[prost(uint64, tag = "6")]
     pub state_version: u64,
+    /// As in HeartbeatResponse, for this many of the agents.
+    #[prost(string, tag = "7")]
+    pub emptier_server: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "8")]
+    pub moves: u32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RelayedRequest {
@@ -430,6 +441,9 @@ pub struct ReportRequest {
     /// The term of a LastingSession; otherwise 0. A later leader lets the report wait until it has taken the session over.
     #[prost(uint64, tag = "7")]
     pub lasting_since_term: u64,
+    /// The latest version that the events of the session have named. The server that sent them may be ahead of the leader.
+    #[prost(uint64, tag = "8")]
+    pub state_version: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VolumeReport {
@@ -672,8 +686,9 @@ pub mod node_agents_client {
             self.inner.server_streaming(req, path, codec).await
         }
         /// The same stream from the server that is called, out of its own copy of the state. It stays open when the leader changes, and
-        /// the next leader takes the session over with its next heartbeat on Heartbeats. The agent uses Session instead if the status is
-        /// UNIMPLEMENTED (a server is too old for this) or OUT_OF_RANGE (this server is too far behind the leader).
+        /// the next leader takes the session over with its next heartbeat on Heartbeats. It ends when such a heartbeat finds the session
+        /// over. The agent uses Session instead if the status is UNIMPLEMENTED (a server is too old for this) or OUT_OF_RANGE (this server
+        /// is too far behind the leader).
         pub async fn lasting_session(
             &mut self,
             request: impl tonic::IntoRequest<super::LastingSessionRequest>,
@@ -894,8 +909,9 @@ pub mod node_agents_server {
             + std::marker::Send
             + 'static;
         /// The same stream from the server that is called, out of its own copy of the state. It stays open when the leader changes, and
-        /// the next leader takes the session over with its next heartbeat on Heartbeats. The agent uses Session instead if the status is
-        /// UNIMPLEMENTED (a server is too old for this) or OUT_OF_RANGE (this server is too far behind the leader).
+        /// the next leader takes the session over with its next heartbeat on Heartbeats. It ends when such a heartbeat finds the session
+        /// over. The agent uses Session instead if the status is UNIMPLEMENTED (a server is too old for this) or OUT_OF_RANGE (this server
+        /// is too far behind the leader).
         async fn lasting_session(
             &self,
             request: tonic::Request<super::LastingSessionRequest>,

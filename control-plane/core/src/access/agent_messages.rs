@@ -170,6 +170,7 @@ impl AgentMessage for ReportRequest {
             conditions: _,
             volumes: _,
             lasting_since_term: _,
+            state_version: _,
         } = self;
         vec![MessageTopic::Node(node_name)]
     }

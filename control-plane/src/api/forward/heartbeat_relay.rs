@@ -146,7 +146,7 @@ impl HeartbeatRelay {
         for (place, agent) in (0..).zip(agents) {
             let answer = match &answer {
                 Ok(_) if refused.contains(&place) => Ok(None),
-                Ok(answer) => Ok(Some(leader_answer(answer, agent.servers_version))),
+                Ok(answer) => Ok(Some(leader_answer(answer, place, agent.servers_version))),
                 Err(status) => Err(status.clone()),
             };
             // The agent may have disconnected.
@@ -194,8 +194,8 @@ impl HeartbeatRelay {
     }
 }
 
-/// The answer to an agent that has this version of the list of servers.
-fn leader_answer(answer: &HeartbeatBundleResponse, known_version: u64) -> LeaderAnswer {
+/// The answer to the agent at this place in the bundle, which has this version of the list of servers.
+fn leader_answer(answer: &HeartbeatBundleResponse, place: u32, known_version: u64) -> LeaderAnswer {
     let servers = if answer.servers_version == known_version {
         Vec::new()
     } else {
@@ -206,6 +206,11 @@ fn leader_answer(answer: &HeartbeatBundleResponse, known_version: u64) -> Leader
         servers_version: answer.servers_version,
         heartbeat_interval_ms: answer.heartbeat_interval_ms,
         term: answer.term,
+        emptier_server: if place < answer.moves {
+            answer.emptier_server.clone()
+        } else {
+            String::new()
+        },
     };
     LeaderAnswer {
         response,

@@ -53,6 +53,8 @@ impl RelayedHeartbeats for TestLeader {
                 heartbeat_interval_ms: 1_000,
                 term: 4,
                 state_version: 9,
+                emptier_server: "s3:1".to_owned(),
+                moves: 1,
             })),
             Behaviour::IsSilent => std::future::pending().await,
             Behaviour::IsOlder => Err(Status::unimplemented("")),
@@ -133,6 +135,11 @@ async fn heartbeats_of_a_moment_share_a_bundle_and_each_gets_its_own_answer() {
     }
     let bundles = leader.bundles.lock().unwrap().clone();
     assert_eq!(bundles, [vec!["a", "lost", "b"], vec!["a"], vec!["a"]]);
+    let answers = join_all(["a", "b"].map(|node| relay.send(&caller, heartbeat(node), None))).await;
+    let moves = answers
+        .into_iter()
+        .map(|answer| answer.unwrap().unwrap().response.emptier_server);
+    assert_eq!(moves.collect::<Vec<_>>(), ["s3:1", ""]);
 }
 
 #[tokio::test(start_paused = true)]

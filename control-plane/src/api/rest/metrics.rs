@@ -1,5 +1,5 @@
 //! The group metrics.k8s.io, for `kubectl top`: the current resource usage of nodes and pods. Agents send it to the
-//! leader with their heartbeats. It is not stored, so a new leader has it only after a quarter of a minute.
+//! leader with their heartbeats. It is not stored, so a new leader has it only after the next heartbeats.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -97,3 +97,24 @@ async fn an_agent_moves_to_an_emptier_server_only_if_it_knows_that_and_gets_thro
         );
     }
 }
+
+/// While the agents of a dead server came back, those of the other two made new connections as well, and 3,500 leases expired.
+#[tokio::test(start_paused = true)]
+async fn an_agent_of_a_large_cluster_connects_to_others_later_but_long_before_its_lease_ends() {
+    let is_silent = |script: &mut Script| script.delay = Duration::from_hours(1);
+    let refuses = |script: &mut Script| script.leads = false;
+    for (fault, after_ms) in [(is_silent as fn(&mut Script), 4_000), (refuses, 4_500)] {
+        let script = rig().await;
+        script.lock().unwrap().interval_ms = 1_000;
+        // More than any agent accepts.
+        script.lock().unwrap().patience_ms = 60_000;
+        sleep(Duration::from_secs(5)).await;
+        let earlier = script.lock().unwrap().heard;
+        until(&script, |script| script.heard > earlier).await;
+        let heard = script.lock().unwrap().heard;
+        fault(&mut script.lock().unwrap());
+        until(&script, |script| script.connected.len() > 1).await;
+        let waited = heard.elapsed().as_millis();
+        assert!((after_ms..after_ms + 100).contains(&waited), "{waited}");
+    }
+}

@@ -61,6 +61,8 @@ struct Script {
     delay: Duration,
     /// The interval that the answers to heartbeats name.
     interval_ms: i64,
+    /// The patience that they name.
+    patience_ms: i64,
     /// Whether the servers are older than the stream of heartbeats.
     are_older: bool,
     /// The heartbeats that came by a call of their own.
@@ -115,6 +117,7 @@ impl Server {
                 String::new()
             },
             heartbeat_interval_ms,
+            patience_ms: self.script.lock().unwrap().patience_ms,
             term,
             ..HeartbeatResponse::default()
         })
@@ -326,6 +329,7 @@ async fn rig() -> Shared {
         heard: Instant::now(),
         delay: Duration::ZERO,
         interval_ms: 0,
+        patience_ms: 0,
         are_older: false,
         calls: 0,
         sessions: 0,

@@ -77,6 +77,8 @@ impl HeartbeatSender {
             is_older: false,
         };
         let mut term = session.term;
+        // What the leader of a large cluster adds to both times after which a server is late.
+        let mut extra = Duration::ZERO;
         let mut accepted = Instant::now();
         // The latest response, which may be a refusal.
         let mut answered = accepted;
@@ -85,7 +87,7 @@ impl HeartbeatSender {
             let first = (session.heartbeat_interval * UNANSWERED_INTERVALS_MAX).max(UNANSWERED_MIN);
             // A longer interval gives the server no more time to answer: the node is not ready after the same silence.
             let patience = first + interval.saturating_sub(session.heartbeat_interval);
-            let late_at = (answered + patience).min(accepted + first + REFUSING_MAX);
+            let late_at = (answered + patience).min(accepted + first + REFUSING_MAX) + extra;
             // By then no other server has done better either.
             let deadline = late_at.max(accepted + session.lease);
             let is_late = *session.is_late.borrow();
@@ -117,6 +119,10 @@ impl HeartbeatSender {
                         session.emptier_server.send_replace(answer.emptier_server);
                     }
                     interval = milliseconds(answer.heartbeat_interval_ms).unwrap_or(interval);
+                    extra = milliseconds(answer.patience_ms)
+                        .unwrap_or_default()
+                        .min(session.lease / 4);
+                    self.lease.postpone_questions(extra / 2);
                 }
                 Ok(Err(status)) => {
                     tracing::debug!(%status, "heartbeat refused");

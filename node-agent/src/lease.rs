@@ -6,7 +6,7 @@
 //! machine is suspended ([`bosun_host::Clock::boot_instant`]).
 
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bosun_host::Clock;
@@ -95,10 +95,18 @@ pub(crate) struct SharedLease {
     lease: watch::Sender<Option<Lease>>,
     /// Whether anything needs the lease; without fenced pods, it may expire.
     is_needed: Arc<AtomicBool>,
-    /// When the agent last waited for its turn at a leader.
-    leader_heard_at: Mutex<Option<Instant>>,
+    reasons_to_wait: Mutex<ReasonsToWait>,
     /// Tells the runtime until when fenced containers may run, by the clock that timers use.
     notify_runtime: Box<dyn Fn(Instant) + Send + Sync>,
+}
+
+/// Why the agent asks later than after half of the lease whether there is no leader.
+#[derive(Clone, Copy, Default)]
+struct ReasonsToWait {
+    /// When the agent last waited for its turn at a leader.
+    leader_heard_at: Option<Instant>,
+    /// By how much the size of the cluster postpones it.
+    postponed: Duration,
 }
 
 impl SharedLease {
@@ -110,7 +118,7 @@ impl SharedLease {
             clock,
             lease: watch::Sender::new(None),
             is_needed: Arc::default(),
-            leader_heard_at: Mutex::default(),
+            reasons_to_wait: Mutex::default(),
             notify_runtime: Box::new(notify_runtime),
         }
     }
@@ -152,25 +160,31 @@ impl SharedLease {
 
     /// Notes that there is a leader, which has no time for this agent yet.
     pub(crate) fn note_leader(&self) {
-        *self
-            .leader_heard_at
+        self.reasons_to_wait().leader_heard_at = Some(self.now());
+    }
+
+    /// Lets the questions to all servers begin this much later, at most a quarter of the lease.
+    pub(crate) fn postpone_questions(&self, postponed: Duration) {
+        self.reasons_to_wait().postponed = postponed;
+    }
+
+    fn reasons_to_wait(&self) -> MutexGuard<'_, ReasonsToWait> {
+        self.reasons_to_wait
             .lock()
-            .unwrap_or_else(PoisonError::into_inner) = Some(self.now());
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// When to try to extend this lease without a leader. While there is one, that cannot succeed, and the connections of thousands of
     /// agents would delay their turns.
     pub(crate) fn extension_due_at(&self, lease: Lease) -> Instant {
-        let heard_at = *self
-            .leader_heard_at
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        let due_at = lease.extension_due_at();
+        let reasons = *self.reasons_to_wait();
+        let half = lease.extension_due_at();
         let quarter = lease.duration / 4;
+        let after_leader = reasons
+            .leader_heard_at
+            .map_or(half, |heard_at| heard_at + quarter);
         // The last quarter is left for questions, in case that leader dies.
-        heard_at.map_or(due_at, |heard_at| {
-            (heard_at + quarter).clamp(due_at, due_at + quarter)
-        })
+        after_leader.max(half + reasons.postponed).min(half + quarter)
     }
 
     /// See [`Lease::extended_without_leader`].

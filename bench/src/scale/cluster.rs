@@ -114,25 +114,28 @@ impl ScaleCluster {
         Ok(())
     }
 
-    /// Kills the leader, and starts it again `watched` after the next one has heard all agents. Returns how long it took until then, or
-    /// until the last of them had a new session.
-    pub(super) async fn replace_leader(&mut self, watched: Duration) -> anyhow::Result<Duration> {
-        let leader = self.servers.leader().await?;
+    /// Kills a server, and starts it again `watched` after a leader has heard all agents. Returns how long it took until then, or until the
+    /// last of them had a new session.
+    pub(super) async fn replace_server(
+        &mut self,
+        server: usize,
+        watched: Duration,
+    ) -> anyhow::Result<Duration> {
         let clock = Host::system().clock;
         let killed_at = clock.since_boot();
-        self.servers.kill_server(leader);
+        self.servers.kill_server(server);
         let dead_nodes = match self.doomed {
             Some(_) => 0,
             None => self.nodes / DOOMED_PART,
         };
-        // Any of them may have been connected to the leader.
+        // Any of them may have been connected to that server.
         self.sessions_expected += self.nodes - dead_nodes;
         let heard = self.until_all_are_heard_after(killed_at).await;
         let heard_at = clock.since_boot();
         sleep(watched).await;
         let back_at = heard_at.max(self.latest_session_begun());
         // Also if agents are missing: the next phases are measured with all servers.
-        self.servers.start_server(leader)?;
+        self.servers.start_server(server)?;
         self.servers.whole().await?;
         heard.map(|()| back_at.saturating_sub(killed_at))
     }

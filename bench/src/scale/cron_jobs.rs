@@ -71,7 +71,8 @@ pub(super) async fn while_leaders_die(cluster: &mut ScaleCluster) -> anyhow::Res
     let mut started = StartedJobs::default();
     let deaths = async {
         for _ in 0..DEATHS {
-            cluster.replace_leader(Duration::ZERO).await?;
+            let leader = cluster.servers.leader().await?;
+            cluster.replace_server(leader, Duration::ZERO).await?;
         }
         anyhow::Ok(())
     };

@@ -1,4 +1,4 @@
-//! What dies: the leader, or a tenth of the nodes in the same instant.
+//! What dies: a server, or a tenth of the nodes in the same instant.
 
 use std::time::{Duration, Instant};
 
@@ -7,18 +7,39 @@ use bosun_client::Query;
 use bosun_proto::Kind;
 
 use super::cluster::{ScaleCluster, is_doomed};
+use super::large_jobs;
 use super::table::{Figure, Figures};
 use crate::lasting_pods::{self, FENCED, KEPT, run_on};
 
 const NAMESPACE: &str = "dead-nodes";
 /// How long healthy nodes are watched after the death of the leader. A silent one is NotReady after 3 s and given up after 10 s.
 const WATCHED: Duration = Duration::from_secs(12);
+/// How long full load lasts before a server is killed.
+const LOADED: Duration = Duration::from_secs(25);
 
 /// Kills the leader, and measures how long it takes until all agents have a session with the next one.
 pub(super) async fn leader(cluster: &mut ScaleCluster) -> anyhow::Result<Figures> {
-    let took = cluster.replace_leader(WATCHED).await?;
-    cluster.until_agents_have_moved().await;
+    let took = replace(cluster, 0).await?;
     Ok(Figures::from([(Figure::LeaderDeath, format!("{took:.2?}"))]))
+}
+
+/// The same under full load, and then for another server.
+pub(super) async fn under_load(cluster: &mut ScaleCluster) -> anyhow::Result<Figures> {
+    large_jobs::begin_full_load(cluster, "busy-deaths").await?;
+    cluster.run_for(LOADED).await;
+    let (leader, follower) = (replace(cluster, 0).await?, replace(cluster, 1).await?);
+    Ok(Figures::from([(
+        Figure::BusyDeaths,
+        format!("{leader:.2?}; {follower:.2?}"),
+    )]))
+}
+
+/// Kills the server that comes so many places after the leader. Returns how long its agents needed to come back.
+async fn replace(cluster: &mut ScaleCluster, after_leader: usize) -> anyhow::Result<Duration> {
+    let server = (cluster.servers.leader().await? + after_leader) % cluster.servers.addresses.len();
+    let took = cluster.replace_server(server, WATCHED).await?;
+    cluster.until_agents_have_moved().await;
+    Ok(took)
 }
 
 /// Kills a tenth of the nodes, and measures how long it takes until their pods run elsewhere.

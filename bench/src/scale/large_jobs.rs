@@ -38,8 +38,7 @@ const LOOK: Duration = Duration::from_millis(500);
 /// Runs as many pods as the servers manage. The figures are those of the second half of the time. In the first half, the first pods begin,
 /// which cost the leader something although they have not ended yet.
 pub(super) async fn full_load(cluster: &mut ScaleCluster, time: Duration) -> anyhow::Result<Figures> {
-    let at_once = cluster.nodes * AT_ONCE_PER_NODE;
-    let usage = submit_endless(cluster, "full-load", at_once, SHORT).await?;
+    let usage = begin_full_load(cluster, "full-load").await?;
     cluster.run_for(time / 2).await;
     let worked_before = usage.worked(&cluster.servers).await;
     let succeeded_before = succeeded(&jobs(cluster, "full-load").await?)?;
@@ -64,6 +63,15 @@ pub(super) async fn full_load(cluster: &mut ScaleCluster, time: Duration) -> any
         ),
         (Figure::TimePerPod, time_per_pod),
     ]))
+}
+
+/// Submits the Jobs of full load, which run until their namespace is deleted.
+pub(super) async fn begin_full_load(
+    cluster: &mut ScaleCluster,
+    namespace: &str,
+) -> anyhow::Result<LeaderUsage> {
+    let at_once = cluster.nodes * AT_ONCE_PER_NODE;
+    submit_endless(cluster, namespace, at_once, SHORT).await
 }
 
 /// Runs half as many.

@@ -78,6 +78,8 @@ enum Phase {
     CronJobs,
     /// The leader is killed. Needs three servers
     LeaderDeath,
+    /// Under full load, the leader is killed, and then another server. Needs three servers. Not measured by default
+    BusyDeaths,
     /// A tenth of the nodes is killed, and stays dead
     NodeDeaths,
     /// A million pods if there are 5000 nodes, fewer in proportion. Not measured by default
@@ -118,6 +120,7 @@ async fn until_interrupted() -> anyhow::Result<()> {
 }
 
 async fn measure_all(settings: &Settings) -> anyhow::Result<()> {
+    ensure!(settings.servers % 2 == 1, "--servers: give 1, 3, 5 or 7");
     let sync = tokio::task::spawn_blocking(sync_time).await??;
     println!("the disk, append of 1 KiB and fdatasync: {sync}");
     let mut results = Results::default();
@@ -211,6 +214,7 @@ async fn measure_phase(
         Phase::SinglePods => single_pods::measure(cluster).await,
         Phase::CronJobs => cron_jobs::due_together(cluster).await,
         Phase::LeaderDeath => deaths::leader(cluster).await,
+        Phase::BusyDeaths => deaths::under_load(cluster).await,
         Phase::NodeDeaths => deaths::nodes(cluster).await,
         Phase::Million => large_jobs::million(cluster).await,
         Phase::HundredDeaths => cron_jobs::while_leaders_die(cluster).await,
@@ -225,7 +229,7 @@ impl Phase {
     }
 
     fn kills_leader(self) -> bool {
-        matches!(self, Self::LeaderDeath | Self::HundredDeaths)
+        matches!(self, Self::LeaderDeath | Self::BusyDeaths | Self::HundredDeaths)
     }
 }
 

@@ -9,6 +9,7 @@ pub(super) enum Figure {
     Health,
     Start,
     LeaderDeath,
+    BusyDeaths,
     NodeDeaths,
     Idle,
     FullLoad,
@@ -32,6 +33,10 @@ impl Figure {
             Self::LeaderDeath => (
                 "Leader killed, until all agents have a session again",
                 "5 s (5000 nodes)",
+            ),
+            Self::BusyDeaths => (
+                "The same under full load: the leader; another server",
+                "no lease expires",
             ),
             Self::NodeDeaths => (
                 "A tenth of the nodes killed, until all pods run elsewhere: ReplicaSet; Job",

@@ -147,6 +147,19 @@ impl Liveness {
             .collect()
     }
 
+    /// How many nodes still count as reachable, although they have been silent for half of the time that this allows, or were never
+    /// heard by this leader.
+    pub fn overdue(&self, at: Duration) -> usize {
+        let silence_max = self.timeouts.unreachable_after / 2;
+        let reachable = self
+            .nodes
+            .values()
+            .filter(|watched| watched.recorded == NodeHealth::Reachable);
+        reachable
+            .filter(|watched| watched.last_heartbeat.is_none_or(|last| last + silence_max < at))
+            .count()
+    }
+
     /// The nodes whose objects show them as unreachable or lost.
     pub fn unreachable_or_lost(&self) -> impl Iterator<Item = (&str, NodeHealth)> {
         let nodes = self
@@ -209,6 +222,16 @@ mod tests {
         liveness.watch("a", Reachable, seconds(102));
         assert_eq!(turn(&mut liveness, 102), []);
         assert_eq!(turn(&mut liveness, 103), one("a", Unreachable));
+    }
+
+    #[test]
+    fn a_node_is_overdue_until_it_is_heard_or_unreachable() {
+        let mut liveness = leader(&[("a", Reachable), ("b", Reachable), ("c", Lost)]);
+        assert_eq!(liveness.overdue(seconds(100)), 2);
+        liveness.heartbeat("a", seconds(101));
+        assert_eq!([102, 103].map(|at| liveness.overdue(seconds(at))), [1, 2]);
+        assert_eq!(turn(&mut liveness, 103), one("b", Unreachable));
+        assert_eq!(liveness.overdue(seconds(103)), 1);
     }
 
     #[test]

@@ -53,13 +53,15 @@ pub(crate) async fn run(
         sessions.start_leading(term);
         let (routine_events, recording) = RoutineEvents::new(&replica);
         tokio::select! {
+            // The monitor comes before the driver, because it may hold that back.
+            biased;
             () = stop.cancelled() => return,
-            () = driver::run(&replica, &host, &routine_events, &invitations) => {}
+            _ = leadership.wait_for(|leadership| !leadership.elected || leadership.term != term) => {}
             () = node_monitor::run(&replica, &sessions, &host, &routine_events, &settings) => {}
+            () = driver::run(&replica, &host, &routine_events, &sessions.right_of_way, &invitations) => {}
             () = recording => {}
             () = default_roles::run(&replica, &host) => {}
             () = notifications::run(&replica, &host, webhooks.as_ref()) => {}
-            _ = leadership.wait_for(|leadership| !leadership.elected || leadership.term != term) => {}
         }
         // The new leader takes the sessions over, or their agents join it.
         sessions.stop_leading(term);

@@ -20,7 +20,8 @@ use super::execute_plan::execute;
 use super::join_wave::JoinWave;
 use super::node_timeouts::NodeTimeouts;
 use super::routine_events::RoutineEvents;
-use crate::nodes::{Sessions, rejoin_time};
+use crate::nodes::{Sessions, WorkControl, agent_patience, rejoin_time};
+use crate::raft::NodeId;
 use crate::replica::Replica;
 
 /// How often the leader checks. Limits how late a silent node is noticed.
@@ -41,12 +42,15 @@ pub(super) async fn run(
     settings: &NodeTimeouts,
 ) {
     let mut monitor = NodeMonitor::new(replica, sessions, host, routine_events, settings);
+    monitor.hold_work_for_overdue_nodes();
     loop {
         let asleep = host.clock.instant();
         tokio::time::sleep(CHECK_INTERVAL).await;
         let overslept = host.clock.instant().duration_since(asleep) > CHECK_INTERVAL + PAUSE_MAX;
         if let Some(contact) = monitor.contact(overslept) {
             monitor.read_heartbeats();
+            monitor.notice_silent_servers();
+            monitor.hold_work_for_overdue_nodes();
             monitor.write(contact).await;
         }
     }
@@ -62,6 +66,9 @@ struct NodeMonitor<'a> {
     start: Instant,
     liveness: Liveness,
     join_wave: JoinWave,
+    work_control: WorkControl,
+    /// The servers that have answered this leader, and were not found silent since.
+    answering: BTreeSet<NodeId>,
     /// Since when a majority has answered without interruption, as of the latest check; `None` if it did not.
     contact: Option<Instant>,
     /// The version up to which the recorded states match the known ones.
@@ -95,6 +102,8 @@ impl<'a> NodeMonitor<'a> {
             timeouts,
             start: host.clock.instant(),
             join_wave: JoinWave::default(),
+            work_control: sessions.right_of_way.control(),
+            answering: BTreeSet::new(),
             contact: None,
             swept: 0,
             observed: snapshot.version(),
@@ -139,6 +148,29 @@ impl<'a> NodeMonitor<'a> {
                 self.liveness.heartbeat(&node, at);
             }
         }
+    }
+
+    /// The agents of a large cluster are patient with their server. So all nodes get the full grace again when one falls silent.
+    fn notice_silent_servers(&mut self) {
+        let patience = agent_patience(&self.replica.snapshot());
+        if patience.is_zero() {
+            return;
+        }
+        // The last heartbeat through it came up to another third earlier.
+        let silence_max = self.timeouts.unreachable_after / 3;
+        for member in self.replica.node().members().servers {
+            if member.heard.is_some_and(|ago| ago < silence_max) {
+                self.answering.insert(member.node_id);
+            } else if self.answering.remove(&member.node_id) {
+                tracing::info!(server = %member.server, ?patience, "a server is silent; every node gets the full grace");
+                self.liveness.restart_timeouts(self.now() + patience);
+            }
+        }
+    }
+
+    fn hold_work_for_overdue_nodes(&mut self) {
+        let now = self.now();
+        self.work_control.update(self.liveness.overdue(now), now);
     }
 
     /// Observes nodes that were created or deleted by others than their agents, for example by a client.

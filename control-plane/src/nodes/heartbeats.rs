@@ -24,6 +24,7 @@ use super::agent_caller::AgentCaller;
 use super::agent_keys::AgentKeys;
 use super::agent_timeouts::AgentTimeouts;
 use super::lasting_streams::LastingStreams;
+use super::rejoining::agent_patience;
 use super::service::milliseconds;
 use super::sessions::{ReceivedHeartbeat, Sessions};
 use super::spreading::{Moves, ServerLoad, Spreading};
@@ -155,6 +156,7 @@ impl Heartbeats {
             servers,
             servers_version,
             heartbeat_interval_ms: self.interval_ms(&snapshot),
+            patience_ms: milliseconds(agent_patience(&snapshot)),
             term,
             emptier_server: server.map(|server| self.moves(server, 1).to).unwrap_or_default(),
         };
@@ -244,6 +246,7 @@ impl Heartbeats {
             servers,
             servers_version,
             heartbeat_interval_ms: self.interval_ms(&snapshot),
+            patience_ms: milliseconds(agent_patience(&snapshot)),
             term,
             // Read anew: it has to include everything from before the sessions began.
             state_version: self.replica.snapshot().version(),

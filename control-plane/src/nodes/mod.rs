@@ -5,7 +5,7 @@
 //! [`report`] processes the status of pods, [`log_relay`] passes container output to clients, and [`rendezvous`] connects
 //! clients with pods. The leader has the [`sessions`], and each server the [`lasting_streams`] of its own agents; [`agent_requests`] leads
 //! from the former to the latter. [`rejoining`] says how fast agents come back after the loss of their server, and [`spreading`]
-//! keeps their number small.
+//! keeps their number small. Meanwhile they have the [`right_of_way`].
 
 mod agent_caller;
 mod agent_keys;
@@ -22,6 +22,7 @@ mod rejoining;
 mod rendezvous;
 mod report;
 mod request_queue;
+mod right_of_way;
 mod service;
 mod session_events;
 mod sessions;
@@ -36,7 +37,8 @@ pub(crate) use lasting_streams::LastingStreams;
 pub(crate) use log_relay::LogRelays;
 pub(crate) use node_changes::NodeChanges;
 pub(crate) use pod_tokens::PodKeys;
-pub(crate) use rejoining::{JoinQueue, rejoin_time};
+pub(crate) use rejoining::{JoinQueue, agent_patience, rejoin_time};
 pub(crate) use rendezvous::Rendezvous;
+pub(crate) use right_of_way::{RightOfWay, WorkControl};
 pub(crate) use service::NodeAgentsService;
 pub(crate) use sessions::Sessions;

@@ -17,6 +17,8 @@ use tokio::time::timeout;
 
 /// Agents ask to join again at this rate.
 const REJOINS_PER_SECOND: u32 = 2_500;
+/// In a smaller cluster, all agents may connect to other servers at once without harm.
+const PATIENT_NODES_MIN: usize = 500;
 /// How many sessions may be beginning at once.
 const BEGINNING_MAX: usize = 128;
 /// How long a session counts as beginning if no heartbeat comes.
@@ -29,6 +31,15 @@ const JOIN_WAIT_MAX: Duration = Duration::from_secs(10);
 pub(crate) fn rejoin_time(snapshot: &Snapshot) -> Duration {
     let nodes = u32::try_from(snapshot.count(Kind::Node)).unwrap_or(u32::MAX);
     Duration::from_secs(1) * nodes / REJOINS_PER_SECOND
+}
+
+/// How much longer than in a small cluster agents wait for a late server. While the agents of a dead server come back, the others are late,
+/// too. If their agents made new connections then, nobody would get through before the leases expire.
+pub(crate) fn agent_patience(snapshot: &Snapshot) -> Duration {
+    if snapshot.count(Kind::Node) < PATIENT_NODES_MIN {
+        return Duration::ZERO;
+    }
+    rejoin_time(snapshot)
 }
 
 /// Lets agents in as fast as the heartbeats of those before them arrive. So the rate follows from what servers and network manage.

@@ -44,9 +44,11 @@ const HEARTBEATS_MISSED_MAX: u32 = 3;
 const BOOT_ID_BYTES_MAX: usize = 64;
 /// How long a call waits for this server to apply what another one has. Together with its turn, a little less than an agent waits.
 const CATCH_UP_MAX: Duration = Duration::from_secs(2);
+/// How long a report waits for the agents of other nodes to come back. Its own agent allows 10 s for the answer.
+const REPORT_HELD_MAX: Duration = Duration::from_secs(6);
 /// How long a report waits for a new leader to take its session over, and how often it looks. If it were refused at once, thousands of
 /// agents would repeat their reports until their next heartbeat.
-const TAKEOVER_WAIT_MAX: Duration = Duration::from_secs(5);
+const TAKEOVER_WAIT_MAX: Duration = Duration::from_secs(3);
 const TAKEOVER_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The service on one server.
@@ -313,6 +315,7 @@ impl NodeAgents for NodeAgentsService {
 
     async fn report(&self, request: Request<ReportRequest>) -> Result<Response<ReportResponse>, Status> {
         let (agent_caller, request) = receive(request, &self.replica)?;
+        drop(timeout(REPORT_HELD_MAX, self.sessions.right_of_way.yield_to_agents()).await);
         self.wait_for_takeover(&request).await?;
         // Otherwise the agent would be told to remove a pod that was just bound to its node.
         if !self.catch_up(request.state_version).await {

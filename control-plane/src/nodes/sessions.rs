@@ -14,12 +14,14 @@ use tokio::time::Instant;
 
 use super::rejoining::Beginning;
 use super::request_queue::{RequestQueue, Requests};
+use super::right_of_way::RightOfWay;
 use crate::raft::NodeId;
 
 /// The sessions by node name. Cheap to clone.
 #[derive(Clone, Default)]
 pub(crate) struct Sessions {
     table: Arc<Mutex<SessionTable>>,
+    pub(crate) right_of_way: RightOfWay,
 }
 
 #[derive(Default)]

@@ -322,6 +322,10 @@ pub struct HeartbeatResponse {
     /// One of the servers, if that has far fewer agents than this one. The agent moves there if it reaches it.
     #[prost(string, tag = "5")]
     pub emptier_server: ::prost::alloc::string::String,
+    /// How much longer than in a small cluster the agent waits for its server before it connects to others. The leader waits this
+    /// much longer for all nodes after a server has fallen silent.
+    #[prost(int64, tag = "6")]
+    pub patience_ms: i64,
 }
 /// Heartbeats that a server has got from its agents within a few milliseconds.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -366,6 +370,9 @@ pub struct HeartbeatBundleResponse {
     pub emptier_server: ::prost::alloc::string::String,
     #[prost(uint32, tag = "8")]
     pub moves: u32,
+    /// As in HeartbeatResponse.
+    #[prost(int64, tag = "9")]
+    pub patience_ms: i64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RelayedRequest {

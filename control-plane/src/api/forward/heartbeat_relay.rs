@@ -205,6 +205,7 @@ fn leader_answer(answer: &HeartbeatBundleResponse, place: u32, known_version: u6
         servers,
         servers_version: answer.servers_version,
         heartbeat_interval_ms: answer.heartbeat_interval_ms,
+        patience_ms: answer.patience_ms,
         term: answer.term,
         emptier_server: if place < answer.moves {
             answer.emptier_server.clone()

@@ -55,6 +55,7 @@ impl RelayedHeartbeats for TestLeader {
                 state_version: 9,
                 emptier_server: "s3:1".to_owned(),
                 moves: 1,
+                patience_ms: 2_000,
             })),
             Behaviour::IsSilent => std::future::pending().await,
             Behaviour::IsOlder => Err(Status::unimplemented("")),
@@ -131,7 +132,10 @@ async fn heartbeats_of_a_moment_share_a_bundle_and_each_gets_its_own_answer() {
             (response.servers.len(), response.servers_version),
             (servers, SERVERS_VERSION)
         );
-        assert_eq!(response.heartbeat_interval_ms, 1_000);
+        assert_eq!(
+            (response.heartbeat_interval_ms, response.patience_ms),
+            (1_000, 2_000)
+        );
     }
     let bundles = leader.bundles.lock().unwrap().clone();
     assert_eq!(bundles, [vec!["a", "lost", "b"], vec!["a"], vec!["a"]]);

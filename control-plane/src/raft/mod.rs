@@ -15,6 +15,7 @@ mod backup_file;
 #[cfg(test)]
 mod backup_file_tests;
 mod catch_up;
+mod cluster_id;
 #[cfg(test)]
 mod damage_tests;
 mod encryption;

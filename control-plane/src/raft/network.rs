@@ -26,12 +26,11 @@ use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2, Snapshot};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use tonic::metadata::{Ascii, MetadataValue};
-use tonic::service::Interceptor;
+use tonic::Status;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Channel;
-use tonic::{Request, Status};
 
+use super::cluster_id::SendClusterId;
 use super::error::StartError;
 use super::leadership::Leader;
 use super::log::RECORD_BYTES_MAX;
@@ -42,7 +41,6 @@ use super::progress_timeout::with_progress_timeout;
 use super::rpc_messages;
 use super::snapshots::SnapshotFile;
 use super::types::{LeaderId, LogId, NodeId, ServerAddress, Types, Vote};
-use crate::headers::CLUSTER_ID;
 use crate::server_channel;
 
 /// How long a follower may leave entries unanswered before the connection to it is given up. Longer than a slow disk
@@ -90,17 +88,6 @@ struct PeerConnection {
     address: String,
     silence: PeerSilence,
     client: PeerClient,
-}
-
-/// Names the cluster in every request.
-#[derive(Clone)]
-pub(super) struct SendClusterId(MetadataValue<Ascii>);
-
-impl Interceptor for SendClusterId {
-    fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
-        request.metadata_mut().insert(CLUSTER_ID, self.0.clone());
-        Ok(request)
-    }
 }
 
 impl Peers {

@@ -5,7 +5,7 @@ use bosun_host_testing::Pipes;
 use bosun_proto::raft::raft_server::{Raft, RaftServer};
 use futures::stream;
 use tokio::time::timeout;
-use tonic::{Response, Streaming};
+use tonic::{Request, Response, Streaming};
 
 use super::*;
 

@@ -16,6 +16,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tonic::service::interceptor::InterceptedService;
 
+use super::cluster_id::CheckClusterId;
 use super::encryption::Encryption;
 use super::error::{ProposeError, ReadError, StartError, reason_of};
 use super::heartbeats;
@@ -28,7 +29,7 @@ use super::membership;
 use super::network::Peers;
 use super::opening::open;
 use super::runtime::HostRuntime;
-use super::service::{CheckClusterId, RaftService};
+use super::service::RaftService;
 use super::settings::RaftSettings;
 use super::snapshots::Snapshots;
 use super::types::{NodeId, Outcomes, ServerAddress, Types};

@@ -14,7 +14,6 @@ use openraft::errors::Fatal;
 use openraft::raft::StreamAppendError;
 use openraft::{Raft, ReadPolicy, Snapshot};
 use tokio::sync::{Mutex, mpsc, oneshot};
-use tonic::service::Interceptor;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::leader_contact::LastContact;
@@ -24,38 +23,9 @@ use super::network::MESSAGE_BYTES_MAX;
 use super::rpc_messages;
 use super::snapshots::{Draft, SnapshotFile, Snapshots};
 use super::types::{NodeId, SnapshotMeta, Types};
-use crate::headers::CLUSTER_ID;
 
 /// Parts of a snapshot that wait for the disk; more hold up the sender.
 const SNAPSHOT_PARTS_WAITING_MAX: usize = 4;
-
-/// Refuses requests of servers that belong to another cluster: their numbers mean other servers, and their terms another
-/// history. It happens when an address has gone from one cluster to another.
-#[derive(Clone)]
-pub struct CheckClusterId {
-    cluster_id: Arc<str>,
-}
-
-impl CheckClusterId {
-    pub(super) fn new(cluster_id: &str) -> Self {
-        Self {
-            cluster_id: cluster_id.into(),
-        }
-    }
-}
-
-impl Interceptor for CheckClusterId {
-    fn call(&mut self, request: Request<()>) -> Result<Request<()>, Status> {
-        let named = request.metadata().get(CLUSTER_ID);
-        if named.is_some_and(|named| named.as_bytes() == self.cluster_id.as_bytes()) {
-            return Ok(request);
-        }
-        Err(Status::failed_precondition(format!(
-            "this is a server of cluster {}, the request came from another one",
-            self.cluster_id
-        )))
-    }
-}
 
 /// The gRPC service between servers. It believes its callers, because the guard in front of all routes lets only those through
 /// who may do everything.

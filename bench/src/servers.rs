@@ -20,6 +20,8 @@ const LOOK: Duration = Duration::from_millis(10);
 const PATIENCE: Duration = Duration::from_secs(30);
 /// A server is in step when the leader has heard it within this.
 const HEARD_MAX: Duration = Duration::from_secs(1);
+/// Under full load, a restarted server needs long to read its log and to catch up.
+const IN_STEP_MAX: Duration = Duration::from_mins(3);
 /// More than any load here puts on a node at once.
 const PODS_MAX: &str = "1000";
 
@@ -212,7 +214,7 @@ impl Servers {
             let heard = server.leader || server.heard.is_some_and(|ago| ago < HEARD_MAX);
             server.voter && heard && (server.leader || server.behind == Some(0))
         };
-        awaited("the servers did not get in step", async || {
+        awaited_within(IN_STEP_MAX, "the servers did not get in step", async || {
             let leader = self.leader().await?;
             let listed = self.client_of(leader)?.servers().await?;
             if listed.servers.iter().filter(in_step).count() < self.addresses.len() {

@@ -44,11 +44,15 @@ async fn an_answer_in_a_session_that_was_taken_over_does_not_revive_a_lease() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_agent_gets_its_pods_from_the_leader_if_its_server_is_far_behind() {
+async fn an_agent_gets_its_pods_from_the_leader_while_its_server_is_far_behind() {
     let script = rig().await;
     script.lock().unwrap().are_behind = true;
     script.lock().unwrap().assigned.push(make("new", "keep"));
     script.lock().unwrap().sessions = 7;
     until(&script, |script| script.told.contains_key("new")).await;
-    assert_eq!(script.lock().unwrap().sessions, 8);
+    script.lock().unwrap().are_behind = false;
+    for (minutes, sessions) in [(4, 8), (7, 9), (11, 9)] {
+        sleep(Duration::from_mins(minutes)).await;
+        assert_eq!(script.lock().unwrap().sessions, sessions);
+    }
 }

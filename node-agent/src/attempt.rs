@@ -17,7 +17,7 @@ pub(crate) enum Attempt {
         next: Option<NextServer>,
         rejoin_within: Duration,
     },
-    /// The agent has left the session for this server, as the leader has asked.
+    /// The agent has left the session for a new one with this server, although nothing has failed.
     Moved(String),
     /// The session could not be opened.
     Failed { reason: String, health: ServerHealth },
@@ -112,7 +112,9 @@ impl Warnings {
                 self.from = PAUSE_MAX;
                 self.refusal = None;
             }
-            Attempt::Moved(to) => tracing::info!(%server, %to, "moving to a server that has fewer agents"),
+            Attempt::Moved(to) => {
+                tracing::info!(%server, %to, "joining again to spread the load of the servers");
+            }
             Attempt::NotAdmitted { reason, .. } if self.refusal.as_ref() != Some(reason) => {
                 tracing::warn!(%server, reason, "the control plane does not let this node in; retrying");
                 self.from = Duration::MAX;

@@ -107,22 +107,16 @@ impl HeartbeatSender {
                     accepted = Instant::now();
                     answered = accepted;
                     session.is_late.send_if_modified(take);
-                    if !session.extend_lease(&self.lease, sent_at, answer.term) {
-                        session.end(SessionEnd::Over);
-                    }
                     if replace(&mut term, answer.term) != term {
                         // The new leader has no usage yet.
                         measured.mark_changed();
-                    }
-                    self.servers.learn(answer.servers_version, answer.servers);
-                    if !answer.emptier_server.is_empty() {
-                        session.emptier_server.send_replace(answer.emptier_server);
                     }
                     interval = milliseconds(answer.heartbeat_interval_ms).unwrap_or(interval);
                     extra = milliseconds(answer.patience_ms)
                         .unwrap_or_default()
                         .min(session.lease / 4);
                     self.lease.postpone_questions(extra / 2);
+                    self.pass_on(session, sent_at, answer);
                 }
                 Ok(Err(status)) => {
                     tracing::debug!(%status, "heartbeat refused");
@@ -143,6 +137,17 @@ impl HeartbeatSender {
                 }
             }
             next = (next + interval).max(Instant::now());
+        }
+    }
+
+    /// Passes on what other tasks need of the answer to a heartbeat that was sent at `sent_at`.
+    fn pass_on(&self, session: &ServerSession, sent_at: Instant, answer: HeartbeatResponse) {
+        if !session.extend_lease(&self.lease, sent_at, answer.term) {
+            session.end(SessionEnd::Over);
+        }
+        self.servers.learn(answer.servers_version, answer.servers);
+        if !answer.emptier_server.is_empty() {
+            session.emptier_server.send_replace(answer.emptier_server);
         }
     }
 }

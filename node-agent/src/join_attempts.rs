@@ -121,7 +121,7 @@ impl JoinAttempts {
 }
 
 /// A random part of a duration.
-fn part(whole: Duration, random: u64) -> Duration {
+pub(crate) fn part(whole: Duration, random: u64) -> Duration {
     const PARTS: u32 = 1 << 16;
     let parts = u32::try_from(random % u64::from(PARTS)).unwrap_or(0);
     whole * parts / PARTS

@@ -33,6 +33,7 @@ pub mod runtime;
 mod server_clients;
 mod server_user;
 mod session;
+mod session_client;
 mod streams;
 pub mod sync;
 mod volume_directories;

@@ -11,7 +11,7 @@ use bosun_proto::node::{EventReport, PodReport, ReportRequest, VolumeReport};
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
-use crate::session::{Sessions, next_session};
+use crate::session::{Sessions, StreamSource, next_session};
 
 /// How many pods fit in one report.
 const PODS_MAX: usize = 256;
@@ -240,7 +240,10 @@ pub(crate) async fn report(
             events: batch.events.clone(),
             conditions: batch.conditions.clone(),
             volumes: batch.volumes.values().cloned().collect(),
-            lasting_since_term: if session.is_lasting { session.term } else { 0 },
+            lasting_since_term: match session.source {
+                StreamSource::Server => session.term,
+                StreamSource::Leader | StreamSource::LeaderForNow => 0,
+            },
             state_version: session.state_version.load(Ordering::Relaxed),
         };
         let mut client = session.client.clone();

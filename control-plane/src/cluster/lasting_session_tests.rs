@@ -1,5 +1,7 @@
 //! An agent that has its session with a server that does not lead.
 
+use bosun_core::controllers::node_lifecycle::recorded_health;
+use bosun_core::liveness::NodeHealth;
 use bosun_proto::api::LogsRequest;
 use bosun_proto::api::objects_client::ObjectsClient;
 use bosun_proto::core_v1::{
@@ -232,4 +234,34 @@ async fn a_report_waits_until_the_leader_has_the_state_that_the_agent_has_got() 
     assert_eq!(agent.report(next + 1_000).await, Err(Code::Unavailable));
     let (reported, ()) = tokio::join!(agent.report(next), create_running_pod(&world));
     assert_eq!(reported, Ok(()));
+}
+
+/// Its agents wait longer there before they try another server.
+#[tokio::test(start_paused = true)]
+async fn in_a_large_cluster_the_nodes_of_a_silent_server_get_more_time() {
+    let world = three_with_leader().await;
+    let replica = world.running[&world.leader().unwrap()].replica.clone();
+    let others = (0..500).map(|number| {
+        let metadata = Some(named("", &format!("other-{number}")));
+        Write::Create(
+            Node {
+                metadata,
+                ..Node::default()
+            }
+            .into(),
+        )
+    });
+    replica.propose(others.collect()).await.unwrap();
+    world.until_equal().await;
+    sleep(Duration::from_secs(1)).await;
+    let follower = world.follower();
+    let _agent = Agent::join(&world, &follower, "a", None).await.unwrap();
+    world.network.cut_off(&address(&follower));
+    for (millis, expected) in [(4_000, NodeHealth::Reachable), (600, NodeHealth::Unreachable)] {
+        sleep(Duration::from_millis(millis)).await;
+        assert_eq!(
+            recorded_health(replica.snapshot().find::<Node>("", NODE).unwrap()),
+            expected
+        );
+    }
 }

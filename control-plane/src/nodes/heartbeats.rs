@@ -121,8 +121,12 @@ impl Heartbeats {
         if leads {
             // Each time, because the agent's Node may have been deleted.
             self.check_sender(&self.replica.snapshot(), caller, &request)?;
-            let lasting = origin.map(|origin| (self.replica.node().node_id(), origin));
-            return self.record_one(ReceivedHeartbeat { request, lasting });
+            let server = Some(self.replica.node().node_id());
+            return self.record_one(ReceivedHeartbeat {
+                request,
+                server,
+                origin,
+            });
         }
         // The leader looks whether the key still is that of the agent.
         agent_caller.check(&self.replica.snapshot(), &request)?;
@@ -145,7 +149,7 @@ impl Heartbeats {
     /// Records a heartbeat on the leader; `None` if its session is over.
     pub(super) fn record_one(&self, heartbeat: ReceivedHeartbeat) -> Result<Option<LeaderAnswer>, Status> {
         let known_version = heartbeat.request.servers_version;
-        let server = heartbeat.lasting.as_ref().map(|(server, _)| *server);
+        let server = heartbeat.server;
         let term = self.certain_term()?;
         if self.record_all(&mut [heartbeat], term) != [true] {
             return Ok(None);
@@ -228,8 +232,12 @@ impl Heartbeats {
             let is_allowed = HeaderValue::try_from(caller)
                 .is_ok_and(|caller| self.check_sender(&snapshot, &caller, &request).is_ok());
             if is_allowed {
-                let lasting = origin.map(|origin| (bundle.server_id, origin));
-                heartbeats.push(ReceivedHeartbeat { request, lasting });
+                let server = Some(bundle.server_id);
+                heartbeats.push(ReceivedHeartbeat {
+                    request,
+                    server,
+                    origin,
+                });
                 places.push(place);
             } else {
                 refused.push(place);

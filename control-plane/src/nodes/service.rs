@@ -275,7 +275,8 @@ impl NodeAgents for NodeAgentsService {
         self.require_leader()?;
         let answer = self.heartbeats.record_one(ReceivedHeartbeat {
             request,
-            lasting: None,
+            server: None,
+            origin: None,
         })?;
         Ok(Response::new(answer.ok_or_else(session_over)?.response))
     }

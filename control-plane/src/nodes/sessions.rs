@@ -50,6 +50,8 @@ struct Session {
     usage: Option<Arc<NodeUsage>>,
     /// `None` until the agent has opened it.
     stream: Option<SessionStream>,
+    /// The server that the agent is connected to, whichever has its stream.
+    server: Option<NodeId>,
 }
 
 /// Where the stream of a session is.
@@ -64,8 +66,10 @@ pub(super) enum SessionStream {
 /// A heartbeat, as the leader gets it.
 pub(super) struct ReceivedHeartbeat {
     pub(super) request: HeartbeatRequest,
-    /// The server that has the lasting stream of the session, if the heartbeat comes from there.
-    pub(super) lasting: Option<(NodeId, SessionOrigin)>,
+    /// The server that the agent is connected to; `None` if the heartbeat is a call of its own, as on a detour.
+    pub(super) server: Option<NodeId>,
+    /// Present if that server has the lasting stream of the session.
+    pub(super) origin: Option<SessionOrigin>,
 }
 
 impl Sessions {
@@ -168,27 +172,24 @@ impl Sessions {
         // Usage has many parts. They are freed after the lock.
         let mut outdated = Vec::new();
         let mut table = self.lock();
-        let recorded = heartbeats
-            .iter_mut()
-            .map(|ReceivedHeartbeat { request, lasting }| {
-                let node = &request.node_name;
-                if let Some((_, origin)) = lasting
-                    && origin.term < term
-                    && table.is_vacant(node)
-                    && may_take_over(node, origin)
-                {
-                    let session = Session::new(&request.session_id, term, &origin.boot_id, now);
-                    table.by_node.insert(node.clone(), session);
-                }
-                let server = lasting.as_ref().map(|(server, _)| *server);
-                let Some(session) = table.note_heartbeat(request, server, term, now) else {
-                    return false;
-                };
-                if let Some(usage) = request.usage.take() {
-                    outdated.extend(session.usage.replace(Arc::new(usage)));
-                }
-                true
-            });
+        let recorded = heartbeats.iter_mut().map(|heartbeat| {
+            let node = &heartbeat.request.node_name;
+            if let Some(origin) = &heartbeat.origin
+                && origin.term < term
+                && table.is_vacant(node)
+                && may_take_over(node, origin)
+            {
+                let session = Session::new(&heartbeat.request.session_id, term, &origin.boot_id, now);
+                table.by_node.insert(node.clone(), session);
+            }
+            let Some(session) = table.note_heartbeat(heartbeat, term, now) else {
+                return false;
+            };
+            if let Some(usage) = heartbeat.request.usage.take() {
+                outdated.extend(session.usage.replace(Arc::new(usage)));
+            }
+            true
+        });
         recorded.collect()
     }
 
@@ -236,7 +237,7 @@ impl Sessions {
         Some(requests)
     }
 
-    /// How many lasting sessions with a heartbeat after `since` each server has.
+    /// How many agents with a heartbeat after `since` are connected to each server.
     pub(super) fn agents_by_server(&self, since: Instant) -> BTreeMap<NodeId, usize> {
         let mut agents = BTreeMap::new();
         for session in self
@@ -245,7 +246,7 @@ impl Sessions {
             .values()
             .filter(|session| session.last_heard > since)
         {
-            if let Some(SessionStream::Lasting(server)) = session.stream {
+            if let Some(server) = session.server {
                 *agents.entry(server).or_default() += 1;
             }
         }
@@ -275,6 +276,7 @@ impl Session {
             beginning: None,
             usage: None,
             stream: None,
+            server: None,
         }
     }
 }
@@ -284,21 +286,25 @@ impl SessionTable {
         !self.by_node.contains_key(node) && !self.given_up.contains(node)
     }
 
-    /// Returns the session of a heartbeat. `None` if it is not the node's current one, or belongs to an earlier lead. `server` has its
-    /// lasting stream.
+    /// Returns the session of a heartbeat. `None` if it is not the node's current one, or belongs to an earlier lead.
     fn note_heartbeat(
         &mut self,
-        heartbeat: &HeartbeatRequest,
-        server: Option<NodeId>,
+        heartbeat: &ReceivedHeartbeat,
         term: u64,
         now: Instant,
     ) -> Option<&mut Session> {
-        let session = self.by_node.get_mut(&heartbeat.node_name);
-        let session = session.filter(|session| session.id == heartbeat.session_id && session.term == term)?;
+        let ReceivedHeartbeat {
+            request,
+            server,
+            origin,
+        } = heartbeat;
+        let session = self.by_node.get_mut(&request.node_name);
+        let session = session.filter(|session| session.id == request.session_id && session.term == term)?;
         session.last_heard = now;
         session.is_newly_heard = true;
         session.beginning = None;
-        if let Some(server) = server {
+        session.server = server.or(session.server);
+        if let Some(server) = server.filter(|_| origin.is_some()) {
             self.begun += usize::from(session.stream.is_none());
             session.stream = Some(SessionStream::Lasting(server));
         }

@@ -11,7 +11,8 @@ fn heartbeat(node: &str, session_id: &str) -> ReceivedHeartbeat {
     };
     ReceivedHeartbeat {
         request,
-        lasting: None,
+        server: Some(2),
+        origin: None,
     }
 }
 
@@ -44,7 +45,7 @@ async fn a_leader_takes_over_a_lasting_session_of_an_earlier_one_if_the_node_has
             ..SessionOrigin::default()
         };
         let lasting = ReceivedHeartbeat {
-            lasting: Some((2, origin)),
+            origin: Some(origin),
             ..heartbeat(node, "old")
         };
         sessions.record_heartbeats(&mut [lasting], TERM, now, |node, _| node != "deleted") == [true]
@@ -87,6 +88,8 @@ async fn heartbeats_that_came_together_are_recorded_for_current_sessions_and_tol
     assert_eq!(sessions.newly_heard(), heard);
     assert!(sessions.newly_heard().is_empty());
     assert_eq!(sessions.usages().len(), 2);
+    let agents = sessions.agents_by_server(now);
+    assert_eq!(agents, BTreeMap::from([(2, 2)]), "also without lasting streams");
 }
 
 #[tokio::test]

@@ -21,6 +21,8 @@ use super::{SnapshotEncoder, StateMachine};
 
 /// How many entries are applied at most before their outcomes are sent.
 const RUN_ENTRIES_MAX: usize = 256;
+/// The same in bytes. If more changes were published at once than the history keeps, all watches and sessions would have to start again.
+const RUN_BYTES_MAX: usize = 256 << 10;
 /// How long entries are applied before other tasks get a turn. On small machines, raft's heartbeats share this thread.
 const TURN_MAX: Duration = Duration::from_millis(10);
 /// A larger entry may take longer than that by itself, so another thread applies it.
@@ -162,7 +164,7 @@ impl RaftStateMachine<Types> for OpenraftMachine {
         S: Stream<Item = io::Result<EntryResponder<Types>>> + Unpin + OptionalSend,
     {
         let mut waiting = Vec::new();
-        let mut run = 0;
+        let (mut run, mut run_bytes) = (0, 0);
         let mut turn_began = self.host.clock.instant();
         loop {
             // Entries that are already available form one run. Its outcomes are sent before waiting for more entries.
@@ -170,19 +172,22 @@ impl RaftStateMachine<Types> for OpenraftMachine {
                 next
             } else {
                 self.answer(&mut waiting).await?;
-                run = 0;
+                (run, run_bytes) = (0, 0);
                 let next = entries.next().await;
                 turn_began = self.host.clock.instant();
                 next
             };
             let Some(entry) = next else { break };
             let (entry, responder) = entry?;
+            if let Payload::Normal(proposal) = &entry.payload {
+                run_bytes += proposal.bytes.len();
+            }
             let outcomes = self.apply_entry(entry).await?;
             waiting.extend(responder.map(|responder| (responder, outcomes)));
             run += 1;
-            if run == RUN_ENTRIES_MAX {
+            if run == RUN_ENTRIES_MAX || run_bytes >= RUN_BYTES_MAX {
                 self.answer(&mut waiting).await?;
-                run = 0;
+                (run, run_bytes) = (0, 0);
             }
             if self.host.clock.instant() - turn_began > TURN_MAX {
                 tokio::task::yield_now().await;

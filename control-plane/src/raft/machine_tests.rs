@@ -160,3 +160,23 @@ async fn applying_many_entries_holds_up_nobody_else() {
     });
     assert!(machine.apply(stream::iter(entries)).now_or_never().is_none());
 }
+
+#[tokio::test]
+async fn a_server_that_catches_up_publishes_its_state_on_the_way() {
+    let (host, _) = bosun_host_testing::host(1, WallTime::UNIX_EPOCH);
+    let encryption = Encryption::with(DataKeys::default());
+    let snapshots = Snapshots::new(host.disk.clone(), "/snapshots".into(), encryption.clone());
+    let (state, seen) = TestMachine::new();
+    let mut machine = OpenraftMachine::new(host, encryption, snapshots, None, state);
+    let mut published = Vec::new();
+    let entries = (0..10).map(|index| {
+        published.push(seen.lock().unwrap().len());
+        let large = types::Entry {
+            log_id: LogId::new(LeaderId::new(1, 1), index),
+            payload: Payload::Normal(types::Proposal::stored(entry(0..10_000).encode_to_vec().into())),
+        };
+        Ok((large, None))
+    });
+    machine.apply(stream::iter(entries)).await.unwrap();
+    assert!(published[9] >= 50_000, "{published:?}");
+}

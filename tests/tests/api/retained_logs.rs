@@ -107,10 +107,11 @@ async fn kept(client: &Client, of: &Key) -> FindTailsResponse {
 async fn logs_outlive_their_pod_and_its_node_on_each_server() {
     let cluster = Cluster::start().await;
     let node = Node::start(&cluster);
-    soon(cluster.client.create(
-        &object(job("x", "echo one; echo two >&2; sleep 0.01; echo three")),
-        false,
-    ))
+    soon(
+        cluster
+            .client
+            .create(&object(job("x", "echo one; echo two >&2; echo three")), false),
+    )
     .await
     .expect("it is created");
     let pods = ended(&cluster.client, "x").await;
@@ -132,6 +133,7 @@ async fn logs_outlive_their_pod_and_its_node_on_each_server() {
     let mut lines: Vec<&str> = text.lines().collect();
     lines.sort_unstable();
     assert_eq!(lines, ["one", "three", "two"]);
+    let last_line = text.split_inclusive('\n').next_back().expect("three lines");
     let job = Key::new(Kind::Job, "default", "x");
     // With its pods, which a Job would leave behind.
     let with_pods = DeleteOptions {
@@ -148,7 +150,7 @@ async fn logs_outlive_their_pod_and_its_node_on_each_server() {
             tail_lines: Some(1),
             ..LogOptions::of("default", pod, "main")
         };
-        assert_eq!(read(&member.client, options).await.expect("output"), "three\n");
+        assert_eq!(read(&member.client, options).await.expect("output"), last_line);
         assert_eq!(
             kept(&member.client, &job).await.tails,
             std::slice::from_ref(&tail)

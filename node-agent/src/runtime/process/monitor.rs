@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::FutureExt;
 use rustix::io::Errno;
 use rustix::process::{
     Pid, Signal, WaitOptions, WaitStatus, kill_process_group, test_kill_process_group, waitpid,
@@ -39,6 +40,8 @@ const GROUP_END_MAX: Duration = Duration::from_secs(2);
 const ZOMBIES_FROM: Duration = Duration::from_millis(4);
 /// Bytes read from a pipe at once.
 const READ_BYTES: usize = 16 << 10;
+/// How often stdout is read while stderr waits: enough for a full pipe (pipe(7)), so that an error comes after the output before it.
+const STDOUT_READS_MAX: usize = (64 << 10) / READ_BYTES;
 
 /// One output stream of a container. It ends when all writers have closed it.
 struct Pipe {
@@ -103,6 +106,8 @@ impl Pipe {
 struct Pipes {
     stdout: Pipe,
     stderr: Pipe,
+    /// How often stdout was read since stderr has had something to read.
+    stdout_reads: usize,
 }
 
 impl Pipes {
@@ -110,6 +115,7 @@ impl Pipes {
         Ok(Self {
             stdout: Pipe::new(Some(stdout), Stream::Stdout)?,
             stderr: Pipe::new(stderr, Stream::Stderr)?,
+            stdout_reads: 0,
         })
     }
 
@@ -124,8 +130,14 @@ impl Pipes {
         consume_budget().await;
         tokio::select! {
             biased;
-            () = self.stdout.readable() => self.stdout.take(shared, output, clients),
-            () = self.stderr.readable() => self.stderr.take(shared, output, clients),
+            () = self.stdout.readable(), if self.stdout_reads < STDOUT_READS_MAX => {
+                self.stdout_reads += usize::from(self.stderr.readable().now_or_never().is_some());
+                self.stdout.take(shared, output, clients)
+            }
+            () = self.stderr.readable() => {
+                self.stdout_reads = 0;
+                self.stderr.take(shared, output, clients)
+            }
         }
     }
 

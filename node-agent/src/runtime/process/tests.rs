@@ -136,6 +136,18 @@ async fn a_container_ends_although_a_leftover_process_writes_without_a_pause() {
     assert_eq!(ended.exit_code, 3);
 }
 
+/// Each `head` writes more than a pipe holds, so it ends only if its stream is read. The first one waits until `yes` is under way.
+#[tokio::test]
+async fn a_stream_that_never_pauses_does_not_keep_the_other_one_from_being_read() {
+    for (flooded, other) in [(1, 2), (2, 1)] {
+        let mut rig = rig().await;
+        let script = format!(
+            "yes >&{flooded} & head -c 100000 /dev/zero >&{flooded}; head -c 200000 /dev/zero >&{other}; exit 3"
+        );
+        assert_eq!(rig.run(shell("p", &script)).await.exit_code, 3);
+    }
+}
+
 #[tokio::test]
 async fn the_whole_group_is_signalled_and_its_rest_ends_with_the_main_process() {
     let mut rig = rig().await;

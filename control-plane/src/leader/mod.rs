@@ -9,6 +9,7 @@ mod node_monitor;
 mod node_timeouts;
 mod pace;
 mod routine_events;
+mod silent_servers;
 
 use std::sync::Arc;
 

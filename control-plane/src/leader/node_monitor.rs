@@ -20,8 +20,8 @@ use super::execute_plan::execute;
 use super::join_wave::JoinWave;
 use super::node_timeouts::NodeTimeouts;
 use super::routine_events::RoutineEvents;
+use super::silent_servers::SilentServers;
 use crate::nodes::{Sessions, WorkControl, agent_patience, rejoin_time};
-use crate::raft::NodeId;
 use crate::replica::Replica;
 
 /// How often the leader checks. Limits how late a silent node is noticed.
@@ -67,8 +67,7 @@ struct NodeMonitor<'a> {
     liveness: Liveness,
     join_wave: JoinWave,
     work_control: WorkControl,
-    /// The servers that have answered this leader, and were not found silent since.
-    answering: BTreeSet<NodeId>,
+    silent_servers: SilentServers,
     /// Since when a majority has answered without interruption, as of the latest check; `None` if it did not.
     contact: Option<Instant>,
     /// The version up to which the recorded states match the known ones.
@@ -103,7 +102,7 @@ impl<'a> NodeMonitor<'a> {
             start: host.clock.instant(),
             join_wave: JoinWave::default(),
             work_control: sessions.right_of_way.control(),
-            answering: BTreeSet::new(),
+            silent_servers: SilentServers::new(timeouts),
             contact: None,
             swept: 0,
             observed: snapshot.version(),
@@ -156,12 +155,11 @@ impl<'a> NodeMonitor<'a> {
         if patience.is_zero() {
             return;
         }
-        // The last heartbeat through it came up to another third earlier.
-        let silence_max = self.timeouts.unreachable_after / 3;
         for member in self.replica.node().members().servers {
-            if member.heard.is_some_and(|ago| ago < silence_max) {
-                self.answering.insert(member.node_id);
-            } else if self.answering.remove(&member.node_id) {
+            if self
+                .silent_servers
+                .has_fallen_silent(member.node_id, member.heard)
+            {
                 tracing::info!(server = %member.server, ?patience, "a server is silent; every node gets the full grace");
                 self.liveness.restart_timeouts(self.now() + patience);
             }

@@ -140,8 +140,7 @@ impl NodeAgentsService {
 
     /// Waits until this server has applied this version of the state. False if that takes too long.
     async fn catch_up(&self, state_version: u64) -> bool {
-        let mut snapshots = self.replica.subscribe();
-        let caught_up = snapshots.wait_for(|snapshot| snapshot.version() >= state_version);
+        let caught_up = Freshness::NotOlderThan(state_version).snapshot(&self.replica);
         matches!(timeout(CATCH_UP_MAX, caught_up).await, Ok(Ok(_)))
     }
 

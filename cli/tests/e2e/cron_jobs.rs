@@ -61,13 +61,14 @@ fn it_fires_by_itself_and_shows_when() {
         "{}",
         cron_job["status"]
     );
-    let jobs = cluster.names("jobs");
-    assert!(
-        !jobs.is_empty() && jobs.iter().all(|name| name.starts_with("quick-")),
-        "{jobs:?}"
-    );
-    let job = cluster.get(&format!("job/{}", jobs[0]));
-    assert_eq!(job["metadata"]["ownerReferences"][0]["kind"], "CronJob");
+    // One request, because the older Job is deleted when the next one ends.
+    let jobs = cluster.get("jobs");
+    let jobs = jobs["items"].as_array().expect("a list");
+    assert!(!jobs.is_empty());
+    for metadata in jobs.iter().map(|job| &job["metadata"]) {
+        assert!(metadata["name"].as_str().expect("a name").starts_with("quick-"));
+        assert_eq!(metadata["ownerReferences"][0]["kind"], "CronJob");
+    }
     let table = cluster.ok("get cronjobs");
     for part in ["SCHEDULE", "NEXT", "@every 1s", "True", "LAST RESULT", "Complete"] {
         assert!(table.contains(part), "no {part:?} in:\n{table}");

@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use crate::cluster::Cluster;
 use crate::manifests::{job, pod, replica_set, seeing_processes, wait_for};
 use crate::program::spin;
 use crate::supervisor::{Node, SAY_PROCESS};
@@ -19,7 +20,9 @@ fn ready_since(node: &Node) -> Value {
 #[test]
 fn a_thousand_pods_run_on_one_node_and_outlive_its_agent() {
     const PODS: u32 = 1_000;
-    let mut node = Node::start("--max-pods 1100");
+    // A debug build on a busy machine may need more than the usual 3 s to restart with so many containers.
+    let cluster = Cluster::of_server_with("--not-ready-after 10s");
+    let mut node = Node::start_in(cluster, "--max-pods 1100");
     let mut many = replica_set("many", PODS);
     many["spec"]["template"]["spec"]["containers"][0]["command"] = json!(["sleep", "1000"]);
     node.cluster.apply(many);

@@ -6,6 +6,7 @@ use serde_json::json;
 
 use crate::cluster::Cluster;
 use crate::manifests::{WAIT, job};
+use crate::program::spin;
 
 #[test]
 fn successes_and_failures_are_counted_and_finished_pods_stay() {
@@ -147,6 +148,10 @@ fn what_pods_said_is_there_when_they_are_gone() {
     cluster.wait("job/told", "condition=Complete");
     let failed = cluster.name("pods --field-selector status.phase=Failed");
     cluster.ok(&format!("delete pod {failed}"));
+    // The node delivers the output of a pod only after it has reported its end.
+    spin("the server has the output of the deleted pod", || {
+        cluster.bosun(&format!("logs {failed}")).code == Some(0)
+    });
     let gone = cluster.bosun(&format!("logs {failed}"));
     assert_eq!(gone.stdout, "try\n");
     assert!(gone.stderr.contains("exit code 3"), "{}", gone.stderr);
@@ -162,7 +167,9 @@ fn what_pods_said_is_there_when_they_are_gone() {
     let found = cluster.ok("logs job/told --grep done --since=1h");
     assert_eq!(tries(found), ["done"]);
     cluster.ok("delete job told --cascade=foreground");
-    assert_eq!(tries(cluster.ok("logs job/told --all --tail=2")), ["try", "done"]);
+    spin("the server has the output of both pods", || {
+        tries(cluster.ok("logs job/told --all --tail=2")) == ["try", "done"]
+    });
     cluster
         .bosun("logs job/never --all")
         .refused(&["job.batch/never", "nothing is kept"]);

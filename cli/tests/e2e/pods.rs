@@ -134,8 +134,10 @@ fn output_is_read_during_and_after_the_run() {
     );
     cluster.apply(pod("talks", &script));
     let mut followed = cluster.begin("logs -f talks");
-    followed.until("one");
-    followed.until("two");
+    // The two streams have no order between them.
+    let mut first = [followed.until("o"), followed.until("o")];
+    first.sort_unstable();
+    assert_eq!(first.each_ref().map(|line| line.trim_end()), ["one", "two"]);
     let during = cluster.ok("logs talks");
     assert_eq!(during.lines().count(), 2, "{during}");
     std::fs::write(&go, "").expect("a file");

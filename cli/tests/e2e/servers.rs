@@ -108,10 +108,16 @@ impl Servers {
         });
     }
 
+    /// Waits for a leader, because a busy machine causes elections.
     fn leader(&self) -> &'static str {
-        let table = self.table();
-        let leads = |name: &&&str| table.get(**name).is_some_and(|row| row[3] == "leader");
-        self.addresses.keys().find(leads).copied().expect("one leads")
+        let mut leader = None;
+        self.until("one leads", || {
+            let table = self.table();
+            let leads = |name: &&&str| table.get(**name).is_some_and(|row| row[3] == "leader");
+            leader = self.addresses.keys().find(leads).copied();
+            leader.is_some()
+        });
+        leader.expect("it was awaited")
     }
 
     /// Waits until all that run answer with the same namespaces, these among them.

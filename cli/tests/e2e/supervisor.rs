@@ -18,10 +18,11 @@ pub(crate) struct Node {
 
 impl Node {
     pub(crate) fn start(options: &str) -> Self {
-        let mut node = Self {
-            agent: None,
-            cluster: Cluster::of_server_alone(),
-        };
+        Self::start_in(Cluster::of_server_alone(), options)
+    }
+
+    pub(crate) fn start_in(cluster: Cluster, options: &str) -> Self {
+        let mut node = Self { agent: None, cluster };
         node.start_agent(options);
         node
     }

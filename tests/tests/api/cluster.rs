@@ -12,15 +12,16 @@ use bosun_host::{Connection, Host, Listener, Network, Peer};
 use bosun_proto::core_v1::Node;
 use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::node::node_agents_client::NodeAgentsClient;
-use bosun_proto::node::{HeartbeatRequest, JoinRequest, SessionRequest};
+use bosun_proto::node::{HeartbeatRequest, JoinRequest, SessionEvent, SessionRequest};
 use bosun_proto::{Key, Kind};
 use http::{Method, StatusCode};
 use serde_json::json;
 use tempfile::TempDir;
 use tonic::transport::Channel;
+use tonic::{Status, Streaming};
 
 use crate::http::Http;
-use crate::server::{idle_pod, namespace, next, object, soon};
+use crate::server::{idle_pod, namespace, object, soon};
 
 /// Far longer than an election takes on a loaded machine.
 const PATIENCE: RetryTimeout = RetryTimeout(Duration::from_secs(40));
@@ -191,28 +192,33 @@ async fn what_one_server_has_acknowledged_every_other_one_shows() {
     cluster.stop().await;
 }
 
-/// Sends a heartbeat on a stream, and again if the leader was uncertain at that moment.
-async fn until_answered_on_stream(agent: &mut NodeAgentsClient<Channel>, heartbeat: &HeartbeatRequest) {
-    let mut answer = None;
-    while answer.is_none() {
-        let heartbeats = tokio_stream::once(heartbeat.clone());
-        let answers = agent.heartbeats(heartbeats).await.expect("a stream");
-        answer = answers.into_inner().message().await.ok().flatten();
-    }
+/// Joins, opens the stream of the session, and sends a heartbeat in each of the two ways.
+async fn attend(
+    agent: &mut NodeAgentsClient<Channel>,
+    join: &JoinRequest,
+) -> Result<(Streaming<SessionEvent>, HeartbeatRequest), Status> {
+    let session_id = agent.join(join.clone()).await?.into_inner().session_id;
+    let session = SessionRequest {
+        node_name: "n1".into(),
+        session_id: session_id.clone(),
+    };
+    let mut events = agent.session(session).await?.into_inner();
+    let ended = || Status::unavailable("the stream has ended");
+    assert!(events.message().await?.ok_or_else(ended)?.event.is_some());
+    let heartbeat = HeartbeatRequest {
+        node_name: "n1".into(),
+        session_id,
+        ..HeartbeatRequest::default()
+    };
+    agent.heartbeat(heartbeat.clone()).await?;
+    let answers = agent.heartbeats(tokio_stream::once(heartbeat.clone())).await?;
+    answers.into_inner().message().await?.ok_or_else(ended)?;
+    Ok((events, heartbeat))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_agent_is_served_through_any_server_and_its_session_ends_with_the_lead() {
     let mut cluster = Cluster::start().await;
-    let leader = cluster.leader().await;
-    let (_, follower) = cluster
-        .members
-        .iter()
-        .find(|(id, _)| **id != leader)
-        .expect("a follower");
-    let address = format!("http://{}", follower.server.address());
-    let channel = Channel::from_shared(address).expect("an address").connect_lazy();
-    let mut agent = NodeAgentsClient::new(channel);
     let node = Node {
         metadata: Some(ObjectMeta {
             name: "n1".into(),
@@ -225,28 +231,23 @@ async fn an_agent_is_served_through_any_server_and_its_session_ends_with_the_lea
         boot_id: "b".into(),
         proof: None,
     };
-    let joined = soon(agent.join(join.clone()))
-        .await
-        .expect("it joins")
-        .into_inner();
-    let session = SessionRequest {
-        node_name: "n1".into(),
-        session_id: joined.session_id.clone(),
+    // On a busy machine, an election may come in between.
+    let attending = async {
+        loop {
+            let leader = cluster.leader().await;
+            let mut members = cluster.members.iter();
+            let (_, follower) = members.find(|(id, _)| **id != leader).expect("a follower");
+            let address = format!("http://{}", follower.server.address());
+            let channel = Channel::from_shared(address).expect("an address").connect_lazy();
+            let mut agent = NodeAgentsClient::new(channel);
+            if let Ok((events, heartbeat)) = attend(&mut agent, &join).await
+                && cluster.leader().await == leader
+            {
+                return (leader, agent, events, heartbeat);
+            }
+        }
     };
-    let mut events = soon(agent.session(session))
-        .await
-        .expect("a session")
-        .into_inner();
-    assert!(next(&mut events).await.event.is_some());
-    let heartbeat = HeartbeatRequest {
-        node_name: "n1".into(),
-        session_id: joined.session_id,
-        ..HeartbeatRequest::default()
-    };
-    soon(agent.heartbeat(heartbeat.clone()))
-        .await
-        .expect("it is heard");
-    soon(until_answered_on_stream(&mut agent, &heartbeat)).await;
+    let (leader, mut agent, mut events, heartbeat) = soon(Box::pin(attending)).await;
     let member = cluster.members.remove(&leader).expect("a member");
     soon(member.server.stop()).await;
     while let Ok(Some(_)) = soon(events.message()).await {}

@@ -50,6 +50,8 @@ impl TestServer {
         let host = Host::system();
         let listen = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
         let mut config = Config::new(directory.path(), listen);
+        // The agents that tests play send heartbeats only when they are told to.
+        (config.nodes.not_ready_after, config.nodes.lost_after) = (DEADLINE, DEADLINE);
         configure(&mut config);
         let server = Server::start(config, host.clone()).await.expect("it starts");
         let address = server.address().to_string();

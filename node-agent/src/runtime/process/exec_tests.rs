@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::Instant;
 
-use super::testing::{Rig, gone, id, rig, shell};
+use super::testing::{LONG, Rig, gone, id, rig, rig_with_sleeper, shell};
 use crate::runtime::{
     ContainerSpec, Exec, ExecInput, ExecOutput, ExecRequest, Runtime, StreamRequest, TerminalSize,
 };
@@ -168,9 +168,8 @@ async fn a_command_ends_with_its_client_and_so_do_its_children() {
 
 #[tokio::test]
 async fn a_command_ends_with_its_container_also_when_that_is_fenced() {
-    let mut rig = rig().await;
-    rig.runtime()
-        .extend_lease(Instant::now() + Duration::from_secs(1));
+    let (mut rig, clock) = rig_with_sleeper().await;
+    rig.runtime().extend_lease(Instant::now() + LONG);
     rig.runtime().start(ContainerSpec {
         fenced: true,
         ..shell("p", "exec sleep 30")
@@ -181,7 +180,7 @@ async fn a_command_ends_with_its_container_also_when_that_is_fenced() {
         .await
         .unwrap();
     let child = first_number(&mut stream).await;
-    // The lease is not extended.
+    clock.suspend(LONG * 2);
     assert_eq!(rig.ended().await.exit_code, 137);
     assert!(gone(child), "nothing of a fenced pod outlives its lease");
     assert_eq!(stream.output.recv().await, Some(Ok(ExecOutput::Ended(137))));
@@ -253,7 +252,7 @@ async fn a_terminal_has_a_size_a_controlling_process_and_one_stream() {
                   while :; do sleep 0.01; done";
     let mut exec = rig.exec_with("p", script, on_terminal()).await.unwrap();
     assert_eq!(
-        until(&mut exec, "xterm").await.replace('\r', ""),
+        until(&mut exec, "xterm\r\n").await.replace('\r', ""),
         "24 80\nerr\nxterm\n"
     );
     let size = TerminalSize {

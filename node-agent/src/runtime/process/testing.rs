@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
-use bosun_host::Host;
+use bosun_host::{Clock, Host, WallTime};
 use bosun_host_testing::skipped;
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::sync::mpsc;
@@ -31,6 +33,45 @@ pub(crate) struct Rig {
 pub(crate) async fn rig() -> Rig {
     let directory = Arc::new(tempfile::tempdir().unwrap());
     rig_of(InProcess::new(Host::system(), directory), Lifetime::TheirOwn).await
+}
+
+/// A lease that no test outlasts.
+pub(crate) const LONG: Duration = Duration::from_secs(1000);
+
+/// A rig whose supervisor has a clock that the test can advance.
+pub(crate) async fn rig_with_sleeper() -> (Rig, Arc<Sleeper>) {
+    let clock = Arc::new(Sleeper::default());
+    let host = Host {
+        clock: Arc::clone(&clock) as Arc<dyn Clock>,
+        ..Host::system()
+    };
+    let directory = Arc::new(tempfile::tempdir().unwrap());
+    (
+        rig_of(InProcess::new(host, directory), Lifetime::TheirOwn).await,
+        clock,
+    )
+}
+
+/// The clock of a machine that can be suspended.
+#[derive(Default)]
+pub(crate) struct Sleeper {
+    suspended_seconds: AtomicU64,
+}
+
+impl Sleeper {
+    pub(crate) fn suspend(&self, time: Duration) {
+        self.suspended_seconds.fetch_add(time.as_secs(), Ordering::SeqCst);
+    }
+}
+
+impl Clock for Sleeper {
+    fn wall(&self) -> WallTime {
+        Host::system().clock.wall()
+    }
+
+    fn since_boot(&self) -> Duration {
+        Host::system().clock.since_boot() + Duration::from_secs(self.suspended_seconds.load(Ordering::SeqCst))
+    }
 }
 
 pub(crate) async fn rig_of(supervisor: InProcess, lifetime: Lifetime) -> Rig {

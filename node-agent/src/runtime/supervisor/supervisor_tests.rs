@@ -2,10 +2,9 @@
 #![expect(clippy::disallowed_methods, reason = "checks the real files")]
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use bosun_host::{Clock, Host, WallTime};
+use bosun_host::Host;
 use bosun_proto::supervisor::{Hello, Welcome};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -13,10 +12,8 @@ use tokio::time::Instant;
 use super::message_stream::MessageStream;
 use super::testing::InProcess;
 use super::{Lifetime, pid_path, socket_path};
-use crate::runtime::process::testing::{gone, id, rig, rig_of, shell};
+use crate::runtime::process::testing::{LONG, gone, id, rig, rig_of, rig_with_sleeper, shell};
 use crate::runtime::{ContainerSpec, LEASE_EXPIRED, RunState, Runtime, StopSignal};
-
-const LONG: Duration = Duration::from_secs(1000);
 
 fn fenced(spec: ContainerSpec) -> ContainerSpec {
     ContainerSpec { fenced: true, ..spec }
@@ -160,9 +157,8 @@ async fn a_fenced_container_without_a_lease_is_not_started() {
 
 #[tokio::test]
 async fn when_the_lease_expires_fenced_containers_are_killed_without_an_agent() {
-    let mut rig = rig().await;
-    rig.runtime()
-        .extend_lease(Instant::now() + Duration::from_secs(1));
+    let (mut rig, clock) = rig_with_sleeper().await;
+    rig.runtime().extend_lease(Instant::now() + LONG);
     rig.runtime()
         .start(fenced(shell("fenced", "sleep 30 & echo $! $$; wait")));
     rig.started().await;
@@ -171,6 +167,7 @@ async fn when_the_lease_expires_fenced_containers_are_killed_without_an_agent() 
     let line = rig.open("fenced", true).await.recv().await.unwrap().unwrap();
     let line = std::str::from_utf8(&line).unwrap().to_owned();
     rig.runtime = None;
+    clock.suspend(LONG * 2);
     for pid in line.split_whitespace() {
         while !gone(pid.parse().unwrap()) {
             tokio::time::sleep(Duration::from_millis(5)).await;
@@ -194,31 +191,13 @@ async fn when_the_lease_expires_fenced_containers_are_killed_without_an_agent() 
     assert!(matches!(&found[1].1, RunState::Running { .. }), "{found:?}");
 }
 
-/// A clock that the test advances, like that of a machine that was suspended.
-struct Sleeper(AtomicU64);
-
-impl Clock for Sleeper {
-    fn wall(&self) -> WallTime {
-        Host::system().clock.wall()
-    }
-
-    fn since_boot(&self) -> Duration {
-        Host::system().clock.since_boot() + Duration::from_secs(self.0.load(Ordering::SeqCst))
-    }
-}
-
 #[tokio::test]
 async fn a_lease_that_expired_during_a_suspension_is_not_revived() {
-    let clock = Arc::new(Sleeper(AtomicU64::new(0)));
-    let host = Host {
-        clock: Arc::clone(&clock) as Arc<dyn Clock>,
-        ..Host::system()
-    };
-    let mut rig = rig_of(InProcess::new(host, directory()), Lifetime::TheirOwn).await;
+    let (mut rig, clock) = rig_with_sleeper().await;
     rig.runtime().extend_lease(Instant::now() + LONG);
     rig.runtime().start(fenced(shell("p", "exec sleep 30")));
     rig.started().await;
-    clock.0.store(LONG.as_secs() * 2, Ordering::SeqCst);
+    clock.suspend(LONG * 2);
     rig.runtime().extend_lease(Instant::now() + LONG);
     assert_eq!(rig.ended().await.reason, LEASE_EXPIRED);
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use bosun_host::Host;
+use rustix::process::{Pid, Signal, kill_process};
 
 /// A running process; killed when dropped.
 pub(crate) struct Process(Child);
@@ -33,7 +34,12 @@ impl Process {
         self.0.stdin.take().zip(self.0.stdout.take())
     }
 
-    /// Ends it as a power failure would (SIGKILL), and waits until it is gone.
+    /// Stops it (SIGSTOP). Its connections stay open and nobody answers, as when its machine has lost power.
+    pub(crate) fn freeze(&self) -> anyhow::Result<()> {
+        kill_process(Pid::from_child(&self.0), Signal::STOP).context("cannot stop a process")
+    }
+
+    /// Ends it at once (SIGKILL), and waits until it is gone.
     pub(crate) fn kill(mut self) {
         self.end();
     }

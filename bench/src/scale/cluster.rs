@@ -40,6 +40,15 @@ const HEALTH_INTERVAL: Duration = Duration::from_secs(10);
 /// How long the servers may take to remove what a phase has left.
 const REMOVAL_MAX: Duration = Duration::from_mins(10);
 
+/// How a server fails.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Failure {
+    /// It is killed. The kernel closes its connections, so the other ends know at once.
+    Crash,
+    /// It is stopped. The other ends notice only that it does not answer.
+    Hang,
+}
+
 /// The running cluster; all of it ends when dropped.
 pub(super) struct ScaleCluster {
     /// How many nodes it had in the beginning.
@@ -114,30 +123,35 @@ impl ScaleCluster {
         Ok(())
     }
 
-    /// Kills a server, and starts it again `watched` after a leader has heard all agents. Returns how long it took until then, or until the
+    /// Lets a server fail, and starts it again `watched` after a leader has heard all agents. Returns how long it took until then, or until the
     /// last of them had a new session.
     pub(super) async fn replace_server(
         &mut self,
         server: usize,
+        failure: Failure,
         watched: Duration,
     ) -> anyhow::Result<Duration> {
         let clock = Host::system().clock;
-        let killed_at = clock.since_boot();
-        self.servers.kill_server(server);
+        let failed_at = clock.since_boot();
+        match failure {
+            Failure::Crash => self.servers.kill_server(server),
+            Failure::Hang => self.servers.process(server)?.freeze()?,
+        }
         let dead_nodes = match self.doomed {
             Some(_) => 0,
             None => self.nodes / DOOMED_PART,
         };
         // Any of them may have been connected to that server.
         self.sessions_expected += self.nodes - dead_nodes;
-        let heard = self.until_all_are_heard_after(killed_at).await;
+        let heard = self.until_all_are_heard_after(failed_at).await;
         let heard_at = clock.since_boot();
         sleep(watched).await;
         let back_at = heard_at.max(self.latest_session_begun());
         // Also if agents are missing: the next phases are measured with all servers.
+        self.servers.kill_server(server);
         self.servers.start_server(server)?;
         self.servers.whole().await?;
-        heard.map(|()| back_at.saturating_sub(killed_at))
+        heard.map(|()| back_at.saturating_sub(failed_at))
     }
 
     /// Waits until the agents have spread over all servers, after one of these was restarted. Their moves are no lost sessions.

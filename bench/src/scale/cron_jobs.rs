@@ -11,7 +11,7 @@ use bosun_proto::meta_v1::ObjectMeta;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
-use super::cluster::ScaleCluster;
+use super::cluster::{Failure, ScaleCluster};
 use super::objects::cron_job;
 use super::table::{Figure, Figures};
 
@@ -72,7 +72,9 @@ pub(super) async fn while_leaders_die(cluster: &mut ScaleCluster) -> anyhow::Res
     let deaths = async {
         for _ in 0..DEATHS {
             let leader = cluster.servers.leader().await?;
-            cluster.replace_server(leader, Duration::ZERO).await?;
+            cluster
+                .replace_server(leader, Failure::Crash, Duration::ZERO)
+                .await?;
         }
         anyhow::Ok(())
     };

@@ -6,7 +6,7 @@ use anyhow::Context;
 use bosun_client::Query;
 use bosun_proto::Kind;
 
-use super::cluster::{ScaleCluster, is_doomed};
+use super::cluster::{Failure, ScaleCluster, is_doomed};
 use super::large_jobs;
 use super::table::{Figure, Figures};
 use crate::lasting_pods::{self, FENCED, KEPT, run_on};
@@ -14,30 +14,36 @@ use crate::lasting_pods::{self, FENCED, KEPT, run_on};
 const NAMESPACE: &str = "dead-nodes";
 /// How long healthy nodes are watched after the death of the leader. A silent one is NotReady after 3 s and given up after 10 s.
 const WATCHED: Duration = Duration::from_secs(12);
-/// How long full load lasts before a server is killed.
+/// How long full load lasts before a server fails.
 const LOADED: Duration = Duration::from_secs(25);
 
 /// Kills the leader, and measures how long it takes until all agents have a session with the next one.
 pub(super) async fn leader(cluster: &mut ScaleCluster) -> anyhow::Result<Figures> {
-    let took = replace(cluster, 0).await?;
+    let took = replace(cluster, 0, Failure::Crash).await?;
     Ok(Figures::from([(Figure::LeaderDeath, format!("{took:.2?}"))]))
 }
 
-/// The same under full load, and then for another server.
-pub(super) async fn under_load(cluster: &mut ScaleCluster) -> anyhow::Result<Figures> {
-    large_jobs::begin_full_load(cluster, "busy-deaths").await?;
+/// Under full load, lets the leader fail, and then another server.
+pub(super) async fn under_load(cluster: &mut ScaleCluster, failure: Failure) -> anyhow::Result<Figures> {
+    let (namespace, figure) = match failure {
+        Failure::Crash => ("busy-deaths", Figure::BusyDeaths),
+        Failure::Hang => ("busy-hangs", Figure::BusyHangs),
+    };
+    large_jobs::begin_full_load(cluster, namespace).await?;
     cluster.run_for(LOADED).await;
-    let (leader, follower) = (replace(cluster, 0).await?, replace(cluster, 1).await?);
-    Ok(Figures::from([(
-        Figure::BusyDeaths,
-        format!("{leader:.2?}; {follower:.2?}"),
-    )]))
+    let leader = replace(cluster, 0, failure).await?;
+    let follower = replace(cluster, 1, failure).await?;
+    Ok(Figures::from([(figure, format!("{leader:.2?}; {follower:.2?}"))]))
 }
 
-/// Kills the server that comes so many places after the leader. Returns how long its agents needed to come back.
-async fn replace(cluster: &mut ScaleCluster, after_leader: usize) -> anyhow::Result<Duration> {
+/// Lets the server fail that comes so many places after the leader. Returns how long its agents needed to come back.
+async fn replace(
+    cluster: &mut ScaleCluster,
+    after_leader: usize,
+    failure: Failure,
+) -> anyhow::Result<Duration> {
     let server = (cluster.servers.leader().await? + after_leader) % cluster.servers.addresses.len();
-    let took = cluster.replace_server(server, WATCHED).await?;
+    let took = cluster.replace_server(server, failure, WATCHED).await?;
     cluster.until_agents_have_moved().await;
     Ok(took)
 }

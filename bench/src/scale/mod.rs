@@ -24,7 +24,7 @@ use clap::{Args, ValueEnum};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 
-use self::cluster::ScaleCluster;
+use self::cluster::{Failure, ScaleCluster};
 use self::health::Health;
 use self::leader_usage::LeaderUsage;
 use self::table::{Figure, Figures, Table};
@@ -80,6 +80,8 @@ enum Phase {
     LeaderDeath,
     /// Under full load, the leader is killed, and then another server. Needs three servers. Not measured by default
     BusyDeaths,
+    /// The same, but the servers hang, so that their connections stay open. Not measured by default
+    BusyHangs,
     /// A tenth of the nodes is killed, and stays dead
     NodeDeaths,
     /// A million pods if there are 5000 nodes, fewer in proportion. Not measured by default
@@ -214,7 +216,8 @@ async fn measure_phase(
         Phase::SinglePods => single_pods::measure(cluster).await,
         Phase::CronJobs => cron_jobs::due_together(cluster).await,
         Phase::LeaderDeath => deaths::leader(cluster).await,
-        Phase::BusyDeaths => deaths::under_load(cluster).await,
+        Phase::BusyDeaths => deaths::under_load(cluster, Failure::Crash).await,
+        Phase::BusyHangs => deaths::under_load(cluster, Failure::Hang).await,
         Phase::NodeDeaths => deaths::nodes(cluster).await,
         Phase::Million => large_jobs::million(cluster).await,
         Phase::HundredDeaths => cron_jobs::while_leaders_die(cluster).await,
@@ -229,7 +232,10 @@ impl Phase {
     }
 
     fn kills_leader(self) -> bool {
-        matches!(self, Self::LeaderDeath | Self::BusyDeaths | Self::HundredDeaths)
+        matches!(
+            self,
+            Self::LeaderDeath | Self::BusyDeaths | Self::BusyHangs | Self::HundredDeaths
+        )
     }
 }
 

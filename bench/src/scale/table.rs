@@ -10,6 +10,7 @@ pub(super) enum Figure {
     Start,
     LeaderDeath,
     BusyDeaths,
+    BusyHangs,
     NodeDeaths,
     Idle,
     FullLoad,
@@ -36,6 +37,10 @@ impl Figure {
             ),
             Self::BusyDeaths => (
                 "The same under full load: the leader; another server",
+                "no lease expires",
+            ),
+            Self::BusyHangs => (
+                "The same if they hang instead: the leader; another server",
                 "no lease expires",
             ),
             Self::NodeDeaths => (

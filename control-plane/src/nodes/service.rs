@@ -44,8 +44,8 @@ const HEARTBEATS_MISSED_MAX: u32 = 3;
 const BOOT_ID_BYTES_MAX: usize = 64;
 /// How long a call waits for this server to apply what another one has. Together with its turn, a little less than an agent waits.
 const CATCH_UP_MAX: Duration = Duration::from_secs(2);
-/// How long a report waits for the agents of other nodes to come back. Its own agent allows 10 s for the answer.
-const REPORT_HELD_MAX: Duration = Duration::from_secs(6);
+/// How long a report waits in all: longer than work is held back for the agents of other nodes, and less than its own agent allows.
+const REPORT_WAIT_MAX: Duration = Duration::from_secs(9);
 /// How long a report waits for a new leader to take its session over, and how often it looks. If it were refused at once, thousands of
 /// agents would repeat their reports until their next heartbeat.
 const TAKEOVER_WAIT_MAX: Duration = Duration::from_secs(3);
@@ -118,6 +118,19 @@ impl NodeAgentsService {
             return Ok(());
         }
         Err(session_over())
+    }
+
+    /// Waits until the leader has time for a report, and has everything that the report refers to.
+    async fn wait_until_readable(&self, report: &ReportRequest) -> Result<(), Status> {
+        self.sessions.right_of_way.yield_to_agents().await;
+        self.wait_for_takeover(report).await?;
+        // Otherwise the agent would be told to remove a pod that was just bound to its node.
+        if !self.catch_up(report.state_version).await {
+            return Err(Status::unavailable(
+                "the leader has not yet applied what the agent has got: try again",
+            ));
+        }
+        Ok(())
     }
 
     /// If a report belongs to a lasting session of an earlier leader, waits for the next heartbeat of that.
@@ -315,14 +328,10 @@ impl NodeAgents for NodeAgentsService {
 
     async fn report(&self, request: Request<ReportRequest>) -> Result<Response<ReportResponse>, Status> {
         let (agent_caller, request) = receive(request, &self.replica)?;
-        drop(timeout(REPORT_HELD_MAX, self.sessions.right_of_way.yield_to_agents()).await);
-        self.wait_for_takeover(&request).await?;
-        // Otherwise the agent would be told to remove a pod that was just bound to its node.
-        if !self.catch_up(request.state_version).await {
-            return Err(Status::unavailable(
-                "the leader has not yet applied what the agent has got: try again",
-            ));
-        }
+        let late = |_| Status::unavailable("the leader is busy with the agents of other nodes: try again");
+        timeout(REPORT_WAIT_MAX, self.wait_until_readable(&request))
+            .await
+            .map_err(late)??;
         let (node, session_id) = (request.node_name.clone(), request.session_id.clone());
         let check_session = || self.require_session(&node, &session_id);
         check_session()?;

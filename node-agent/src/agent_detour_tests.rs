@@ -118,3 +118,18 @@ async fn an_agent_of_a_large_cluster_connects_to_others_later_but_long_before_it
         assert!((after_ms..after_ms + 100).contains(&waited), "{waited}");
     }
 }
+
+/// After the death of a server, its agents begin their sessions while the other servers are late.
+#[tokio::test(start_paused = true)]
+async fn an_agent_is_patient_before_the_first_answer_in_its_next_session() {
+    let script = rig().await;
+    script.lock().unwrap().patience_ms = 2_000;
+    sleep(Duration::from_secs(5)).await;
+    script.lock().unwrap().sessions = 7;
+    script.lock().unwrap().delay = Duration::from_hours(1);
+    until(&script, |script| script.sessions == 8).await;
+    let joined = Instant::now();
+    until(&script, |script| script.connected.len() > 1).await;
+    let waited = joined.elapsed().as_millis();
+    assert!((3_400..3_600).contains(&waited), "{waited}");
+}

@@ -55,9 +55,11 @@ impl HeartbeatSender {
 
     /// Sends heartbeats as long as the agent runs.
     pub(crate) async fn run(self, mut sessions: Sessions) {
+        // Kept for the next session: after the death of a server, that begins while the others are late.
+        let mut extra = Duration::ZERO;
         while let Some(session) = next_session(&mut sessions).await {
             tokio::select! {
-                () = self.run_in_session(&session) => {}
+                () = self.run_in_session(&session, &mut extra) => {}
                 changed = sessions.changed() => if changed.is_err() {
                     // The agent is stopping, and there will be no other session.
                     return;
@@ -66,8 +68,8 @@ impl HeartbeatSender {
         }
     }
 
-    /// Runs until the caller drops it.
-    async fn run_in_session(&self, session: &ServerSession) {
+    /// Runs until the caller drops it. `extra` is what the leader of a large cluster adds to both times after which a server is late.
+    async fn run_in_session(&self, session: &ServerSession, extra: &mut Duration) {
         let mut interval = session.heartbeat_interval;
         // A new clone reports the latest value again, so that each server gets it.
         let mut measured = self.measured.clone();
@@ -77,8 +79,6 @@ impl HeartbeatSender {
             is_older: false,
         };
         let mut term = session.term;
-        // What the leader of a large cluster adds to both times after which a server is late.
-        let mut extra = Duration::ZERO;
         let mut accepted = Instant::now();
         // The latest response, which may be a refusal.
         let mut answered = accepted;
@@ -87,7 +87,7 @@ impl HeartbeatSender {
             let first = (session.heartbeat_interval * UNANSWERED_INTERVALS_MAX).max(UNANSWERED_MIN);
             // A longer interval gives the server no more time to answer: the node is not ready after the same silence.
             let patience = first + interval.saturating_sub(session.heartbeat_interval);
-            let late_at = (answered + patience).min(accepted + first + REFUSING_MAX) + extra;
+            let late_at = (answered + patience).min(accepted + first + REFUSING_MAX) + *extra;
             // By then no other server has done better either.
             let deadline = late_at.max(accepted + session.lease);
             let is_late = *session.is_late.borrow();
@@ -112,10 +112,10 @@ impl HeartbeatSender {
                         measured.mark_changed();
                     }
                     interval = milliseconds(answer.heartbeat_interval_ms).unwrap_or(interval);
-                    extra = milliseconds(answer.patience_ms)
+                    *extra = milliseconds(answer.patience_ms)
                         .unwrap_or_default()
                         .min(session.lease / 4);
-                    self.lease.postpone_questions(extra / 2);
+                    self.lease.postpone_questions(*extra / 2);
                     self.pass_on(session, sent_at, answer);
                 }
                 Ok(Err(status)) => {

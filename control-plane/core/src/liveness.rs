@@ -25,6 +25,13 @@ impl Default for HeartbeatTimeouts {
     }
 }
 
+impl HeartbeatTimeouts {
+    /// After this, a node still counts as reachable, but its heartbeat is overdue.
+    pub fn overdue_after(&self) -> Duration {
+        self.unreachable_after / 2
+    }
+}
+
 /// Whether a node sends heartbeats. It gets worse in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum NodeHealth {
@@ -150,7 +157,7 @@ impl Liveness {
     /// How many nodes still count as reachable, although they have been silent for half of the time that this allows, or were never
     /// heard by this leader.
     pub fn overdue(&self, at: Duration) -> usize {
-        let silence_max = self.timeouts.unreachable_after / 2;
+        let silence_max = self.timeouts.overdue_after();
         let reachable = self
             .nodes
             .values()

@@ -4,6 +4,7 @@
 mod default_roles;
 mod driver;
 mod execute_plan;
+mod grace_limit;
 mod join_wave;
 mod node_monitor;
 mod node_timeouts;

@@ -17,10 +17,11 @@ use futures::stream;
 use tokio::time::Instant;
 
 use super::execute_plan::execute;
+use super::grace_limit::GraceLimit;
 use super::join_wave::JoinWave;
 use super::node_timeouts::NodeTimeouts;
 use super::routine_events::RoutineEvents;
-use super::silent_servers::SilentServers;
+use super::silent_servers::{ServerContact, SilentServers};
 use crate::nodes::{Sessions, WorkControl, agent_patience, rejoin_time};
 use crate::replica::Replica;
 
@@ -65,6 +66,7 @@ struct NodeMonitor<'a> {
     timeouts: HeartbeatTimeouts,
     start: Instant,
     liveness: Liveness,
+    grace_limit: GraceLimit,
     join_wave: JoinWave,
     work_control: WorkControl,
     silent_servers: SilentServers,
@@ -100,6 +102,7 @@ impl<'a> NodeMonitor<'a> {
             routine_events,
             timeouts,
             start: host.clock.instant(),
+            grace_limit: GraceLimit::new(timeouts),
             join_wave: JoinWave::default(),
             work_control: sessions.right_of_way.control(),
             silent_servers: SilentServers::new(timeouts),
@@ -134,7 +137,7 @@ impl<'a> NodeMonitor<'a> {
     /// Reads the joins and heartbeats since the last check. While many agents join, all nodes get the full grace again.
     fn read_heartbeats(&mut self) {
         let now = self.now();
-        if self.join_wave.add(self.sessions.take_begun(), now) {
+        if self.join_wave.add(self.sessions.take_begun(), now) && self.grace_limit.allows_restart(now) {
             self.liveness.restart_timeouts(now);
         }
         let newly_heard = self.sessions.newly_heard();
@@ -155,12 +158,24 @@ impl<'a> NodeMonitor<'a> {
         if patience.is_zero() {
             return;
         }
+        let heard_within = |time| {
+            let now = self.host.clock.instant();
+            self.sessions
+                .agents_by_server(now.checked_sub(time).unwrap_or(now))
+        };
+        let ready = heard_within(self.timeouts.unreachable_after);
+        let punctual = heard_within(self.timeouts.overdue_after());
         for member in self.replica.node().members().servers {
-            if self
-                .silent_servers
-                .has_fallen_silent(member.node_id, member.heard)
+            let [agents, punctual] = [&ready, &punctual].map(|agents| agents.of(member.node_id));
+            let contact = ServerContact {
+                heard: member.heard,
+                agents,
+                overdue: agents.saturating_sub(punctual),
+            };
+            if self.silent_servers.has_fallen_silent(member.node_id, contact)
+                && self.grace_limit.allows_restart(self.now())
             {
-                tracing::info!(server = %member.server, ?patience, "a server is silent; every node gets the full grace");
+                tracing::info!(server = %member.server, ?contact, "a server is silent; every node gets the full grace");
                 self.liveness.restart_timeouts(self.now() + patience);
             }
         }

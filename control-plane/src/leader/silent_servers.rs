@@ -1,6 +1,6 @@
-//! Notices when another server falls silent. Pure.
+//! Notices when a server falls silent, or stops passing on the heartbeats of its agents. Pure.
 //!
-//! Its agents are silent, too, until they have found another one.
+//! These agents are silent, too, until they have found another server.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -9,11 +9,25 @@ use bosun_core::liveness::HeartbeatTimeouts;
 
 use crate::raft::NodeId;
 
+/// If fewer agents of a server are overdue, it is more likely that their nodes have died.
+const OVERDUE_MIN: usize = 50;
+
 /// The servers that have answered this leader, and were not found silent since.
 #[derive(Debug)]
 pub(super) struct SilentServers {
     silence_max: Duration,
     answering: BTreeSet<NodeId>,
+}
+
+/// What the leader has heard of one server.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ServerContact {
+    /// How long ago it has answered a call of raft, if ever. Raft has its own threads, so it may answer while all else stands still.
+    pub(super) heard: Option<Duration>,
+    /// How many agents of Ready nodes are connected to it.
+    pub(super) agents: usize,
+    /// How many of these are overdue.
+    pub(super) overdue: usize,
 }
 
 impl SilentServers {
@@ -25,9 +39,11 @@ impl SilentServers {
         }
     }
 
-    /// Notes how long ago a server has answered, if ever. True once for each silence, so that a dead server does not protect dead nodes.
-    pub(super) fn has_fallen_silent(&mut self, server: NodeId, heard: Option<Duration>) -> bool {
-        if heard.is_some_and(|ago| ago < self.silence_max) {
+    /// True once for each silence, so that a dead server does not protect dead nodes.
+    pub(super) fn has_fallen_silent(&mut self, server: NodeId, contact: ServerContact) -> bool {
+        let answers_raft = contact.heard.is_some_and(|ago| ago < self.silence_max);
+        let passes_heartbeats = contact.overdue < OVERDUE_MIN || 2 * contact.overdue <= contact.agents;
+        if answers_raft && passes_heartbeats {
             self.answering.insert(server);
             return false;
         }
@@ -42,18 +58,29 @@ mod tests {
     #[test]
     fn each_silence_of_a_server_that_has_answered_counts_once() {
         let mut servers = SilentServers::new(HeartbeatTimeouts::default());
-        for (server, heard_ms, expected) in [
+        for (server, heard_ms, agents, overdue, expected) in [
             // The leader before this one.
-            (1, None, false),
-            (2, Some(999), false),
-            (2, Some(1_000), true),
-            (2, Some(1_100), false),
-            (2, Some(0), false),
-            (1, None, false),
-            (2, Some(5_000), true),
+            (1, None, 0, 0, false),
+            (2, Some(999), 200, 0, false),
+            (2, Some(1_000), 200, 0, true),
+            (2, Some(1_100), 200, 200, false),
+            (2, Some(0), 200, 100, false),
+            (1, None, 0, 0, false),
+            (2, Some(0), 200, 101, true),
+            (2, Some(0), 200, 200, false),
+            (2, Some(0), 49, 49, false),
+            (2, Some(0), 50, 50, true),
         ] {
-            let has_fallen = servers.has_fallen_silent(server, heard_ms.map(Duration::from_millis));
-            assert_eq!(has_fallen, expected, "server {server}, {heard_ms:?}");
+            let contact = ServerContact {
+                heard: heard_ms.map(Duration::from_millis),
+                agents,
+                overdue,
+            };
+            assert_eq!(
+                servers.has_fallen_silent(server, contact),
+                expected,
+                "{server}: {contact:?}"
+            );
         }
     }
 }

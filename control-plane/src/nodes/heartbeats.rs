@@ -36,6 +36,9 @@ use crate::replica::Replica;
 
 /// No agent is asked to move to a server that has not answered the leader for this long.
 const SERVER_SILENCE_MAX: Duration = Duration::from_millis(500);
+/// No agent is asked to move while the leader does not know the server of more agents than this. A server of an older release seems to have
+/// none, and would get nearly all.
+const UNKNOWN_AGENTS_MAX: usize = 100;
 
 /// Answers the heartbeats that come to one server.
 pub(crate) struct Heartbeats {
@@ -196,6 +199,9 @@ impl Heartbeats {
         let agents = self
             .sessions
             .agents_by_server(now.checked_sub(self.times.not_ready_after).unwrap_or(now));
+        if agents.of_unknown_servers() > UNKNOWN_AGENTS_MAX {
+            return Vec::new();
+        }
         let members = self.replica.node().members();
         let answering = members
             .voters()
@@ -203,7 +209,7 @@ impl Heartbeats {
         let loads = answering.map(|member| ServerLoad {
             id: member.node_id,
             address: member.server.address.clone(),
-            agents: agents.get(&member.node_id).copied().unwrap_or(0),
+            agents: agents.of(member.node_id),
         });
         loads.collect()
     }

@@ -42,3 +42,5 @@ pub(crate) use rendezvous::Rendezvous;
 pub(crate) use right_of_way::{RightOfWay, WorkControl};
 pub(crate) use service::NodeAgentsService;
 pub(crate) use sessions::Sessions;
+#[cfg(test)]
+pub(crate) use spreading::MOVES_PER_ROUND;

@@ -72,6 +72,20 @@ pub(super) struct ReceivedHeartbeat {
     pub(super) origin: Option<SessionOrigin>,
 }
 
+/// How many agents are connected to each server.
+pub(crate) struct AgentCounts(BTreeMap<Option<NodeId>, usize>);
+
+impl AgentCounts {
+    pub(crate) fn of(&self, server: NodeId) -> usize {
+        self.0.get(&Some(server)).copied().unwrap_or(0)
+    }
+
+    /// Those whose server the leader does not know: one of the two is of an older release, or the agent has just joined.
+    pub(super) fn of_unknown_servers(&self) -> usize {
+        self.0.get(&None).copied().unwrap_or(0)
+    }
+}
+
 impl Sessions {
     /// Whether the node has a session of another agent than the one with `boot_id`, with a heartbeat after `since`.
     pub(super) fn has_heard_another(&self, node: &str, boot_id: &str, since: Instant) -> bool {
@@ -238,19 +252,17 @@ impl Sessions {
     }
 
     /// How many agents with a heartbeat after `since` are connected to each server.
-    pub(super) fn agents_by_server(&self, since: Instant) -> BTreeMap<NodeId, usize> {
+    pub(crate) fn agents_by_server(&self, since: Instant) -> AgentCounts {
         let mut agents = BTreeMap::new();
-        for session in self
-            .lock()
+        let table = self.lock();
+        for session in table
             .by_node
             .values()
             .filter(|session| session.last_heard > since)
         {
-            if let Some(server) = session.server {
-                *agents.entry(server).or_default() += 1;
-            }
+            *agents.entry(session.server).or_default() += 1;
         }
-        agents
+        AgentCounts(agents)
     }
 
     /// The id of the node's session, and its stream.

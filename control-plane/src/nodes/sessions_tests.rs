@@ -89,7 +89,9 @@ async fn heartbeats_that_came_together_are_recorded_for_current_sessions_and_tol
     assert!(sessions.newly_heard().is_empty());
     assert_eq!(sessions.usages().len(), 2);
     let agents = sessions.agents_by_server(now);
-    assert_eq!(agents, BTreeMap::from([(2, 2)]), "also without lasting streams");
+    assert_eq!(agents.of(2), 2, "also without lasting streams");
+    let agents = sessions.agents_by_server(now - Duration::from_millis(1));
+    assert_eq!((agents.of(2), agents.of_unknown_servers()), (2, 1));
 }
 
 #[tokio::test]

@@ -11,8 +11,8 @@ use crate::raft::NodeId;
 
 /// Agents move while one server has this many more than another. So in smaller clusters, they stay where their settings say.
 const DIFFERENCE_MAX: usize = 500;
-/// How many agents are asked to move in each [`ROUND`]. Each move costs a TLS handshake and a full set.
-const MOVES_MAX: u32 = 100;
+/// How many agents are asked to move in each [`ROUND`]. Each move costs a TLS handshake and a full set. Too few to count as a wave of joins.
+pub(crate) const MOVES_PER_ROUND: u32 = 24;
 const ROUND: Duration = Duration::from_secs(1);
 /// How long the difference must last first. Meanwhile the agents of a dead server come back, and one that was restarted catches up.
 const WAIT: Duration = Duration::from_secs(30);
@@ -78,7 +78,7 @@ fn plan(loads: &[ServerLoad]) -> Option<(NodeId, Moves)> {
     let emptiest = loads.iter().min_by_key(|load| load.agents)?;
     let moves = Moves {
         to: emptiest.address.clone(),
-        count: MOVES_MAX,
+        count: MOVES_PER_ROUND,
     };
     (fullest.agents > emptiest.agents + DIFFERENCE_MAX).then_some((fullest.id, moves))
 }
@@ -119,7 +119,7 @@ mod tests {
     fn agents_move_slowly_and_only_in_large_clusters() {
         assert_eq!(spread(vec![500, 0, 0]), (vec![500, 0, 0], 30));
         assert_eq!(spread(vec![5_000]), (vec![5_000], 30));
-        assert_eq!(spread(vec![5_000, 0, 0]), (vec![2_000, 1_500, 1_500], 60));
-        assert_eq!(spread(vec![0, 2_500, 2_500]), (vec![1_400, 1_800, 1_800], 44));
+        assert_eq!(spread(vec![5_000, 0, 0]), (vec![1_976, 1_512, 1_512], 156));
+        assert_eq!(spread(vec![0, 2_500, 2_500]), (vec![1_344, 1_828, 1_828], 86));
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use rustix::net::sockopt;
-use tokio::net::{TcpListener, TcpStream, lookup_host};
+use tokio::net::{TcpListener, TcpSocket, TcpStream, lookup_host};
 
 use super::accepted_socket::AcceptedSocket;
 use super::socket_owner::OwnUser;
@@ -19,6 +19,9 @@ const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// The pause between two probes, and how many without an answer end the connection.
 const QUESTION_INTERVAL: Duration = Duration::from_secs(10);
 const QUESTIONS_MAX: u32 = 3;
+/// How many connections may wait to be accepted. Linux lowers it to `net.core.somaxconn`, 4,096 by default (listen(2)). It drops further
+/// attempts, and clients repeat those only after a second or more.
+const BACKLOG: u32 = 65_535;
 
 /// Real sockets. Nagle's algorithm is off: every message here waits for an answer.
 pub(crate) struct SystemNetwork;
@@ -38,7 +41,7 @@ impl Network for SystemNetwork {
         };
         // Each connection will hold a descriptor; the usual soft limit is 1024.
         raise_open_files_limit();
-        let listener = TcpListener::bind(address).await.map_err(name)?;
+        let listener = listen_on(address).map_err(name)?;
         let address = listener.local_addr()?;
         Ok(Box::new(SystemListener {
             listener,
@@ -90,6 +93,18 @@ impl Network for SystemNetwork {
     async fn connect_local(&self, path: &Path) -> io::Result<Box<dyn ByteStream>> {
         local_socket::connect(path).await
     }
+}
+
+/// Like [`TcpListener::bind`], whose backlog is only 128.
+fn listen_on(address: SocketAddr) -> io::Result<TcpListener> {
+    let socket = match address {
+        SocketAddr::V4(_) => TcpSocket::new_v4(),
+        SocketAddr::V6(_) => TcpSocket::new_v6(),
+    }?;
+    // Otherwise the connections of the program before would keep the port for a minute.
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.listen(BACKLOG)
 }
 
 fn connection(stream: TcpStream) -> io::Result<Connection> {
@@ -167,5 +182,27 @@ mod tests {
         let refusal = SystemNetwork.listen(address).await.err().unwrap();
         assert_eq!(refusal.kind(), io::ErrorKind::AddrInUse);
         assert!(refusal.to_string().contains(&address.to_string()), "{refusal}");
+    }
+
+    /// The agents of a dead server connect together. With a backlog of 128, Linux dropped most of their attempts, and those of other servers.
+    #[tokio::test]
+    async fn many_clients_can_connect_before_one_is_accepted() {
+        let allowed = std::fs::read_to_string("/proc/sys/net/core/somaxconn").unwrap();
+        let clients = allowed.trim().parse::<usize>().unwrap().min(400);
+        let listener = SystemNetwork
+            .listen("127.0.0.1:0".parse().unwrap())
+            .await
+            .unwrap();
+        let mut connected = Vec::new();
+        for number in 0..clients {
+            let connecting =
+                tokio::time::timeout(Duration::from_secs(10), TcpStream::connect(listener.address()));
+            connected.push(
+                connecting
+                    .await
+                    .unwrap_or_else(|_| panic!("client {number} waits"))
+                    .unwrap(),
+            );
+        }
     }
 }

@@ -121,7 +121,7 @@ impl Detour {
         clients.forget(late);
         let mut server = self.servers.after(Some(late));
         // Only for their timeouts, which grow while handshakes are slow.
-        let mut attempts = JoinAttempts::new(Duration::ZERO);
+        let mut attempts = JoinAttempts::new(Duration::ZERO).with_lease(self.session.lease);
         let mut accepted = 0;
         loop {
             self.tried = Some(server.clone());
@@ -190,7 +190,11 @@ impl Detour {
                 self.servers.learn(answer.servers_version, answer.servers);
                 Answer::Accepted
             }
-            Err(status) if ends_session(&status) => Answer::Over,
+            Err(status) if ends_session(&status) => {
+                // Only a leader knows that. While the agent joins, it need not connect to all servers to ask whether there is one.
+                self.lease.note_leader();
+                Answer::Over
+            }
             Err(status) => Answer::Failed(health_of_server(&status)),
         }
     }

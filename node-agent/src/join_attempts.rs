@@ -61,6 +61,14 @@ impl JoinAttempts {
         }
     }
 
+    /// The same for an agent with a lease of this duration. A longer one than the default leaves a busy server more time for the handshake.
+    pub(crate) fn with_lease(self, lease: Duration) -> Self {
+        Self {
+            connect_timeout: (lease / 4).clamp(CONNECT_TIMEOUT_FIRST, CONNECT_TIMEOUT_MAX),
+            ..self
+        }
+    }
+
     /// The first attempts of an agent that has found these pods. Without any, it has no lease to lose, and gives servers more time: all
     /// agents of a large cluster may be starting at once.
     pub(crate) fn at_start(pods: &Pods) -> Self {
@@ -192,5 +200,18 @@ mod tests {
         }
         let later = [0, u64::MAX].map(|random| attempts.next_pause(random).as_millis());
         assert_eq!(later, [500, 999]);
+    }
+
+    #[test]
+    fn a_long_lease_leaves_more_time_to_connect() {
+        let timeout = |lease| {
+            JoinAttempts::new(Duration::ZERO)
+                .with_lease(Duration::from_secs(lease))
+                .connect_timeout()
+        };
+        assert_eq!(
+            [1, 8, 16, 600].map(|lease| timeout(lease).as_secs()),
+            [2, 2, 4, 16]
+        );
     }
 }

@@ -65,7 +65,7 @@ impl SessionClient {
         let mut clients = ServerClients::new(&self.host);
         let mut server = self.servers.after(None);
         let mut number = 0;
-        let mut detour = None;
+        let (mut detour, mut lease_duration) = (None, LEASE_DEFAULT);
         loop {
             number += 1;
             let servers = self.servers.addresses();
@@ -75,6 +75,7 @@ impl SessionClient {
             let joined = Box::pin(joining).await;
             let attempt = match joined {
                 Ok(session) => {
+                    lease_duration = session.lease;
                     let (lease, servers) = (Arc::clone(&self.lease), Arc::clone(&self.servers));
                     let detour = detour.insert(Detour::new(self.node_name(), &session, lease, servers));
                     self.attend(session, &attempts, detour, &mut clients).await
@@ -90,7 +91,7 @@ impl SessionClient {
                     rejoin_within,
                     ..
                 } => {
-                    attempts = JoinAttempts::new(rejoin_within);
+                    attempts = JoinAttempts::new(rejoin_within).with_lease(lease_duration);
                     (health, next)
                 }
                 Attempt::Moved(emptier) => {

@@ -104,7 +104,7 @@ impl<'a> NodeMonitor<'a> {
             start: host.clock.instant(),
             grace_limit: GraceLimit::new(timeouts),
             join_wave: JoinWave::default(),
-            work_control: sessions.right_of_way.control(),
+            work_control: sessions.right_of_way.control(settings.lease),
             silent_servers: SilentServers::new(timeouts),
             contact: None,
             swept: 0,

@@ -11,8 +11,6 @@ use tokio::task::yield_now;
 
 /// A few overdue nodes are dead ones. Their agents would be back soon enough on any server.
 const OVERDUE_MIN: usize = 50;
-/// How long work is held back without a break: as long as a lease lasts by default.
-const HELD_MAX: Duration = Duration::from_secs(8);
 /// Work goes on for this many times as long as it was held back, so that nodes that come and go do not stop the cluster.
 const FREE_PER_HELD: u32 = 3;
 /// How many of those that have waited go on at once. All of them together would hold up heartbeats.
@@ -46,11 +44,12 @@ impl RightOfWay {
         yield_now().await;
     }
 
-    /// For the leader. Work goes on when that is dropped.
-    pub(crate) fn control(&self) -> WorkControl {
+    /// For the leader. Work goes on when that is dropped. It is held back for as long as a lease lasts, because agents may need that long.
+    pub(crate) fn control(&self, lease: Duration) -> WorkControl {
         WorkControl {
             is_work_held: self.is_work_held.clone(),
-            credit: HELD_MAX,
+            held_max: lease,
+            credit: lease,
             updated_at: Duration::ZERO,
         }
     }
@@ -59,6 +58,8 @@ impl RightOfWay {
 /// Decides when work is held back.
 pub(crate) struct WorkControl {
     is_work_held: watch::Sender<bool>,
+    /// For how long it may be without a break.
+    held_max: Duration,
     /// For how much longer it may be.
     credit: Duration,
     updated_at: Duration,
@@ -73,10 +74,14 @@ impl WorkControl {
         self.credit = if was_held {
             self.credit.saturating_sub(passed)
         } else {
-            (self.credit + passed / FREE_PER_HELD).min(HELD_MAX)
+            (self.credit + passed / FREE_PER_HELD).min(self.held_max)
         };
         // Not for a moment only, which would help nobody.
-        let credit_min = if was_held { Duration::ZERO } else { HELD_MAX / 8 };
+        let credit_min = if was_held {
+            Duration::ZERO
+        } else {
+            self.held_max / 8
+        };
         let is_held = overdue >= OVERDUE_MIN && self.credit > credit_min;
         if is_held != was_held {
             tracing::info!(overdue, is_held, "work waits while many heartbeats are overdue");
@@ -105,7 +110,10 @@ mod tests {
             right_of_way.yield_to_agents().await;
             start.elapsed()
         };
-        let (mut control, second) = (right_of_way.control(), Duration::from_secs(1));
+        let (mut control, second) = (
+            right_of_way.control(Duration::from_secs(8)),
+            Duration::from_secs(1),
+        );
         control.update(OVERDUE_MIN - 1, Duration::ZERO);
         assert_eq!(waited().await, Duration::ZERO);
         control.update(OVERDUE_MIN, Duration::ZERO);
@@ -122,15 +130,15 @@ mod tests {
     #[test]
     fn nodes_that_are_always_overdue_leave_most_of_the_time_for_work() {
         let right_of_way = RightOfWay::default();
-        let mut control = right_of_way.control();
-        let held: Vec<bool> = (0..4_080)
+        let mut control = right_of_way.control(Duration::from_secs(16));
+        let held: Vec<bool> = (0..4_160)
             .map(|tenth| {
                 control.update(OVERDUE_MIN, Duration::from_millis(100) * tenth);
                 *right_of_way.is_work_held.borrow()
             })
             .collect();
-        assert_eq!(held.iter().position(|is_held| !is_held), Some(80));
-        let later = held[80..].iter().filter(|is_held| **is_held).count();
+        assert_eq!(held.iter().position(|is_held| !is_held), Some(160));
+        let later = held[160..].iter().filter(|is_held| **is_held).count();
         assert!((900..1_150).contains(&later), "{later} of 4,000");
     }
 }

@@ -44,7 +44,7 @@ const HEARTBEATS_MISSED_MAX: u32 = 3;
 const BOOT_ID_BYTES_MAX: usize = 64;
 /// How long a call waits for this server to apply what another one has. Together with its turn, a little less than an agent waits.
 const CATCH_UP_MAX: Duration = Duration::from_secs(2);
-/// How long a report waits in all: longer than work is held back for the agents of other nodes, and less than its own agent allows.
+/// How long a report waits in all: longer than work is held back by default, and less than its own agent allows.
 const REPORT_WAIT_MAX: Duration = Duration::from_secs(9);
 /// How long a report waits for a new leader to take its session over, and how often it looks. If it were refused at once, thousands of
 /// agents would repeat their reports until their next heartbeat.

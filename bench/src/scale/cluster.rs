@@ -24,7 +24,7 @@ const NODE: &str = "node-";
 /// The same for those that die together.
 const DOOMED: &str = "doomed-";
 /// One node in so many is of the latter.
-const DOOMED_PART: usize = 10;
+pub(super) const DOOMED_PART: usize = 10;
 /// An agent has one for its session. While there is no leader, it also asks each of three servers.
 const CONNECTIONS_PER_AGENT: u64 = 4;
 /// Files and connections that a process has besides those.
@@ -34,6 +34,8 @@ const NODES_MAX: Duration = Duration::from_mins(5);
 /// A leader asks agents to move to an emptier server by then, and goes on without a longer pause than this.
 const MOVES_BEGIN_WITHIN: Duration = Duration::from_secs(33);
 const MOVES_PAUSE_MAX: Duration = Duration::from_secs(3);
+/// More agents than this may time out when they all start at once, and end up so unevenly spread that the leader moves some.
+const EVEN_START_NODES_MAX: usize = 1_000;
 /// How often the health of the nodes is noted in a long phase. Agents that were starved for a moment do not excuse a node that is NotReady
 /// minutes later.
 const HEALTH_INTERVAL: Duration = Duration::from_secs(10);
@@ -79,7 +81,6 @@ impl ScaleCluster {
         servers: usize,
         protection: Protection,
     ) -> anyhow::Result<(Self, Duration)> {
-        ensure!(nodes >= DOOMED_PART, "give {DOOMED_PART} nodes or more");
         check_open_files(nodes)?;
         let servers = Servers::start_with(servers, protection, Priority::ServersLast).await?;
         let clients = (0..CONNECTIONS).map(|number| servers.client_from(number % servers.addresses.len()));
@@ -161,6 +162,14 @@ impl ScaleCluster {
         sleep(MOVES_BEGIN_WITHIN).await;
         while clock.since_boot() < self.latest_session_begun() + MOVES_PAUSE_MAX {
             sleep(REPORT_INTERVAL).await;
+        }
+    }
+
+    /// The same after the start. Sessions that were lost until now count.
+    pub(super) async fn until_start_has_settled(&mut self) {
+        if self.nodes > EVEN_START_NODES_MAX {
+            self.note_health().await;
+            self.until_agents_have_moved().await;
         }
     }
 

@@ -4,10 +4,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{bail, ensure};
-use bosun_client::Query;
+use bosun_client::{PatchKind, Query};
 use bosun_core::kinds::job::{self, JobOutcome};
-use bosun_proto::Kind;
 use bosun_proto::batch_v1::Job;
+use bosun_proto::{Key, Kind};
+use serde_json::json;
 
 use super::cluster::ScaleCluster;
 use super::leader_usage::LeaderUsage;
@@ -24,6 +25,12 @@ const AT_ONCE_PER_NODE: usize = 10;
 const SHORT: &str = "sleep 0.1";
 /// The command of pods at half load.
 const ONE_SECOND: &str = "sleep 1";
+/// The namespace of these pods.
+const HALF_LOAD: &str = "half-load";
+/// How often half load corrects the number of pods that run at once.
+const ADJUSTMENT_INTERVAL: Duration = Duration::from_secs(10);
+/// If a pod of one second exists for longer than this, the servers do not manage half load, and more pods at once would not help.
+const POD_SECONDS_MAX: usize = 10;
 /// The target for full load. Half load is half of this if full load was not measured.
 const PODS_PER_SECOND: usize = 3_000;
 /// A million with 5,000 nodes.
@@ -74,16 +81,43 @@ pub(super) async fn begin_full_load(
     submit_endless(cluster, namespace, at_once, SHORT).await
 }
 
-/// Runs half as many.
+/// Runs half as many. The figure is that of the second half of the time.
 pub(super) async fn half_load(cluster: &mut ScaleCluster, time: Duration) -> anyhow::Result<Figures> {
-    // So many end in each second.
-    let at_once = cluster.pods_per_second.unwrap_or(PODS_PER_SECOND) / 2;
-    submit_endless(cluster, "half-load", at_once, ONE_SECOND).await?;
-    let start = Instant::now();
-    cluster.run_for(time).await;
-    let pods = succeeded(&jobs(cluster, "half-load").await?)?;
-    let rate = per_second(pods, start.elapsed());
+    let wanted = cluster.pods_per_second.unwrap_or(PODS_PER_SECOND) / 2;
+    let mut at_once = wanted;
+    submit_endless(cluster, HALF_LOAD, at_once, ONE_SECOND).await?;
+    let mut counts = vec![(Instant::now(), 0)];
+    while counts[0].0.elapsed() < time {
+        cluster.run_for(ADJUSTMENT_INTERVAL).await;
+        let (before, succeeded_before) = counts[counts.len() - 1];
+        let succeeded = succeeded(&jobs(cluster, HALF_LOAD).await?)?;
+        counts.push((Instant::now(), succeeded));
+        at_once = adjusted(at_once, wanted, succeeded - succeeded_before, before.elapsed());
+        set_parallelism(cluster, HALF_LOAD, at_once).await?;
+    }
+    let ((middle, before), (end, after)) = (counts[(counts.len() - 1) / 2], counts[counts.len() - 1]);
+    let rate = per_second(after - before, end - middle);
     Ok(Figures::from([(Figure::HalfLoad, format!("{rate:.0} pods/s"))]))
+}
+
+/// How many pods have to run at once so that `wanted` end in a second, if `ended` have ended in this time with `at_once`. A pod exists for
+/// longer than its command runs, and the more so the busier the servers are.
+fn adjusted(at_once: usize, wanted: usize, ended: usize, time: Duration) -> usize {
+    let millis = usize::try_from(time.as_millis()).unwrap_or(usize::MAX);
+    let needed = (at_once * wanted).saturating_mul(millis) / (ended.max(1) * 1_000);
+    needed.min(2 * at_once).min(POD_SECONDS_MAX * wanted).max(JOBS)
+}
+
+async fn set_parallelism(cluster: &ScaleCluster, namespace: &str, at_once: usize) -> anyhow::Result<()> {
+    let patch = json!({"spec": {"parallelism": at_once.div_ceil(JOBS)}});
+    for number in 0..JOBS {
+        let key = Key::new(Kind::Job, namespace, &job_name(number));
+        cluster
+            .client()
+            .patch(&key, PatchKind::Merge, &patch, false)
+            .await?;
+    }
+    Ok(())
 }
 
 /// Runs a number of pods to their end, and watches the memory of the leader.
@@ -143,10 +177,14 @@ async fn submit_endless(
 
 async fn submit(cluster: &ScaleCluster, namespace: &str, pods: Pods) -> anyhow::Result<()> {
     for number in 0..JOBS {
-        let job = objects::job(namespace, &format!("large-{number}"), pods);
+        let job = objects::job(namespace, &job_name(number), pods);
         cluster.client().create(&job, false).await?;
     }
     Ok(())
+}
+
+fn job_name(number: usize) -> String {
+    format!("large-{number}")
 }
 
 async fn jobs(cluster: &ScaleCluster, namespace: &str) -> anyhow::Result<Vec<Arc<Job>>> {
@@ -158,4 +196,22 @@ async fn jobs(cluster: &ScaleCluster, namespace: &str) -> anyhow::Result<Vec<Arc
 fn succeeded(jobs: &[Arc<Job>]) -> anyhow::Result<usize> {
     let succeeded: i64 = jobs.iter().map(|job| i64::from(job::status(job).succeeded)).sum();
     Ok(usize::try_from(succeeded)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn half_load_runs_more_pods_at_once_if_too_few_have_ended() {
+        for (at_once, ended, expected) in [
+            (1_000, 10_000, 1_000),
+            (1_000, 8_000, 1_250),
+            (2_000, 12_500, 1_600),
+            (1_000, 0, 2_000),
+            (8_000, 5_000, 10_000),
+        ] {
+            assert_eq!(adjusted(at_once, 1_000, ended, Duration::from_secs(10)), expected);
+        }
+    }
 }

@@ -24,7 +24,7 @@ use clap::{Args, ValueEnum};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 
-use self::cluster::{Failure, ScaleCluster};
+use self::cluster::{DOOMED_PART, Failure, ScaleCluster};
 use self::health::Health;
 use self::leader_usage::LeaderUsage;
 use self::table::{Figure, Figures, Table};
@@ -123,6 +123,10 @@ async fn until_interrupted() -> anyhow::Result<()> {
 
 async fn measure_all(settings: &Settings) -> anyhow::Result<()> {
     ensure!(settings.servers % 2 == 1, "--servers: give 1, 3, 5 or 7");
+    ensure!(
+        settings.nodes.iter().all(|nodes| *nodes >= DOOMED_PART),
+        "--nodes: give {DOOMED_PART} or more"
+    );
     let sync = tokio::task::spawn_blocking(sync_time).await??;
     println!("the disk, append of 1 KiB and fdatasync: {sync}");
     let mut results = Results::default();
@@ -173,6 +177,7 @@ async fn measure_size(nodes: usize, settings: &Settings, results: &mut Results) 
         }
     };
     let mut figures = Figures::from([(Figure::Start, format!("{took:.1?}"))]);
+    cluster.until_start_has_settled().await;
     let mut health = cluster.take_health().await;
     println!("  start: {took:.1?}; {health}");
     for phase in &settings.phases {

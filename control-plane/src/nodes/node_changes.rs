@@ -14,7 +14,7 @@ use bosun_proto::{Key, Kind, Resource};
 use tokio::sync::{Notify, watch};
 
 use super::assignments::{AssignmentChange, assignment_change};
-use crate::replica::SharedValue;
+use crate::replica::{HistoryMark, SharedValue};
 
 /// The most changes of pods that wait for a session while its agent reads slowly. Beyond that, they are dropped and the
 /// session sends the full set again.
@@ -25,8 +25,8 @@ pub(crate) struct NodeChanges(Arc<Mutex<Subscriptions>>);
 
 impl NodeChanges {
     /// Starts the task that reads the history. It ends when the server stops.
-    pub(crate) fn start(snapshots: watch::Receiver<SharedValue<Snapshot>>) -> Self {
-        let subscriptions = Arc::new(Mutex::new(Subscriptions::new(snapshots.clone())));
+    pub(crate) fn start(snapshots: watch::Receiver<SharedValue<Snapshot>>, mark: HistoryMark) -> Self {
+        let subscriptions = Arc::new(Mutex::new(Subscriptions::new(snapshots.clone(), mark)));
         bosun_host::spawn(read_on(Arc::clone(&subscriptions), snapshots));
         Self(subscriptions)
     }
@@ -153,6 +153,8 @@ struct Subscriptions {
     snapshots: watch::Receiver<SharedValue<Snapshot>>,
     /// The changes up to this version are in the inboxes.
     reached: u64,
+    /// Says the same to the state machine. If that dropped later changes, all agents would get their full sets again.
+    mark: HistoryMark,
     latest_number: u64,
     inboxes: BTreeMap<u64, Inbox>,
     /// A node has two for a moment while a new session replaces the old one.
@@ -161,10 +163,11 @@ struct Subscriptions {
 }
 
 impl Subscriptions {
-    fn new(snapshots: watch::Receiver<SharedValue<Snapshot>>) -> Self {
+    fn new(snapshots: watch::Receiver<SharedValue<Snapshot>>, mark: HistoryMark) -> Self {
         Self {
             snapshots,
             reached: 0,
+            mark,
             latest_number: 0,
             inboxes: BTreeMap::new(),
             by_node: BTreeMap::new(),
@@ -180,6 +183,7 @@ impl Subscriptions {
         let unsent = Unsent::FullSet;
         self.inboxes.insert(number, Inbox { wake, unsent });
         self.by_node.entry(node.to_owned()).or_default().insert(number);
+        self.mark.set(Some(self.reached));
         number
     }
 
@@ -189,8 +193,10 @@ impl Subscriptions {
         let reached = mem::replace(&mut self.reached, snapshot.version());
         // No agent is connected to this server.
         if self.inboxes.is_empty() {
+            self.mark.set(None);
             return snapshot;
         }
+        self.mark.set(Some(self.reached));
         match snapshot.history().since(reached) {
             Ok(changes) => changes.for_each(|change| self.distribute(change)),
             Err(_too_old) => {

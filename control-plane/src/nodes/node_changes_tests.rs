@@ -20,18 +20,20 @@ struct World {
     machine: Machine,
     published: watch::Sender<SharedValue<Snapshot>>,
     changes: NodeChanges,
+    mark: HistoryMark,
     /// A session ends when its sender is dropped.
     requests: Vec<mpsc::Sender<Box<Event>>>,
 }
 
 impl World {
     fn new() -> Self {
-        let machine = Machine::default();
+        let (machine, mark) = (Machine::default(), HistoryMark::default());
         let (published, snapshots) = watch::channel(SharedValue::new(machine.snapshot()));
         let mut world = Self {
             machine,
             published,
-            changes: NodeChanges::start(snapshots),
+            changes: NodeChanges::start(snapshots, mark.clone()),
+            mark,
             requests: Vec::new(),
         };
         world.store(json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "default"}}));
@@ -268,6 +270,25 @@ async fn a_session_that_is_too_far_behind_sends_the_full_set_again() {
     assert_ne!(inbox.unsent, Unsent::FullSet);
     inbox.add(remove);
     assert_eq!(inbox.unsent, Unsent::FullSet);
+}
+
+/// A server that was catching up sent 1,684 agents their full sets again.
+#[tokio::test]
+async fn the_history_keeps_what_the_sessions_have_not_got_yet() {
+    let mut world = World::new();
+    let mut session = world.session("n");
+    assert_eq!(world.news(&mut session), "complete");
+    world.machine.keep_history_after(world.mark.get());
+    world.store(pod("a", "1", "n"));
+    for number in 0..10 {
+        let mut large = config_map("other");
+        large["data"] = json!({"text": number.to_string().repeat(1 << 20)});
+        world.store(large);
+    }
+    assert!(!world.news(&mut session).contains("full set"));
+    drop(session);
+    lock(&world.changes.0).catch_up();
+    assert_eq!(world.mark.get(), None);
 }
 
 #[tokio::test]

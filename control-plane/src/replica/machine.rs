@@ -7,7 +7,7 @@ use bosun_core::state::{Machine, Outcome, Snapshot, encode_snapshot};
 use bosun_proto::log::Entry;
 use tokio::sync::watch;
 
-use super::SharedValue;
+use super::{HistoryMark, SharedValue};
 use crate::raft::{SnapshotEncoder, StateMachine};
 
 /// Core's state machine, driven by raft.
@@ -15,6 +15,7 @@ pub(crate) struct ReplicatedState {
     machine: Machine,
     time_zones: TimeZones,
     published: watch::Sender<SharedValue<Snapshot>>,
+    pub(super) history_mark: HistoryMark,
 }
 
 impl ReplicatedState {
@@ -27,6 +28,7 @@ impl ReplicatedState {
             machine,
             time_zones,
             published,
+            history_mark: HistoryMark::default(),
         };
         (state, snapshots)
     }
@@ -36,6 +38,7 @@ impl StateMachine for ReplicatedState {
     type Outcome = Outcome;
 
     fn apply(&mut self, entry: Entry) -> io::Result<Vec<Outcome>> {
+        self.machine.keep_history_after(self.history_mark.get());
         self.machine.apply(entry).map_err(io::Error::other)
     }
 

@@ -4,6 +4,7 @@
 //! latest index and waits until it has applied that entry. Writes go through raft. Commands that arrive during a write
 //! to disk share the next one.
 
+mod history_mark;
 mod machine;
 mod outage;
 mod proposer;
@@ -17,6 +18,7 @@ use bosun_host::Host;
 use bosun_proto::Time;
 use tokio::sync::watch;
 
+pub(crate) use history_mark::HistoryMark;
 pub(crate) use machine::ReplicatedState;
 pub(crate) use outage::{Outage, Voter};
 use proposer::Proposer;
@@ -35,6 +37,7 @@ pub(crate) struct Replica {
     proposer: Proposer,
     reads: Reads,
     snapshots: watch::Receiver<SharedValue<Snapshot>>,
+    history_mark: HistoryMark,
     /// False while writes are refused.
     accepting: watch::Sender<bool>,
     outage: watch::Sender<Option<Outage>>,
@@ -45,6 +48,7 @@ impl Replica {
     /// Starts raft with the data in its directory.
     pub(crate) async fn start(settings: RaftSettings, host: &Host) -> Result<Self, StartError> {
         let (state, snapshots) = ReplicatedState::new(time_zones::newest(&*host.disk));
+        let history_mark = state.history_mark.clone();
         let node = RaftNode::start(settings, host.clone(), state).await?;
         let proposer = Proposer::start(node.clone(), snapshots.clone());
         let reads = Reads::start(node.clone());
@@ -53,6 +57,7 @@ impl Replica {
             proposer,
             reads,
             snapshots,
+            history_mark,
             accepting: watch::Sender::new(true),
             outage: watch::Sender::new(None),
             host: host.clone(),
@@ -79,6 +84,11 @@ impl Replica {
     /// The state that this server has applied.
     pub(crate) fn snapshot(&self) -> SharedValue<Snapshot> {
         self.snapshots.borrow().clone()
+    }
+
+    /// For the one reader whose changes are kept for longer.
+    pub(crate) fn history_mark(&self) -> HistoryMark {
+        self.history_mark.clone()
     }
 
     /// The state with everything that any server acknowledged before the call.

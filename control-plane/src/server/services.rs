@@ -110,7 +110,7 @@ pub(super) fn node_agents(
         heartbeats: Arc::new(Heartbeats::new(replica, sessions, &streams, host, times)),
         streams,
         join_queue: JoinQueue::new(),
-        node_changes: NodeChanges::start(replica.subscribe()),
+        node_changes: NodeChanges::start(replica.subscribe(), replica.history_mark()),
         log_relays: LogRelays::new(host.clone()),
         rendezvous: Rendezvous::new(host.clone()),
         pod_keys,

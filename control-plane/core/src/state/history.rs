@@ -10,6 +10,8 @@ pub(super) const HISTORY_CHANGES_MAX: usize = 50_000;
 /// and Jobs: 75 seconds at 50 changes a second, half a second at the highest load. A watch that falls behind has to
 /// list again.
 pub(super) const HISTORY_BYTES_MAX: usize = 24 << 20;
+/// The same while a reader still needs the oldest change, see [`History::keep_after`].
+const NEEDED_BYTES_MAX: usize = 8 * HISTORY_BYTES_MAX;
 /// How much more memory an object takes than its encoding: measured 7.0 for a finished pod of a Job, 6.6 for the Job, 4.6 for
 /// an Event, 7.6 for a Node.
 const MEMORY_PER_ENCODED: usize = 7;
@@ -98,6 +100,8 @@ pub struct History {
     /// Each with its [`Change::cost`], which takes a walk through the object to know.
     changes: Vector<(Change, usize)>,
     bytes: usize,
+    /// A reader has not got the changes after this version yet.
+    needed_after: Option<u64>,
 }
 
 impl History {
@@ -107,7 +111,24 @@ impl History {
             floor: version,
             changes: Vector::new(),
             bytes: 0,
+            needed_after: None,
         }
+    }
+
+    /// Allows more memory for the changes after this version. A server that catches up applies more changes than are usually kept
+    /// before its own readers have a turn.
+    pub(super) fn keep_after(&mut self, version: Option<u64>) {
+        self.needed_after = version;
+    }
+
+    fn is_too_long(&self) -> bool {
+        let is_oldest_needed = self.needed_after == Some(self.floor);
+        let bytes_max = if is_oldest_needed {
+            NEEDED_BYTES_MAX
+        } else {
+            HISTORY_BYTES_MAX
+        };
+        self.changes.len() > HISTORY_CHANGES_MAX || self.bytes > bytes_max
     }
 
     pub(super) fn push(&mut self, change: Change) {
@@ -119,7 +140,7 @@ impl History {
         let cost = change.cost();
         self.bytes += cost;
         self.changes.push_back((change, cost));
-        while self.changes.len() > HISTORY_CHANGES_MAX || self.bytes > HISTORY_BYTES_MAX {
+        while self.is_too_long() {
             let Some((oldest, cost)) = self.changes.pop_front() else {
                 break;
             };
@@ -177,20 +198,39 @@ mod tests {
         assert_eq!(after(6), Err(TooOld { asked: 6, oldest: 7 }));
     }
 
-    #[test]
-    fn the_window_is_bounded_in_memory_by_what_was_replaced() {
+    /// A change that costs 7 MiB.
+    fn replaced(version: u64) -> Change {
         let mut large = Namespace::default();
         large
             .metadata_mut()
             .annotations
             .insert("note".to_owned(), "x".repeat(1 << 20));
-        let large = Object::from(large);
-        let replaced = |version| Change {
-            version,
-            key: large.key(),
-            old: Some(large.clone()),
-            new: Some(large.clone()),
+        Change {
+            old: Some(large.into()),
+            ..change(version)
+        }
+    }
+
+    #[test]
+    fn changes_that_a_reader_needs_get_more_memory_but_not_any_amount() {
+        let mut history = History::starting_at(0);
+        let mut oldest_after = |needed_after, versions: std::ops::RangeInclusive<u64>| {
+            history.keep_after(needed_after);
+            versions.for_each(|version| history.push(replaced(version)));
+            history.floor
         };
+        assert_eq!(oldest_after(Some(2), 1..=20), 2);
+        assert_eq!(oldest_after(Some(10), 21..=21), 10);
+        assert_eq!(oldest_after(Some(10), 22..=37), 10);
+        assert_eq!(
+            oldest_after(Some(10), 38..=38),
+            35,
+            "the reader has to start again"
+        );
+    }
+
+    #[test]
+    fn the_window_is_bounded_in_memory_by_what_was_replaced() {
         let mut history = History::starting_at(0);
         for version in 1..=5 {
             history.push(replaced(version));

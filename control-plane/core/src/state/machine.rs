@@ -33,6 +33,11 @@ impl Machine {
         self.state.clone()
     }
 
+    /// Keeps the changes after this version for longer than others, because a reader still needs them. No outcome depends on that.
+    pub fn keep_history_after(&mut self, version: Option<u64>) {
+        self.state.history_mut().keep_after(version);
+    }
+
     /// Applies the commands of one entry in order. Deterministic, and never fails: the same entries give the same
     /// state and the same outcomes on every server.
     ///

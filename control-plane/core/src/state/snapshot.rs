@@ -83,6 +83,10 @@ impl Snapshot {
         &self.history
     }
 
+    pub(super) fn history_mut(&mut self) -> &mut History {
+        &mut self.history
+    }
+
     /// The result of a client's request, if it was carried out recently.
     pub fn done(&self, request_id: &RequestId) -> Option<&CompletedRequest> {
         self.requests.get(request_id).map(AsRef::as_ref)

@@ -8,12 +8,13 @@ use std::mem::take;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use bosun_host::Host;
+use bosun_host::{Host, Workers};
 use bosun_proto::node::relayed_heartbeats_client::RelayedHeartbeatsClient;
 use bosun_proto::node::{
     HeartbeatBundle, HeartbeatBundleResponse, HeartbeatRequest, HeartbeatResponse, RelayedHeartbeat,
     SessionOrigin,
 };
+use futures::FutureExt;
 use http::HeaderValue;
 use prost::Message as _;
 use tokio::sync::{oneshot, watch};
@@ -29,7 +30,7 @@ const BUNDLE_PAUSE: Duration = Duration::from_millis(20);
 /// A bundle of this size waits no longer. Some heartbeats have the usage of hundreds of containers, and the leader answers none of a bundle
 /// before it has all of it.
 const BUNDLE_BYTES_MAX: usize = 256 << 10;
-/// How long the leader may take to answer. An agent gives its session up at about that time, too.
+/// How long the leader may take to answer. Then the next heartbeats, on a new connection, still come before their nodes are not ready.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 
 /// Passes heartbeats on to the leader. Cheap to clone.
@@ -39,6 +40,7 @@ pub(crate) struct HeartbeatRelay {
     forwarder: Forwarder,
     /// The heartbeats that wait to be sent.
     waiting: Arc<Mutex<WaitingBundle>>,
+    workers: Arc<dyn Workers>,
 }
 
 #[derive(Default)]
@@ -75,6 +77,7 @@ impl HeartbeatRelay {
         Self {
             forwarder: Forwarder::new(node_id, leadership, &host),
             waiting: Arc::default(),
+            workers: host.workers,
         }
     }
 
@@ -117,14 +120,23 @@ impl HeartbeatRelay {
         drop(waiting);
         let relay = self.clone();
         if let Some(full) = full {
-            bosun_host::spawn(async move { relay.deliver(full).await });
+            self.spawn_urgently(async move { relay.deliver(full).await });
         } else if is_first {
-            bosun_host::spawn(async move {
+            self.spawn_urgently(async move {
                 sleep(BUNDLE_PAUSE).await;
                 let bundle = take(&mut *relay.lock());
                 relay.deliver(bundle).await;
             });
         }
+    }
+
+    /// The connection to the leader is served on the same threads. Behind the tasks of thousands of agents, each step of a bundle would
+    /// wait, and this server would take its own delay for that of the leader.
+    fn spawn_urgently(&self, task: impl Future<Output = ()> + Send + 'static) {
+        match self.workers.urgent() {
+            Some(urgent) => urgent.spawn(task.boxed()),
+            None => bosun_host::spawn(task),
+        };
     }
 
     async fn deliver(&self, waiting: WaitingBundle) {

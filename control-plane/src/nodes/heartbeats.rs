@@ -27,7 +27,7 @@ use super::lasting_streams::LastingStreams;
 use super::rejoining::agent_patience;
 use super::service::milliseconds;
 use super::sessions::{ReceivedHeartbeat, Sessions};
-use super::spreading::{Moves, ServerLoad, Spreading};
+use super::spreading::{Loads, Moves, ServerLoad, Spreading};
 use crate::api::caller::{Caller, caller_of};
 use crate::api::forward::{HeartbeatRelay, LeaderAnswer};
 use crate::api::registration::unknown_agent;
@@ -36,9 +36,6 @@ use crate::replica::Replica;
 
 /// No agent is asked to move to a server that has not answered the leader for this long.
 const SERVER_SILENCE_MAX: Duration = Duration::from_millis(500);
-/// No agent is asked to move while the leader does not know the server of more agents than this. A server of an older release seems to have
-/// none, and would get nearly all.
-const UNKNOWN_AGENTS_MAX: usize = 100;
 
 /// Answers the heartbeats that come to one server.
 pub(crate) struct Heartbeats {
@@ -191,17 +188,14 @@ impl Heartbeats {
     }
 
     /// The voters that answer, and their agents. None while the leader is overloaded, because moves can wait.
-    fn server_loads(&self) -> Vec<ServerLoad> {
+    fn server_loads(&self) -> Loads {
         if self.replica.is_overloaded() {
-            return Vec::new();
+            return Loads::default();
         }
         let now = self.clock.instant();
         let agents = self
             .sessions
             .agents_by_server(now.checked_sub(self.times.not_ready_after).unwrap_or(now));
-        if agents.of_unknown_servers() > UNKNOWN_AGENTS_MAX {
-            return Vec::new();
-        }
         let members = self.replica.node().members();
         let answering = members
             .voters()
@@ -211,7 +205,10 @@ impl Heartbeats {
             address: member.server.address.clone(),
             agents: agents.of(member.node_id),
         });
-        loads.collect()
+        Loads {
+            servers: loads.collect(),
+            unknown_agents: agents.of_unknown_servers(),
+        }
     }
 
     /// How often each agent sends a heartbeat from now on.

@@ -16,6 +16,17 @@ pub(crate) const MOVES_PER_ROUND: u32 = 24;
 const ROUND: Duration = Duration::from_secs(1);
 /// How long the difference must last first. Meanwhile the agents of a dead server come back, and one that was restarted catches up.
 const WAIT: Duration = Duration::from_secs(30);
+/// No agent is asked to move while the leader does not know the server of more agents than this. A server of an older release seems to have
+/// none, and would get nearly all.
+const UNKNOWN_AGENTS_MAX: usize = 100;
+
+/// Where the agents are.
+#[derive(Default)]
+pub(super) struct Loads {
+    pub(super) servers: Vec<ServerLoad>,
+    /// How many agents have a server that the leader does not know.
+    pub(super) unknown_agents: usize,
+}
 
 /// A server that answers the leader.
 pub(super) struct ServerLoad {
@@ -49,7 +60,7 @@ impl Spreading {
         server: NodeId,
         agents: usize,
         now: Instant,
-        loads: impl FnOnce() -> Vec<ServerLoad>,
+        loads: impl FnOnce() -> Loads,
     ) -> Moves {
         if self.round_ends_at.is_none_or(|end| end <= now) {
             // Otherwise another server has led meanwhile.
@@ -73,9 +84,12 @@ impl Spreading {
     }
 }
 
-fn plan(loads: &[ServerLoad]) -> Option<(NodeId, Moves)> {
-    let fullest = loads.iter().max_by_key(|load| load.agents)?;
-    let emptiest = loads.iter().min_by_key(|load| load.agents)?;
+fn plan(loads: &Loads) -> Option<(NodeId, Moves)> {
+    if loads.unknown_agents > UNKNOWN_AGENTS_MAX {
+        return None;
+    }
+    let fullest = loads.servers.iter().max_by_key(|load| load.agents)?;
+    let emptiest = loads.servers.iter().min_by_key(|load| load.agents)?;
     let moves = Moves {
         to: emptiest.address.clone(),
         count: MOVES_PER_ROUND,
@@ -88,7 +102,7 @@ mod tests {
     use super::*;
 
     /// The agents of each server when none moves any more, and how many seconds that takes.
-    fn spread(mut agents: Vec<usize>) -> (Vec<usize>, u32) {
+    fn spread(mut agents: Vec<usize>, unknown_agents: usize) -> (Vec<usize>, u32) {
         let (mut spreading, start) = (Spreading::default(), Instant::now());
         for second in 0.. {
             let before = agents.clone();
@@ -98,7 +112,10 @@ mod tests {
                     address: id.to_string(),
                     agents: *agents,
                 };
-                (0..).zip(&before).map(load).collect()
+                Loads {
+                    servers: (0..).zip(&before).map(load).collect(),
+                    unknown_agents,
+                }
             };
             // Ten bundles of each server.
             for (from, _) in (0..agents.len()).flat_map(|from| (0..10).map(move |bundle| (from, bundle))) {
@@ -117,9 +134,14 @@ mod tests {
 
     #[test]
     fn agents_move_slowly_and_only_in_large_clusters() {
-        assert_eq!(spread(vec![500, 0, 0]), (vec![500, 0, 0], 30));
-        assert_eq!(spread(vec![5_000]), (vec![5_000], 30));
-        assert_eq!(spread(vec![5_000, 0, 0]), (vec![1_976, 1_512, 1_512], 156));
-        assert_eq!(spread(vec![0, 2_500, 2_500]), (vec![1_344, 1_828, 1_828], 86));
+        assert_eq!(spread(vec![500, 0, 0], 0), (vec![500, 0, 0], 30));
+        assert_eq!(spread(vec![5_000], 0), (vec![5_000], 30));
+        assert_eq!(spread(vec![5_000, 0, 0], 0), (vec![1_976, 1_512, 1_512], 156));
+        assert_eq!(spread(vec![0, 2_500, 2_500], 0), (vec![1_344, 1_828, 1_828], 86));
+    }
+
+    #[test]
+    fn no_agent_moves_to_a_server_of_an_older_release() {
+        assert_eq!(spread(vec![1_700, 1_700, 0], 1_600).0, [1_700, 1_700, 0]);
     }
 }

@@ -15,6 +15,8 @@ const SERIES_MAX: Duration = Duration::from_secs(30);
 pub(super) struct GraceLimit {
     /// The pause before the next series: enough to give up a dead node.
     pause: Duration,
+    /// How much later than a restart the timeouts may begin, so that they still end within the pause.
+    delay_max: Duration,
     began: Option<Duration>,
     /// When a restart was last asked for.
     latest: Duration,
@@ -24,9 +26,15 @@ impl GraceLimit {
     pub(super) fn new(timeouts: HeartbeatTimeouts) -> Self {
         Self {
             pause: timeouts.lost_after.saturating_mul(3) / 2,
+            delay_max: timeouts.lost_after.saturating_mul(2) / 5,
             began: None,
             latest: Duration::ZERO,
         }
+    }
+
+    /// How much later than a restart the timeouts begin, if agents need this long to come back.
+    pub(super) fn limit_delay(&self, wanted: Duration) -> Duration {
+        wanted.min(self.delay_max)
     }
 
     /// Notes that there is a reason to restart the timeouts, and returns whether that is allowed.
@@ -42,6 +50,13 @@ impl GraceLimit {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_dead_node_is_given_up_within_the_pause_however_large_the_cluster_is() {
+        let timeouts = HeartbeatTimeouts::default();
+        let limit = GraceLimit::new(timeouts);
+        assert!(limit.limit_delay(Duration::MAX) + timeouts.lost_after < limit.pause);
+    }
 
     #[test]
     fn a_long_series_has_a_pause_in_which_dead_nodes_are_given_up() {

@@ -22,7 +22,7 @@ use super::join_wave::JoinWave;
 use super::node_timeouts::NodeTimeouts;
 use super::routine_events::RoutineEvents;
 use super::silent_servers::{ServerContact, SilentServers};
-use crate::nodes::{Sessions, WorkControl, agent_patience, rejoin_time};
+use crate::nodes::{Sessions, WorkControl, agent_patience, comeback_time};
 use crate::replica::Replica;
 
 /// How often the leader checks. Limits how late a silent node is noticed.
@@ -122,9 +122,9 @@ impl<'a> NodeMonitor<'a> {
     fn contact(&mut self, overslept: bool) -> Option<Instant> {
         let since = self.unbroken_since();
         if since.is_some() && (overslept || since != self.contact) {
-            let rejoin_time = rejoin_time(&self.replica.snapshot());
-            tracing::info!(overslept, ?rejoin_time, "every node gets the full grace");
-            self.liveness.restart_timeouts(self.now() + rejoin_time);
+            let comeback_time = comeback_time(&self.replica.snapshot());
+            tracing::info!(overslept, ?comeback_time, "every node gets the full grace");
+            self.liveness.restart_timeouts(self.now() + comeback_time);
         }
         self.contact = since;
         since
@@ -154,10 +154,11 @@ impl<'a> NodeMonitor<'a> {
 
     /// The agents of a large cluster are patient with their server. So all nodes get the full grace again when one falls silent.
     fn notice_silent_servers(&mut self) {
-        let patience = agent_patience(&self.replica.snapshot());
-        if patience.is_zero() {
+        let snapshot = self.replica.snapshot();
+        if agent_patience(&snapshot).is_zero() {
             return;
         }
+        let delay = self.grace_limit.limit_delay(comeback_time(&snapshot));
         let heard_within = |time| {
             let now = self.host.clock.instant();
             self.sessions
@@ -176,7 +177,7 @@ impl<'a> NodeMonitor<'a> {
                 && self.grace_limit.allows_restart(self.now())
             {
                 tracing::info!(server = %member.server, ?contact, "a server is silent; every node gets the full grace");
-                self.liveness.restart_timeouts(self.now() + patience);
+                self.liveness.restart_timeouts(self.now() + delay);
             }
         }
     }

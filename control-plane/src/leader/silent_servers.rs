@@ -7,10 +7,8 @@ use std::time::Duration;
 
 use bosun_core::liveness::HeartbeatTimeouts;
 
+use crate::nodes::OVERDUE_MIN;
 use crate::raft::NodeId;
-
-/// If fewer agents of a server are overdue, it is more likely that their nodes have died.
-const OVERDUE_MIN: usize = 50;
 
 /// The servers that have answered this leader, and were not found silent since.
 #[derive(Debug)]

@@ -37,9 +37,9 @@ pub(crate) use lasting_streams::LastingStreams;
 pub(crate) use log_relay::LogRelays;
 pub(crate) use node_changes::NodeChanges;
 pub(crate) use pod_tokens::PodKeys;
-pub(crate) use rejoining::{JoinQueue, agent_patience, rejoin_time};
+pub(crate) use rejoining::{JoinQueue, agent_patience, comeback_time};
 pub(crate) use rendezvous::Rendezvous;
-pub(crate) use right_of_way::{RightOfWay, WorkControl};
+pub(crate) use right_of_way::{OVERDUE_MIN, RightOfWay, WorkControl};
 pub(crate) use service::NodeAgentsService;
 pub(crate) use sessions::Sessions;
 #[cfg(test)]

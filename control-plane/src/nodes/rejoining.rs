@@ -28,7 +28,7 @@ const BEGINNING_TIME_MAX: Duration = Duration::from_secs(1);
 const JOIN_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// How long it takes until the agents of all nodes have asked to join again.
-pub(crate) fn rejoin_time(snapshot: &Snapshot) -> Duration {
+pub(super) fn rejoin_time(snapshot: &Snapshot) -> Duration {
     let nodes = u32::try_from(snapshot.count(Kind::Node)).unwrap_or(u32::MAX);
     Duration::from_secs(1) * nodes / REJOINS_PER_SECOND
 }
@@ -40,6 +40,11 @@ pub(crate) fn agent_patience(snapshot: &Snapshot) -> Duration {
         return Duration::ZERO;
     }
     rejoin_time(snapshot)
+}
+
+/// How much longer than in a small cluster the agents of a server that hangs are silent: first they are patient, and then they all join.
+pub(crate) fn comeback_time(snapshot: &Snapshot) -> Duration {
+    agent_patience(snapshot) + rejoin_time(snapshot)
 }
 
 /// Lets agents in as fast as the heartbeats of those before them arrive. So the rate follows from what servers and network manage.

@@ -10,7 +10,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::task::yield_now;
 
 /// A few overdue nodes are dead ones. Their agents would be back soon enough on any server.
-const OVERDUE_MIN: usize = 50;
+pub(crate) const OVERDUE_MIN: usize = 50;
 /// Work goes on for this many times as long as it was held back, so that nodes that come and go do not stop the cluster.
 const FREE_PER_HELD: u32 = 3;
 /// How many of those that have waited go on at once. All of them together would hold up heartbeats.

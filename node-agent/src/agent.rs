@@ -10,7 +10,6 @@ mod server_requests;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use bosun_host::{DataDirectory, Host, WallTime};
@@ -30,7 +29,7 @@ use crate::container_tasks::{ContainerTasks, TaskResult};
 use crate::heartbeat::HeartbeatSender;
 use crate::join_attempts::JoinAttempts;
 use crate::known_servers::KnownServers;
-use crate::leaderless::extend_without_leader;
+use crate::leaderless::LeaderQuestions;
 use crate::lease::{FencingState, Lease};
 use crate::log_requests::LOG_READERS_MAX;
 use crate::log_uploads::LogUploads;
@@ -47,6 +46,7 @@ use crate::report::{Acknowledged, Outbox, report};
 use crate::requeue::RequeueTimes;
 use crate::runtime::supervisor::SupervisedRuntime;
 use crate::runtime::{Cleanup, EVENTS_MAX, Runtime, RuntimeEvent, StopSignal};
+use crate::server_clients::ServerClients;
 use crate::server_user::host_for_servers;
 use crate::session::{ServerMessage, Sessions};
 use crate::session_client::SessionClient;
@@ -81,7 +81,9 @@ pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(
     let (inbox_sender, inbox) = mpsc::channel(INBOX_MAX);
     let (acknowledged_sender, acknowledged) = mpsc::channel(ACKNOWLEDGED_MAX);
     let (isolates_pods, runtime) = (runtime.isolates_pods().await, Arc::new(runtime));
-    let lease = shared_lease(&host, &runtime);
+    // The tasks are aborted when this function returns.
+    let mut tasks = JoinSet::new();
+    let lease = shared_lease(&mut tasks, &host, &runtime);
     let servers = KnownServers::new(config.servers.clone(), config.may_leave_machine());
     let outbox = Arc::new(Outbox::default());
     let session_client = SessionClient {
@@ -99,8 +101,6 @@ pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(
     let (container_tasks, task_results) =
         container_tasks(&host, directory.path(), &servers, &sessions, &runtime).await;
     let (log_uploads, uploading) = LogUploads::new(&host, directory.path(), &runtime, &sessions);
-    // The tasks are aborted when this function returns.
-    let mut tasks = JoinSet::new();
     let measured = meter(&mut tasks, host.clone(), Arc::clone(&runtime));
     let (shortages, watching) = pressure::watch(&host, directory.path(), &runtime, (&outbox, &sessions));
     let mut agent = Agent {
@@ -126,7 +126,9 @@ pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(
         session: 0,
     };
     let (name, attempts) = (config.node_name, JoinAttempts::at_start(&agent.pods));
-    extend_without_leader(&mut tasks, host.clone(), Arc::clone(&lease), servers.subscribe());
+    let clients = ServerClients::new(&host);
+    let questions = LeaderQuestions::new(&host, &servers, &sessions, &clients);
+    bosun_host::spawn_in(&mut tasks, questions.keep_extending(Arc::clone(&lease)));
     let heartbeats = HeartbeatSender::new(name.clone(), lease, servers, measured);
     bosun_host::spawn_in(&mut tasks, heartbeats.run(sessions.clone()));
     bosun_host::spawn_in(&mut tasks, watching);
@@ -134,7 +136,7 @@ pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(
     bosun_host::spawn_in(&mut tasks, report(name, outbox, sessions, acknowledged_sender));
     let main_loop = agent.run(inbox, &mut events, task_results, acknowledged, shortages);
     let result = tokio::select! {
-        refused = session_client.run(attempts) => refused.map_or(Ok(()), Err),
+        refused = session_client.run_as_task(attempts, clients) => refused.map_or(Ok(()), Err),
         () = main_loop => Ok(()),
         () = config.shutdown.cancelled() => Ok(()),
     };
@@ -202,7 +204,7 @@ struct Agent<R> {
     request_tasks: JoinSet<()>,
     lease: watch::Receiver<Option<Lease>>,
     /// Set while there are fenced pods.
-    is_lease_needed: Arc<AtomicBool>,
+    is_lease_needed: watch::Sender<bool>,
     fencing: FencingState,
     /// The number of the current session.
     session: u64,

@@ -133,3 +133,20 @@ async fn an_agent_is_patient_before_the_first_answer_in_its_next_session() {
     let waited = joined.elapsed().as_millis();
     assert!((3_400..3_600).contains(&waited), "{waited}");
 }
+
+/// When the servers were late, each of 5,000 agents opened four connections. That kept them late until the leases had expired.
+#[tokio::test(start_paused = true)]
+async fn an_agent_connects_to_all_servers_only_if_one_knows_no_leader() {
+    for (no_leader, connected) in [(None, vec![1, 2]), (Some(7), vec![1, 2, 3])] {
+        let script = rig().await;
+        script.lock().unwrap().patience_ms = 2_000;
+        sleep(Duration::from_secs(5)).await;
+        {
+            let mut script = script.lock().unwrap();
+            (script.others_forward, script.delay) = (true, Duration::from_hours(1));
+            script.no_leader.insert(1, no_leader);
+        }
+        sleep(Duration::from_millis(5_500)).await;
+        assert_eq!(script.lock().unwrap().connected, connected);
+    }
+}

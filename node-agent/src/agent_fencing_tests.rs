@@ -6,6 +6,7 @@ use std::pin::Pin;
 use std::sync::{Mutex, OnceLock};
 
 use async_trait::async_trait;
+use bosun_host::Clock;
 use bosun_host_testing::Pipes;
 use bosun_proto::api::DialogueInput;
 use bosun_proto::core_v1::Pod;
@@ -76,9 +77,24 @@ struct Script {
     asked: Vec<(Instant, String)>,
     /// Until when fenced containers may run.
     until: Option<Instant>,
+    /// For how long the node's machine was suspended.
+    suspended: Duration,
 }
 
 type Shared = Arc<Mutex<Script>>;
+
+/// The clock of the node.
+struct NodeClock(Arc<dyn Clock>, Shared);
+
+impl Clock for NodeClock {
+    fn wall(&self) -> WallTime {
+        self.0.wall()
+    }
+
+    fn boot_instant(&self) -> Instant {
+        self.instant() + self.1.lock().unwrap().suspended
+    }
+}
 
 #[derive(Clone)]
 struct Server {
@@ -337,6 +353,7 @@ async fn rig() -> Shared {
         told: BTreeMap::new(),
         asked: Vec::new(),
         until: None,
+        suspended: Duration::ZERO,
     }));
     let network = Pipes::default();
     for (id, address) in [(1, "one:1"), (2, "two:1"), (3, "three:1")] {
@@ -355,6 +372,7 @@ async fn rig() -> Shared {
     }
     let (mut host, _) = bosun_host_testing::host(1, WallTime::UNIX_EPOCH);
     host.network = Arc::new(network);
+    host.clock = Arc::new(NodeClock(host.clock, Arc::clone(&script)));
     let runtime = Instantly {
         script: Arc::clone(&script),
         events: OnceLock::new(),
@@ -508,6 +526,23 @@ async fn without_a_leader_a_majority_can_extend_the_lease() {
     assert!(
         after > Duration::from_millis(5_900) && after < Duration::from_millis(8_100),
         "{after:?}"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn fenced_pods_are_killed_soon_after_a_suspension_that_has_outlasted_the_lease() {
+    let script = rig().await;
+    {
+        let mut script = script.lock().unwrap();
+        (script.leads, script.suspended) = (false, Duration::from_secs(9));
+    }
+    let woken = Instant::now();
+    until(&script, |script| script.asked.len() > 2).await;
+    assert_eq!(asked(&script)[2], "kill fenced");
+    assert!(
+        woken.elapsed() < Duration::from_millis(260),
+        "{:?}",
+        woken.elapsed()
     );
 }
 

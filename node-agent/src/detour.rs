@@ -69,6 +69,11 @@ impl Detour {
         }
     }
 
+    /// How long a lease lasts in the session.
+    pub(crate) fn lease_duration(&self) -> Duration {
+        self.session.lease
+    }
+
     /// Tries other servers whenever that of the session is late, or the leader asks for it. Returns when the agent should leave for one.
     pub(crate) async fn find_better_server(&mut self, clients: &mut ServerClients) -> Attempt {
         let session = self.session.clone();
@@ -190,11 +195,7 @@ impl Detour {
                 self.servers.learn(answer.servers_version, answer.servers);
                 Answer::Accepted
             }
-            Err(status) if ends_session(&status) => {
-                // Only a leader knows that. While the agent joins, it need not connect to all servers to ask whether there is one.
-                self.lease.note_leader();
-                Answer::Over
-            }
+            Err(status) if ends_session(&status) => Answer::Over,
             Err(status) => Answer::Failed(health_of_server(&status)),
         }
     }

@@ -146,6 +146,9 @@ impl HeartbeatSender {
             session.end(SessionEnd::Over);
         }
         self.servers.learn(answer.servers_version, answer.servers);
+        if answer.patience_ms > 0 {
+            self.servers.choose_direction(&self.node_name);
+        }
         if !answer.emptier_server.is_empty() {
             session.emptier_server.send_replace(answer.emptier_server);
         }

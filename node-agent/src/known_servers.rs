@@ -1,6 +1,7 @@
 //! The servers that an agent knows, and to which of them it connects.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bosun_client::endpoint::{is_loopback, parse_addresses};
 use tokio::sync::watch;
@@ -22,6 +23,8 @@ pub(crate) struct KnownServers {
     /// Whether to connect to servers on other machines.
     may_leave_machine: bool,
     known: watch::Sender<ServerList>,
+    /// Whether the agent goes through the list backwards, see [`KnownServers::choose_direction`].
+    goes_backwards: AtomicBool,
 }
 
 impl KnownServers {
@@ -35,6 +38,7 @@ impl KnownServers {
             configured,
             may_leave_machine,
             known: watch::Sender::new(known),
+            goes_backwards: AtomicBool::new(false),
         })
     }
 
@@ -78,12 +82,23 @@ impl KnownServers {
         self.known.borrow().addresses.clone()
     }
 
+    /// For large clusters. Half of the agents go backwards, so that those of a dead server do not all connect to the same other one.
+    pub(crate) fn choose_direction(&self, node_name: &str) {
+        let parity = node_name.bytes().fold(0, |parity, byte| parity ^ (byte & 1));
+        self.goes_backwards.store(parity == 1, Ordering::Relaxed);
+    }
+
     /// The server that comes after this one, or the first one.
     pub(crate) fn after(&self, server: Option<&str>) -> String {
         let known = self.known.borrow();
         let mut addresses = known.addresses.iter();
         let position = addresses.position(|address| Some(address.as_str()) == server);
-        let next = position.map_or(0, |position| position + 1);
+        let step = if self.goes_backwards.load(Ordering::Relaxed) {
+            known.addresses.len() - 1
+        } else {
+            1
+        };
+        let next = position.map_or(0, |position| position + step);
         known.addresses[next % known.addresses.len()].clone()
     }
 }
@@ -91,6 +106,19 @@ impl KnownServers {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_agents_of_a_dead_server_go_to_both_of_its_neighbours() {
+        let next = |name: &str| {
+            let servers = KnownServers::new(["a:1", "b:1", "c:1"].map(str::to_owned).to_vec(), true);
+            servers.choose_direction(name);
+            servers.after(Some("a:1"))
+        };
+        let chosen: Vec<String> = (0..1_000).map(|number| next(&format!("node-{number}"))).collect();
+        for server in ["b:1", "c:1"] {
+            assert_eq!(chosen.iter().filter(|chosen| *chosen == server).count(), 500);
+        }
+    }
 
     #[test]
     fn an_agent_learns_only_addresses_that_lead_to_its_own_servers() {

@@ -1,29 +1,27 @@
 //! Extends the lease while the control plane has no leader, if a majority of the servers confirms that.
 //!
-//! Asks all servers in rounds, and decides which responses count together. docs/fencing.md explains why that is
+//! Asks the servers in rounds, and decides which responses count together. docs/fencing.md explains why that is
 //! safe.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use bosun_client::endpoint::channel;
 use bosun_host::Host;
 use bosun_proto::node::node_agents_client::NodeAgentsClient;
 use bosun_proto::node::{LeaderContactRequest, LeaderContactResponse};
+use futures::stream::{FuturesUnordered, StreamExt};
 use tokio::sync::watch;
-use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Channel;
 
-use crate::known_servers::ServerList;
-use crate::lease::{Lease, SharedLease};
+use crate::known_servers::{KnownServers, ServerList};
+use crate::lease::SharedLease;
+use crate::server_clients::{ClientsByAddress, ServerClients, dial};
+use crate::session::Sessions;
 
 /// How long one round takes. Later responses do not count.
 pub const ROUND_MAX: Duration = Duration::from_secs(1);
-/// Re-check the clock at least this often. Timers pause while the machine is suspended; leases do not.
-const SLEEP_MAX: Duration = Duration::from_secs(1);
 /// How long connections are kept after the last round. Thousands of agents would otherwise stay connected to all servers.
 const CONNECTIONS_IDLE_MAX: Duration = Duration::from_secs(10);
 
@@ -52,108 +50,132 @@ pub fn majority_knows_no_leader<'a>(answers: impl IntoIterator<Item = &'a Leader
     })
 }
 
-/// Starts the task that asks the servers whenever the lease gets old and there are fenced pods.
-pub(crate) fn extend_without_leader(
-    tasks: &mut JoinSet<()>,
+/// Asks the servers whether there is a leader.
+///
+/// Asks over the connections that the agent has anyway. In a large cluster, it opens others only after a server has said that it knows no
+/// leader. There, most leases get old because the servers are busy, and handshakes of all agents with all servers would keep them so.
+pub(crate) struct LeaderQuestions {
     host: Host,
-    lease: Arc<SharedLease>,
     servers: watch::Receiver<ServerList>,
-) {
-    bosun_host::spawn_in(tasks, keep_extending(host, lease, servers));
+    sessions: Sessions,
+    /// Those of detours and of attempts to join.
+    borrowed_clients: watch::Receiver<ClientsByAddress>,
+    own_clients: ClientsByAddress,
 }
 
-async fn keep_extending(host: Host, shared_lease: Arc<SharedLease>, servers: watch::Receiver<ServerList>) {
-    let mut lease = shared_lease.subscribe();
-    let is_needed = shared_lease.needed_flag();
-    let mut clients = BTreeMap::new();
-    let mut asked_at = Instant::now();
-    loop {
-        if asked_at.elapsed() > CONNECTIONS_IDLE_MAX {
-            clients.clear();
+impl LeaderQuestions {
+    pub(crate) fn new(
+        host: &Host,
+        servers: &KnownServers,
+        sessions: &Sessions,
+        clients: &ServerClients,
+    ) -> Self {
+        Self {
+            host: host.clone(),
+            servers: servers.subscribe(),
+            sessions: sessions.clone(),
+            borrowed_clients: clients.subscribe(),
+            own_clients: BTreeMap::new(),
         }
-        let running = lease
-            .borrow_and_update()
-            .filter(|lease| lease.is_valid_at(shared_lease.now()));
-        let wait = running.map(|lease: Lease| {
-            shared_lease
-                .extension_due_at(lease)
-                .saturating_duration_since(shared_lease.now())
-        });
-        match wait {
-            // There is no lease to extend.
-            None => {
-                if lease.changed().await.is_err() {
-                    return;
-                }
+    }
+
+    /// Asks whenever the lease gets old and there are fenced pods. Runs as long as the agent.
+    pub(crate) async fn keep_extending(mut self, shared_lease: Arc<SharedLease>) {
+        let mut lease = shared_lease.subscribe();
+        let mut is_needed = shared_lease.needed_flag().subscribe();
+        let mut asked_at = Instant::now();
+        loop {
+            if asked_at.elapsed() > CONNECTIONS_IDLE_MAX {
+                self.own_clients.clear();
             }
-            Some(wait) if !wait.is_zero() || !is_needed.load(Ordering::Relaxed) => {
-                let wait = if wait.is_zero() { SLEEP_MAX } else { wait };
-                tokio::select! {
-                    () = sleep(wait.min(SLEEP_MAX)) => {}
-                    changed = lease.changed() => if changed.is_err() { return },
-                }
-            }
-            Some(_) => {
-                asked_at = Instant::now();
-                let began = shared_lease.now();
-                let addresses = servers.borrow().addresses.clone();
-                if ask(&host, &addresses, &mut clients).await && shared_lease.now() - began <= ROUND_MAX {
-                    tracing::debug!(
-                        "a majority of the servers confirms that there is no leader; extended the lease"
-                    );
-                    shared_lease.extend_without_leader(began);
-                } else {
-                    let rest = ROUND_MAX.saturating_sub(shared_lease.now() - began);
-                    sleep(rest).await;
+            let now = shared_lease.now();
+            let valid = lease.borrow_and_update().filter(|lease| lease.is_valid_at(now));
+            let wait = valid.map(|lease| {
+                shared_lease
+                    .extension_due_at(lease)
+                    .saturating_duration_since(now)
+            });
+            // The waits for changes cannot fail, because `shared_lease` has the senders.
+            match wait {
+                None => drop(lease.changed().await),
+                Some(wait) if !wait.is_zero() => drop(timeout(wait, lease.changed()).await),
+                Some(_) if !*is_needed.borrow_and_update() => tokio::select! {
+                    _ = is_needed.changed() => {}
+                    _ = lease.changed() => {}
+                },
+                Some(_) => {
+                    asked_at = Instant::now();
+                    self.run_round(&shared_lease).await;
                 }
             }
         }
     }
-}
 
-/// Runs one round. Returns true as soon as a majority confirms that there is no leader.
-async fn ask(
-    host: &Host,
-    addresses: &[String],
-    clients: &mut BTreeMap<String, NodeAgentsClient<Channel>>,
-) -> bool {
-    clients.retain(|address, _| addresses.contains(address));
-    let mut calls = JoinSet::new();
-    for address in addresses {
-        if !clients.contains_key(address) {
-            match channel(Arc::clone(&host.network), std::slice::from_ref(address)) {
-                Ok(channel) => {
-                    clients.insert(address.clone(), NodeAgentsClient::new(channel));
-                }
-                Err(error) => {
-                    tracing::debug!(%address, %error, "cannot be asked");
-                    continue;
-                }
+    /// Extends the lease, or else returns when the next round may begin.
+    async fn run_round(&mut self, lease: &SharedLease) {
+        let began = lease.now();
+        let is_confirmed = timeout(ROUND_MAX, self.ask(lease)).await.unwrap_or(false);
+        if is_confirmed && lease.now() - began <= ROUND_MAX {
+            tracing::debug!("a majority of the servers confirms that there is no leader; extended the lease");
+            lease.extend_without_leader(began);
+        } else {
+            sleep(ROUND_MAX.saturating_sub(lease.now() - began)).await;
+        }
+    }
+
+    /// Returns true as soon as a majority confirms that there is no leader.
+    async fn ask(&mut self, lease: &SharedLease) -> bool {
+        let addresses = self.servers.borrow().addresses.clone();
+        self.own_clients.retain(|address, _| addresses.contains(address));
+        let (mut calls, mut unconnected) = (FuturesUnordered::new(), Vec::new());
+        for address in addresses {
+            match self.existing_client(&address) {
+                Some(client) => calls.push(ask_server(client)),
+                None if lease.is_patient() => unconnected.push(address),
+                None => calls.extend(self.connect(address).map(ask_server)),
             }
         }
-        let Some(mut client) = clients.get(address).cloned() else {
-            continue;
-        };
-        let request = LeaderContactRequest {
-            round_ms: i64::try_from(ROUND_MAX.as_millis()).unwrap_or(i64::MAX),
-        };
-        bosun_host::spawn_in(&mut calls, async move { client.leader_contact(request).await });
-    }
-    let mut answers = Vec::new();
-    let all = async {
-        while let Some(answer) = calls.join_next().await {
-            match answer {
-                Ok(Ok(answer)) => answers.push(answer.into_inner()),
-                Ok(Err(status)) => tracing::trace!(%status, "no answer about leaders"),
-                Err(error) => tracing::debug!(%error, "a question was not asked"),
-            }
-            if majority_knows_no_leader(&answers) {
+        let mut confirmations = Vec::new();
+        while let Some(answer) = calls.next().await {
+            let Some(answer) = answer.filter(|answer| answer.knows_no_leader) else {
+                continue;
+            };
+            confirmations.push(answer);
+            if majority_knows_no_leader(&confirmations) {
                 return true;
             }
+            let clients = unconnected.drain(..).filter_map(|address| self.connect(address));
+            calls.extend(clients.map(ask_server));
         }
         false
+    }
+
+    fn existing_client(&self, address: &str) -> Option<NodeAgentsClient<Channel>> {
+        let own = self.own_clients.get(address).cloned();
+        own.or_else(|| self.borrowed_clients.borrow().get(address).cloned())
+            .or_else(|| {
+                let session = self.sessions.borrow();
+                let session = session.as_ref().filter(|session| *session.server == *address)?;
+                Some(session.client.clone())
+            })
+    }
+
+    fn connect(&mut self, address: String) -> Option<NodeAgentsClient<Channel>> {
+        let client = dial(&self.host, &address)
+            .inspect_err(|status| tracing::debug!(%address, %status, "cannot be asked"))
+            .ok()?;
+        self.own_clients.insert(address, client.clone());
+        Some(client)
+    }
+}
+
+async fn ask_server(mut client: NodeAgentsClient<Channel>) -> Option<LeaderContactResponse> {
+    let request = LeaderContactRequest {
+        round_ms: i64::try_from(ROUND_MAX.as_millis()).unwrap_or(i64::MAX),
     };
-    timeout(ROUND_MAX, all).await.unwrap_or(false)
+    let answer = client.leader_contact(request).await;
+    let answer = answer.inspect_err(|status| tracing::trace!(%status, "no answer about leaders"));
+    Some(answer.ok()?.into_inner())
 }
 
 #[cfg(test)]

@@ -5,13 +5,17 @@
 //! also be extended without a leader ([`crate::leaderless`]). All times are of a clock that continues while the
 //! machine is suspended ([`bosun_host::Clock::boot_instant`]).
 
-use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bosun_host::Clock;
 use tokio::sync::watch;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
+
+/// How often to look whether the machine was suspended, while fenced pods need the lease.
+const SUSPENSION_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// A smaller difference between the two clocks waits until more has added up, because they are not read in the same instant.
+const SUSPENSION_MIN: Duration = Duration::from_millis(50);
 
 /// Allows the agent to run fenced pods for a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,7 +87,7 @@ impl Lease {
     }
 
     /// When to try to extend it without a leader: after half of its time without a response from one. Most new leaders
-    /// are there before that, and a leader that is only busy would get busier by the connections of all agents.
+    /// are there before that, and a leader that is only busy would get busier by the questions of all agents.
     pub fn extension_due_at(&self) -> Instant {
         self.since + self.duration / 2
     }
@@ -94,7 +98,7 @@ pub(crate) struct SharedLease {
     clock: Arc<dyn Clock>,
     lease: watch::Sender<Option<Lease>>,
     /// Whether anything needs the lease; without fenced pods, it may expire.
-    is_needed: Arc<AtomicBool>,
+    is_needed: watch::Sender<bool>,
     reasons_to_wait: Mutex<ReasonsToWait>,
     /// Tells the runtime until when fenced containers may run, by the clock that timers use.
     notify_runtime: Box<dyn Fn(Instant) + Send + Sync>,
@@ -117,7 +121,7 @@ impl SharedLease {
         Self {
             clock,
             lease: watch::Sender::new(None),
-            is_needed: Arc::default(),
+            is_needed: watch::Sender::new(false),
             reasons_to_wait: Mutex::default(),
             notify_runtime: Box::new(notify_runtime),
         }
@@ -128,8 +132,23 @@ impl SharedLease {
     }
 
     /// The main loop sets it while there are fenced pods.
-    pub(crate) fn needed_flag(&self) -> Arc<AtomicBool> {
-        Arc::clone(&self.is_needed)
+    pub(crate) fn needed_flag(&self) -> watch::Sender<bool> {
+        self.is_needed.clone()
+    }
+
+    /// Wakes all who wait for a change after the machine was suspended. Their timers have paused meanwhile, and the lease has not.
+    pub(crate) async fn notice_suspensions(self: Arc<Self>) {
+        let mut is_needed = self.is_needed.subscribe();
+        let read_clocks = || (self.clock.instant(), self.now());
+        let (mut instant_before, mut boot_before) = read_clocks();
+        while is_needed.wait_for(|is_needed| *is_needed).await.is_ok() {
+            let (instant, boot) = read_clocks();
+            if (boot - boot_before).abs_diff(instant - instant_before) > SUSPENSION_MIN {
+                (instant_before, boot_before) = (instant, boot);
+                self.lease.send_modify(|_| {});
+            }
+            sleep(SUSPENSION_CHECK_INTERVAL).await;
+        }
     }
 
     /// The time on the clock of leases.
@@ -163,9 +182,14 @@ impl SharedLease {
         self.reasons_to_wait().leader_heard_at = Some(self.now());
     }
 
-    /// Lets the questions to all servers begin this much later, at most a quarter of the lease.
+    /// Lets the questions to the servers begin this much later, at most a quarter of the lease.
     pub(crate) fn postpone_questions(&self, postponed: Duration) {
         self.reasons_to_wait().postponed = postponed;
+    }
+
+    /// Whether the cluster is so large that the agent avoids new connections.
+    pub(crate) fn is_patient(&self) -> bool {
+        !self.reasons_to_wait().postponed.is_zero()
     }
 
     fn reasons_to_wait(&self) -> MutexGuard<'_, ReasonsToWait> {
@@ -174,7 +198,7 @@ impl SharedLease {
             .unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// When to try to extend this lease without a leader. While there is one, that cannot succeed, and the connections of thousands of
+    /// When to try to extend this lease without a leader. While there is one, that cannot succeed, and the questions of thousands of
     /// agents would delay their turns.
     pub(crate) fn extension_due_at(&self, lease: Lease) -> Instant {
         let reasons = *self.reasons_to_wait();

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bosun_host::WallTime;
 use chrono::TimeDelta;
 
-/// If the clock was set back by less, pods are processed later by less.
+/// If the clock was set back by less than this and the time since the last look, pods are processed later by as much.
 const SET_BACK: TimeDelta = TimeDelta::seconds(1);
 
 /// Pods, sorted by the time at which they are due.

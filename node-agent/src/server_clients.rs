@@ -8,6 +8,7 @@ use bosun_client::AddressError;
 use bosun_client::endpoint::{Keepalive, MESSAGE_BYTES_MAX, Timeouts, channel, channel_with};
 use bosun_host::{Host, Network};
 use bosun_proto::node::node_agents_client::NodeAgentsClient;
+use tokio::sync::watch;
 use tokio::time::timeout;
 use tonic::transport::Channel;
 use tonic::{Response, Status};
@@ -18,19 +19,27 @@ use crate::join_attempts::ServerHealth;
 /// and while the server is late with the answer to a heartbeat.
 const PING_AFTER: Duration = Duration::from_secs(2);
 
+/// Clients by the address of their server.
+pub(crate) type ClientsByAddress = BTreeMap<String, NodeAgentsClient<Channel>>;
+
 /// The clients of the servers that were tried since the last session. They keep their connections, so that another attempt
 /// costs no TLS handshake.
 pub(crate) struct ServerClients {
     network: Arc<dyn Network>,
-    by_address: BTreeMap<String, NodeAgentsClient<Channel>>,
+    by_address: watch::Sender<ClientsByAddress>,
 }
 
 impl ServerClients {
     pub(crate) fn new(host: &Host) -> Self {
         Self {
             network: Arc::clone(&host.network),
-            by_address: BTreeMap::new(),
+            by_address: watch::Sender::default(),
         }
+    }
+
+    /// The current clients, for another task that wants to use their connections.
+    pub(crate) fn subscribe(&self) -> watch::Receiver<ClientsByAddress> {
+        self.by_address.subscribe()
     }
 
     /// The client of this server. A new one connects with its first call, and gives up after `connect_timeout`.
@@ -39,7 +48,7 @@ impl ServerClients {
         server: &str,
         connect_timeout: Duration,
     ) -> Result<NodeAgentsClient<Channel>, Status> {
-        if let Some(client) = self.by_address.get(server) {
+        if let Some(client) = self.by_address.borrow().get(server) {
             return Ok(client.clone());
         }
         let timeouts = Timeouts {
@@ -52,18 +61,21 @@ impl ServerClients {
         };
         let channel = channel_with(Arc::clone(&self.network), &[server.to_owned()], timeouts);
         let client = client_on(channel.map_err(invalid_address)?);
-        self.by_address.insert(server.to_owned(), client.clone());
+        self.by_address
+            .send_modify(|clients| drop(clients.insert(server.to_owned(), client.clone())));
         Ok(client)
     }
 
     /// Forgets the client of a server that does not answer. The next attempt begins a new connection.
     pub(crate) fn forget(&mut self, server: &str) {
-        self.by_address.remove(server);
+        self.by_address
+            .send_modify(|clients| drop(clients.remove(server)));
     }
 
     /// Forgets all but this client of this server, because the agent has a session there.
     pub(crate) fn keep_only(&mut self, server: &str, client: NodeAgentsClient<Channel>) {
-        self.by_address = BTreeMap::from([(server.to_owned(), client)]);
+        self.by_address
+            .send_replace(BTreeMap::from([(server.to_owned(), client)]));
     }
 }
 

@@ -2,6 +2,7 @@
 //! is missing. Pods keep running without a session.
 
 use std::convert::Infallible;
+use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -18,6 +19,7 @@ use futures::future::OptionFuture;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 use tonic::transport::Channel;
 use tonic::{Code, Response, Status, Streaming};
 
@@ -60,12 +62,24 @@ pub(crate) struct SessionClient {
 
 impl SessionClient {
     /// Begins with these attempts, and runs until the agent stops or the node is refused. Returns the reason in the latter case.
-    pub(crate) async fn run(mut self, mut attempts: JoinAttempts) -> Option<AgentError> {
+    ///
+    /// In the task of the main loop, each event of a container would also poll the stream of the session.
+    pub(crate) async fn run_as_task(
+        self,
+        attempts: JoinAttempts,
+        clients: ServerClients,
+    ) -> Option<AgentError> {
+        match AbortOnDropHandle::new(bosun_host::spawn(self.run(attempts, clients))).await {
+            Ok(refused) => refused,
+            Err(error) => resume_unwind(error.try_into_panic().ok()?),
+        }
+    }
+
+    async fn run(mut self, mut attempts: JoinAttempts, mut clients: ServerClients) -> Option<AgentError> {
         let mut warnings = Warnings::default();
-        let mut clients = ServerClients::new(&self.host);
         let mut server = self.servers.after(None);
         let mut number = 0;
-        let (mut detour, mut lease_duration) = (None, LEASE_DEFAULT);
+        let mut detour = None;
         loop {
             number += 1;
             let servers = self.servers.addresses();
@@ -75,14 +89,16 @@ impl SessionClient {
             let joined = Box::pin(joining).await;
             let attempt = match joined {
                 Ok(session) => {
-                    lease_duration = session.lease;
                     let (lease, servers) = (Arc::clone(&self.lease), Arc::clone(&self.servers));
                     let detour = detour.insert(Detour::new(self.node_name(), &session, lease, servers));
                     self.attend(session, &attempts, detour, &mut clients).await
                 }
                 Err(status) => Attempt::failed(&status),
             };
-            self.sessions.send_replace(None);
+            // An agent that stops still uploads output in its last session.
+            if !matches!(attempt, Attempt::Over) {
+                self.sessions.send_replace(None);
+            }
             warnings.log(&server, &attempt, attempts.pause());
             let (health, next) = match attempt {
                 Attempt::Lost {
@@ -91,7 +107,8 @@ impl SessionClient {
                     rejoin_within,
                     ..
                 } => {
-                    attempts = JoinAttempts::new(rejoin_within).with_lease(lease_duration);
+                    let lease = detour.as_ref().map_or(LEASE_DEFAULT, Detour::lease_duration);
+                    attempts = JoinAttempts::new(rejoin_within).with_lease(lease);
                     (health, next)
                 }
                 Attempt::Moved(emptier) => {

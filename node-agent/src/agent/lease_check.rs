@@ -1,27 +1,31 @@
 //! Stops fenced pods when the lease expires, and lets them start again under a new one.
 
 use std::collections::BTreeSet;
+use std::mem::replace;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bosun_host::{Host, WallTime};
 use bosun_proto::node_loss::is_fenced;
+use tokio::task::JoinSet;
 
 use super::{Agent, IDLE};
 use crate::lease::{FencingAction, SharedLease};
 use crate::pod::lifecycle;
 use crate::runtime::Runtime;
 
-/// How often to check the lease while fenced pods need it. Timers pause while the machine is suspended; leases do not.
-const LEASE_CHECK_INTERVAL: Duration = Duration::from_millis(250);
-
-/// The lease of the agent. Each change is passed on to the runtime.
-pub(super) fn shared_lease<R: Runtime>(host: &Host, runtime: &Arc<R>) -> Arc<SharedLease> {
+/// The lease of the agent. Each change is passed on to the runtime. One of these tasks notices when the machine was suspended.
+pub(super) fn shared_lease<R: Runtime>(
+    tasks: &mut JoinSet<()>,
+    host: &Host,
+    runtime: &Arc<R>,
+) -> Arc<SharedLease> {
     let runtime = Arc::clone(runtime);
-    Arc::new(SharedLease::new(Arc::clone(&host.clock), move |until| {
+    let lease = Arc::new(SharedLease::new(Arc::clone(&host.clock), move |until| {
         runtime.extend_lease(until);
-    }))
+    }));
+    bosun_host::spawn_in(tasks, Arc::clone(&lease).notice_suspensions());
+    lease
 }
 
 impl<R: Runtime> Agent<R> {
@@ -35,8 +39,6 @@ impl<R: Runtime> Agent<R> {
             if left.is_zero() && !self.fencing.was_valid() {
                 // It has expired, and that was handled. A new lease is noticed at once.
                 IDLE
-            } else if self.is_lease_needed.load(Ordering::Relaxed) {
-                left.min(LEASE_CHECK_INTERVAL)
             } else {
                 left
             }
@@ -50,7 +52,8 @@ impl<R: Runtime> Agent<R> {
         let FencingAction { stop, may_start } = self.fencing.update(lease, self.host.clock.boot_instant());
         let has_fenced = self.pods.records.values().any(|record| is_fenced(&record.pod));
         let is_needed = has_fenced || self.pods.has_recovered();
-        self.is_lease_needed.store(is_needed, Ordering::Relaxed);
+        self.is_lease_needed
+            .send_if_modified(|flag| replace(flag, is_needed) != is_needed);
         let mut to_advance = BTreeSet::new();
         if !stop && !may_start {
             return to_advance;

@@ -82,7 +82,7 @@ pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(
     let (acknowledged_sender, acknowledged) = mpsc::channel(ACKNOWLEDGED_MAX);
     let (isolates_pods, runtime) = (runtime.isolates_pods().await, Arc::new(runtime));
     // The tasks are aborted when this function returns.
-    let mut tasks = JoinSet::new();
+    let (mut tasks, clients) = (JoinSet::new(), ServerClients::new(&host));
     let lease = shared_lease(&mut tasks, &host, &runtime);
     let servers = KnownServers::new(config.servers.clone(), config.may_leave_machine());
     let outbox = Arc::new(Outbox::default());
@@ -126,7 +126,6 @@ pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(
         session: 0,
     };
     let (name, attempts) = (config.node_name, JoinAttempts::at_start(&agent.pods));
-    let clients = ServerClients::new(&host);
     let questions = LeaderQuestions::new(&host, &servers, &sessions, &clients);
     bosun_host::spawn_in(&mut tasks, questions.keep_extending(Arc::clone(&lease)));
     let heartbeats = HeartbeatSender::new(name.clone(), lease, servers, measured);
@@ -134,10 +133,9 @@ pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(
     bosun_host::spawn_in(&mut tasks, watching);
     bosun_host::spawn_in(&mut tasks, uploading);
     bosun_host::spawn_in(&mut tasks, report(name, outbox, sessions, acknowledged_sender));
-    let main_loop = agent.run(inbox, &mut events, task_results, acknowledged, shortages);
     let result = tokio::select! {
         refused = session_client.run_as_task(attempts, clients) => refused.map_or(Ok(()), Err),
-        () = main_loop => Ok(()),
+        () = agent.run(inbox, &mut events, task_results, acknowledged, shortages) => Ok(()),
         () = config.shutdown.cancelled() => Ok(()),
     };
     stop(&mut agent, &mut events, config.keep_pods && result.is_ok()).await;

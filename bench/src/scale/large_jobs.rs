@@ -111,7 +111,7 @@ fn adjusted(at_once: usize, wanted: usize, ended: usize, time: Duration) -> usiz
 async fn set_parallelism(cluster: &ScaleCluster, namespace: &str, at_once: usize) -> anyhow::Result<()> {
     let patch = json!({"spec": {"parallelism": at_once.div_ceil(JOBS)}});
     for number in 0..JOBS {
-        let key = Key::new(Kind::Job, namespace, &job_name(number));
+        let key = Key::new(Kind::Job, namespace, job_name(number));
         cluster
             .client()
             .patch(&key, PatchKind::Merge, &patch, false)

@@ -197,7 +197,7 @@ async fn exec_commands_see_the_volumes_of_the_container() {
         "echo x >/usr/share/file; exec sleep 30",
     ));
     rig.started().await;
-    let command = ["sh", "-c", "until cat /usr/share/file 2>/dev/null; do :; done"];
+    let command = ["sh", "-c", "until grep -s x /usr/share/file; do :; done"];
     let request = ExecRequest {
         id: id("p", 0),
         command: command.map(OsString::from).to_vec(),

@@ -272,7 +272,7 @@ async fn a_session_that_is_too_far_behind_sends_the_full_set_again() {
     assert_eq!(inbox.unsent, Unsent::FullSet);
 }
 
-/// A server that was catching up sent 1,684 agents their full sets again.
+/// Otherwise a server that applies many entries at once sends all its agents their full sets again.
 #[tokio::test]
 async fn the_history_keeps_what_the_sessions_have_not_got_yet() {
     let mut world = World::new();

@@ -33,7 +33,7 @@ async fn a_node_is_heard_and_keeps_its_lease_while_it_changes_to_a_better_server
         // Longer than a lease.
         script.join_delay = Duration::from_secs(9);
     }
-    until(&script, |script| script.calls > 0).await;
+    until(&script, |script| !script.detours.is_empty()).await;
     let silence = heard.elapsed();
     assert!(silence < Duration::from_millis(1_600), "{silence:?}");
     sleep(Duration::from_mins(1)).await;
@@ -108,7 +108,8 @@ async fn an_agent_of_a_large_cluster_connects_to_others_later_but_long_before_it
         script.lock().unwrap().interval_ms = 1_000;
         // More than any agent accepts.
         script.lock().unwrap().patience_ms = 60_000;
-        sleep(Duration::from_secs(5)).await;
+        // Not so long that the agent has a standby connection.
+        sleep(Duration::from_secs(2)).await;
         let earlier = script.lock().unwrap().heard;
         until(&script, |script| script.heard > earlier).await;
         let heard = script.lock().unwrap().heard;
@@ -140,7 +141,7 @@ async fn an_agent_connects_to_all_servers_only_if_one_knows_no_leader() {
     for (no_leader, connected) in [(None, vec![1, 2]), (Some(7), vec![1, 2, 3])] {
         let script = rig().await;
         script.lock().unwrap().patience_ms = 2_000;
-        sleep(Duration::from_secs(5)).await;
+        sleep(Duration::from_secs(2)).await;
         {
             let mut script = script.lock().unwrap();
             (script.others_forward, script.delay) = (true, Duration::from_hours(1));

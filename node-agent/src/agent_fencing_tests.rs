@@ -29,6 +29,8 @@ use crate::runtime::{
 
 #[path = "agent_detour_tests.rs"]
 mod detours;
+#[path = "agent_standby_tests.rs"]
+mod standby;
 #[path = "agent_takeover_tests.rs"]
 mod takeovers;
 
@@ -38,6 +40,8 @@ const STATE_VERSION: u64 = 17;
 struct Script {
     /// Whether the leader answers the agent.
     leads: bool,
+    /// Which server says that it is the leader.
+    leader: u64,
     /// Its term. It takes all sessions of earlier ones over.
     term: u64,
     /// Whether the servers are too far behind it to serve sessions themselves.
@@ -66,6 +70,8 @@ struct Script {
     patience_ms: i64,
     /// Whether the servers are older than the stream of heartbeats.
     are_older: bool,
+    /// The servers that have got a heartbeat with the origin of its session, in order.
+    detours: Vec<u64>,
     /// The heartbeats that came by a call of their own.
     calls: u32,
     sessions: u64,
@@ -122,6 +128,7 @@ impl Server {
                 return Err(Status::failed_precondition("this session has ended"));
             }
             script.heard = Instant::now();
+            script.detours.extend(heartbeat.origin.map(|_| self.id));
             (script.delay, script.interval_ms, script.term)
         };
         sleep(delay).await;
@@ -224,6 +231,7 @@ impl NodeAgents for Server {
         Ok(Response::new(LeaderContactResponse {
             server_id: self.id,
             knows_no_leader: made_by.is_some(),
+            leads: self.id == self.script.lock().unwrap().leader,
             voters: Some(Voters {
                 term: 1,
                 leader_id: 1,
@@ -331,8 +339,14 @@ fn make(uid: &str, choice: &str) -> Pod {
 
 /// An agent with a fenced pod and another one, and three servers, of which the first is the leader.
 async fn rig() -> Shared {
+    rig_at("one:1").await
+}
+
+/// The same with this address of the first server in the agent's settings.
+async fn rig_at(configured: &str) -> Shared {
     let script = Arc::new(Mutex::new(Script {
         leads: true,
+        leader: 1,
         term: 1,
         are_behind: false,
         emptier_server: String::new(),
@@ -347,6 +361,7 @@ async fn rig() -> Shared {
         interval_ms: 0,
         patience_ms: 0,
         are_older: false,
+        detours: Vec::new(),
         calls: 0,
         sessions: 0,
         connected: Vec::new(),
@@ -356,7 +371,7 @@ async fn rig() -> Shared {
         suspended: Duration::ZERO,
     }));
     let network = Pipes::default();
-    for (id, address) in [(1, "one:1"), (2, "two:1"), (3, "three:1")] {
+    for (id, address) in [(1, "one:1"), (1, "alias:1"), (2, "two:1"), (3, "three:1")] {
         let server = Server {
             id,
             script: Arc::clone(&script),
@@ -379,7 +394,7 @@ async fn rig() -> Shared {
     };
     let config = Config {
         insecure_plaintext: true,
-        ..Config::new("node-1", vec!["one:1".to_owned()], "/data")
+        ..Config::new("node-1", vec![configured.to_owned()], "/data")
     };
     tokio::spawn(async move { run(config, host, runtime).await.unwrap() });
     until(&script, |script| script.told.len() == 2).await;

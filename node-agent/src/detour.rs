@@ -17,13 +17,15 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tonic::transport::Channel;
 
 use crate::attempt::Attempt;
+use crate::heartbeat::HeartbeatConnection;
 use crate::join_attempts::{JoinAttempts, ServerHealth};
 use crate::known_servers::KnownServers;
 use crate::lease::SharedLease;
 use crate::server_clients::{ServerClients, answer_within, health_of_server};
 use crate::session::{ServerSession, ends_session};
+use crate::standby::Standby;
 
-/// How long another server may take for a heartbeat once it is connected: it waits a second for a leader.
+/// How long another server may take for a heartbeat once it is connected: it waits a second for the leader's answer.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 /// How long an agent that cannot join keeps its old session alive. Meanwhile the node gets pods that it cannot start.
 const JOINING_MAX: Duration = Duration::from_secs(30);
@@ -75,7 +77,11 @@ impl Detour {
     }
 
     /// Tries other servers whenever that of the session is late, or the leader asks for it. Returns when the agent should leave for one.
-    pub(crate) async fn find_better_server(&mut self, clients: &mut ServerClients) -> Attempt {
+    pub(crate) async fn find_better_server(
+        &mut self,
+        clients: &ServerClients,
+        standby: &mut Standby<'_>,
+    ) -> Attempt {
         let session = self.session.clone();
         let mut is_late = session.is_late.subscribe();
         let mut may_move_at = Instant::now();
@@ -85,6 +91,7 @@ impl Detour {
                 biased;
                 () = is_late.wait_for(|is_late| *is_late).map(drop) => {}
                 emptier = self.reach_emptier_server(&mut may_move_at, clients) => return Attempt::Moved(emptier),
+                never = standby.keep() => match never {},
             }
             tokio::select! {
                 biased;
@@ -92,12 +99,12 @@ impl Detour {
                 better = Box::pin(self.try_servers(&session.server, clients)) => return Attempt::left_for(better),
             }
             self.tried = None;
-            clients.keep_only(&session.server, session.client.clone());
+            standby.forget_other_servers();
         }
     }
 
     /// Returns a server to which the leader asks the agent to move, once a heartbeat has got through there.
-    async fn reach_emptier_server(&self, may_move_at: &mut Instant, clients: &mut ServerClients) -> String {
+    async fn reach_emptier_server(&self, may_move_at: &mut Instant, clients: &ServerClients) -> String {
         let mut asked = self.session.emptier_server.subscribe();
         loop {
             drop(asked.changed().await);
@@ -121,11 +128,11 @@ impl Detour {
     }
 
     /// Tries the servers after this one in turn, until one has accepted enough heartbeats or says that the session is over. Returns that one.
-    async fn try_servers(&mut self, late: &str, clients: &mut ServerClients) -> String {
+    async fn try_servers(&mut self, late: &str, clients: &ServerClients) -> String {
         // Perhaps only the connection is broken, so the late server has its turn, too.
         clients.forget(late);
         let mut server = self.servers.after(Some(late));
-        // Only for their timeouts, which grow while handshakes are slow.
+        // As for joins, timeouts grow while handshakes are slow, and a server that answers has time to find its leader.
         let mut attempts = JoinAttempts::new(Duration::ZERO).with_lease(self.session.lease);
         let mut accepted = 0;
         loop {
@@ -138,12 +145,17 @@ impl Detour {
                 Answer::Accepted if accepted + 1 < ACCEPTED_FOR_LEAVING => accepted += 1,
                 Answer::Accepted | Answer::Over => return server,
                 Answer::Failed(health) => {
-                    attempts.failed(health, begun, Instant::now());
                     if health == ServerHealth::Silent {
                         clients.forget(&server);
                     }
-                    server = self.servers.after(Some(&server));
                     accepted = 0;
+                    if attempts.failed(health, begun, Instant::now()) {
+                        server = self.servers.after(Some(&server));
+                        // Its refusals have taken long enough.
+                        if health == ServerHealth::Answers {
+                            continue;
+                        }
+                    }
                 }
             }
             sleep_until(begun + self.session.heartbeat_interval).await;
@@ -155,39 +167,40 @@ impl Detour {
     /// Sends only when half of the lease has passed, because the leader is busy. It calls no node NotReady while many agents join.
     pub(crate) async fn while_joining(&mut self, client: NodeAgentsClient<Channel>) -> Infallible {
         loop {
-            sleep(self.lease.until_half().max(self.session.heartbeat_interval)).await;
+            sleep(self.lease.until_half()).await;
+            let next = Instant::now() + self.session.heartbeat_interval;
             if self.ends_at.is_none_or(|ends_at| ends_at <= Instant::now()) {
                 return pending().await;
             }
             if let Answer::Over = self.send(client.clone(), self.session.lease / 2).await {
                 self.ends_at = None;
             }
+            sleep_until(next).await;
         }
     }
 
     /// Sends one heartbeat through this server, which may take `connect_timeout` for a new connection.
-    async fn send_through(
-        &self,
-        server: &str,
-        connect_timeout: Duration,
-        clients: &mut ServerClients,
-    ) -> Answer {
+    async fn send_through(&self, server: &str, connect_timeout: Duration, clients: &ServerClients) -> Answer {
         match clients.client(server, connect_timeout) {
             Ok(client) => self.send(client, connect_timeout + ANSWER_MAX).await,
             Err(_invalid_address) => Answer::Failed(ServerHealth::Silent),
         }
     }
 
-    /// Sends one heartbeat as a call of its own. If it is accepted, the lease counts from its sending.
-    async fn send(&self, mut client: NodeAgentsClient<Channel>, timeout: Duration) -> Answer {
+    /// Sends one heartbeat on a stream of its own, so that the server bundles it with others instead of forwarding it behind reports. If
+    /// it is accepted, the lease counts from its sending.
+    async fn send(&self, client: NodeAgentsClient<Channel>, timeout: Duration) -> Answer {
         let heartbeat = HeartbeatRequest {
             node_name: self.node_name.clone(),
             session_id: self.session.session_id.to_string(),
             servers_version: self.servers.version(),
             usage: None,
+            // Otherwise the node would be Ready, although the agent has to join before it can run fenced pods.
+            origin: self.session.origin().filter(|_| self.lease.is_valid()),
         };
+        let mut connection = HeartbeatConnection::new(client);
         let sent_at = self.lease.now();
-        match Box::pin(answer_within(timeout, client.heartbeat(heartbeat))).await {
+        match Box::pin(answer_within(timeout, connection.send(heartbeat))).await {
             Ok(answer) => {
                 if !self.session.extend_lease(&self.lease, sent_at, answer.term) {
                     return Answer::Over;

@@ -55,11 +55,9 @@ impl HeartbeatSender {
 
     /// Sends heartbeats as long as the agent runs.
     pub(crate) async fn run(self, mut sessions: Sessions) {
-        // Kept for the next session: after the death of a server, that begins while the others are late.
-        let mut extra = Duration::ZERO;
         while let Some(session) = next_session(&mut sessions).await {
             tokio::select! {
-                () = self.run_in_session(&session, &mut extra) => {}
+                () = self.run_in_session(&session) => {}
                 changed = sessions.changed() => if changed.is_err() {
                     // The agent is stopping, and there will be no other session.
                     return;
@@ -68,16 +66,12 @@ impl HeartbeatSender {
         }
     }
 
-    /// Runs until the caller drops it. `extra` is what the leader of a large cluster adds to both times after which a server is late.
-    async fn run_in_session(&self, session: &ServerSession, extra: &mut Duration) {
+    /// Runs until the caller drops it.
+    async fn run_in_session(&self, session: &ServerSession) {
         let mut interval = session.heartbeat_interval;
         // A new clone reports the latest value again, so that each server gets it.
         let mut measured = self.measured.clone();
-        let mut connection = HeartbeatConnection {
-            client: session.client.clone(),
-            stream: None,
-            is_older: false,
-        };
+        let mut connection = HeartbeatConnection::new(session.client.clone());
         let mut term = session.term;
         let mut accepted = Instant::now();
         // The latest response, which may be a refusal.
@@ -86,8 +80,9 @@ impl HeartbeatSender {
         loop {
             let first = (session.heartbeat_interval * UNANSWERED_INTERVALS_MAX).max(UNANSWERED_MIN);
             // A longer interval gives the server no more time to answer: the node is not ready after the same silence.
-            let patience = first + interval.saturating_sub(session.heartbeat_interval);
-            let late_at = (answered + patience).min(accepted + first + REFUSING_MAX) + *extra;
+            let silence_max = first + interval.saturating_sub(session.heartbeat_interval);
+            let late_at =
+                (answered + silence_max).min(accepted + first + REFUSING_MAX) + self.lease.patience();
             // By then no other server has done better either.
             let deadline = late_at.max(accepted + session.lease);
             let is_late = *session.is_late.borrow();
@@ -99,6 +94,7 @@ impl HeartbeatSender {
                 session_id: session.session_id.to_string(),
                 servers_version: self.servers.version(),
                 usage: usage.map(Arc::unwrap_or_clone),
+                origin: None,
             };
             let sent_at = self.lease.now();
             let answer = noting_lateness(session, late_at, connection.send(heartbeat));
@@ -112,10 +108,6 @@ impl HeartbeatSender {
                         measured.mark_changed();
                     }
                     interval = milliseconds(answer.heartbeat_interval_ms).unwrap_or(interval);
-                    *extra = milliseconds(answer.patience_ms)
-                        .unwrap_or_default()
-                        .min(session.lease / 4);
-                    self.lease.postpone_questions(*extra / 2);
                     self.pass_on(session, sent_at, answer);
                 }
                 Ok(Err(status)) => {
@@ -126,8 +118,8 @@ impl HeartbeatSender {
                     session.end_if_over(&status);
                 }
                 Err(_) => {
-                    let is_silent = answered.elapsed() >= patience;
-                    tracing::debug!(?patience, is_silent, "no heartbeat was accepted");
+                    let is_silent = answered.elapsed() >= silence_max;
+                    tracing::debug!(?silence_max, is_silent, "no heartbeat was accepted");
                     session.end(if is_silent {
                         SessionEnd::Silent
                     } else {
@@ -146,9 +138,8 @@ impl HeartbeatSender {
             session.end(SessionEnd::Over);
         }
         self.servers.learn(answer.servers_version, answer.servers);
-        if answer.patience_ms > 0 {
-            self.servers.choose_direction(&self.node_name);
-        }
+        let patience = milliseconds(answer.patience_ms).unwrap_or_default();
+        self.lease.set_patience(patience.min(session.lease / 4));
         if !answer.emptier_server.is_empty() {
             session.emptier_server.send_replace(answer.emptier_server);
         }
@@ -167,7 +158,7 @@ async fn noting_lateness<T>(session: &ServerSession, late_at: Instant, answer: i
 }
 
 /// Sends the heartbeats of one session, one at a time.
-struct HeartbeatConnection {
+pub(crate) struct HeartbeatConnection {
     client: NodeAgentsClient<Channel>,
     /// `None` before the first heartbeat, while one has no answer yet, and after one was refused.
     stream: Option<HeartbeatStream>,
@@ -181,8 +172,16 @@ struct HeartbeatStream {
 }
 
 impl HeartbeatConnection {
+    pub(crate) fn new(client: NodeAgentsClient<Channel>) -> Self {
+        Self {
+            client,
+            stream: None,
+            is_older: false,
+        }
+    }
+
     /// Sends a heartbeat and returns its answer.
-    async fn send(&mut self, heartbeat: HeartbeatRequest) -> Result<HeartbeatResponse, Status> {
+    pub(crate) async fn send(&mut self, heartbeat: HeartbeatRequest) -> Result<HeartbeatResponse, Status> {
         if !self.is_older {
             match self.send_on_stream(heartbeat.clone()).await {
                 Err(status) if status.code() == Code::Unimplemented => self.is_older = true,

@@ -1,7 +1,6 @@
 //! The servers that an agent knows, and to which of them it connects.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bosun_client::endpoint::{is_loopback, parse_addresses};
 use tokio::sync::watch;
@@ -23,8 +22,24 @@ pub(crate) struct KnownServers {
     /// Whether to connect to servers on other machines.
     may_leave_machine: bool,
     known: watch::Sender<ServerList>,
-    /// Whether the agent goes through the list backwards, see [`KnownServers::choose_direction`].
-    goes_backwards: AtomicBool,
+    /// The one that leads to the standby server first ([`crate::standby`]).
+    direction: Mutex<Direction>,
+}
+
+/// How an agent goes through the list of servers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Direction {
+    Forwards,
+    Backwards,
+}
+
+impl Direction {
+    pub(crate) fn reversed(self) -> Self {
+        match self {
+            Self::Forwards => Self::Backwards,
+            Self::Backwards => Self::Forwards,
+        }
+    }
 }
 
 impl KnownServers {
@@ -38,7 +53,7 @@ impl KnownServers {
             configured,
             may_leave_machine,
             known: watch::Sender::new(known),
-            goes_backwards: AtomicBool::new(false),
+            direction: Mutex::new(Direction::Forwards),
         })
     }
 
@@ -82,43 +97,38 @@ impl KnownServers {
         self.known.borrow().addresses.clone()
     }
 
-    /// For large clusters. Half of the agents go backwards, so that those of a dead server do not all connect to the same other one.
-    pub(crate) fn choose_direction(&self, node_name: &str) {
-        let parity = node_name.bytes().fold(0, |parity, byte| parity ^ (byte & 1));
-        self.goes_backwards.store(parity == 1, Ordering::Relaxed);
+    /// Lets [`KnownServers::after`] go in this direction from now on.
+    pub(crate) fn turn(&self, direction: Direction) {
+        *self.direction() = direction;
     }
 
     /// The server that comes after this one, or the first one.
     pub(crate) fn after(&self, server: Option<&str>) -> String {
+        let direction = *self.direction();
+        self.neighbour(server, direction)
+    }
+
+    /// The same in this direction.
+    pub(crate) fn neighbour(&self, server: Option<&str>, direction: Direction) -> String {
         let known = self.known.borrow();
         let mut addresses = known.addresses.iter();
         let position = addresses.position(|address| Some(address.as_str()) == server);
-        let step = if self.goes_backwards.load(Ordering::Relaxed) {
-            known.addresses.len() - 1
-        } else {
-            1
+        let step = match direction {
+            Direction::Forwards => 1,
+            Direction::Backwards => known.addresses.len() - 1,
         };
         let next = position.map_or(0, |position| position + step);
         known.addresses[next % known.addresses.len()].clone()
+    }
+
+    fn direction(&self) -> MutexGuard<'_, Direction> {
+        self.direction.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_agents_of_a_dead_server_go_to_both_of_its_neighbours() {
-        let next = |name: &str| {
-            let servers = KnownServers::new(["a:1", "b:1", "c:1"].map(str::to_owned).to_vec(), true);
-            servers.choose_direction(name);
-            servers.after(Some("a:1"))
-        };
-        let chosen: Vec<String> = (0..1_000).map(|number| next(&format!("node-{number}"))).collect();
-        for server in ["b:1", "c:1"] {
-            assert_eq!(chosen.iter().filter(|chosen| *chosen == server).count(), 500);
-        }
-    }
 
     #[test]
     fn an_agent_learns_only_addresses_that_lead_to_its_own_servers() {

@@ -169,7 +169,8 @@ impl LeaderQuestions {
     }
 }
 
-async fn ask_server(mut client: NodeAgentsClient<Channel>) -> Option<LeaderContactResponse> {
+/// What a server knows about the leader; `None` if the call fails.
+pub(crate) async fn ask_server(mut client: NodeAgentsClient<Channel>) -> Option<LeaderContactResponse> {
     let request = LeaderContactRequest {
         round_ms: i64::try_from(ROUND_MAX.as_millis()).unwrap_or(i64::MAX),
     };
@@ -195,6 +196,7 @@ mod tests {
         LeaderContactResponse {
             server_id,
             knows_no_leader: true,
+            leads: false,
             voters: Some(Voters {
                 term: 1,
                 leader_id: 1,

@@ -109,8 +109,8 @@ pub(crate) struct SharedLease {
 struct ReasonsToWait {
     /// When the agent last waited for its turn at a leader.
     leader_heard_at: Option<Instant>,
-    /// By how much the size of the cluster postpones it.
-    postponed: Duration,
+    /// How much longer the agent waits for a late server, because the cluster is large.
+    patience: Duration,
 }
 
 impl SharedLease {
@@ -171,6 +171,13 @@ impl SharedLease {
         extended.is_some()
     }
 
+    /// Whether there is a lease that has not expired.
+    pub(crate) fn is_valid(&self) -> bool {
+        self.lease
+            .borrow()
+            .is_some_and(|lease| lease.is_valid_at(self.now()))
+    }
+
     /// How long it takes until half of the lease has passed; zero if it has, or there is none.
     pub(crate) fn until_half(&self) -> Duration {
         let half = self.lease.borrow().map(|lease| lease.extension_due_at());
@@ -182,14 +189,20 @@ impl SharedLease {
         self.reasons_to_wait().leader_heard_at = Some(self.now());
     }
 
-    /// Lets the questions to the servers begin this much later, at most a quarter of the lease.
-    pub(crate) fn postpone_questions(&self, postponed: Duration) {
-        self.reasons_to_wait().postponed = postponed;
+    /// Notes the patience that a leader has asked for. It outlasts the session: after the death of a server, the next one begins while
+    /// the other servers are late.
+    pub(crate) fn set_patience(&self, patience: Duration) {
+        self.reasons_to_wait().patience = patience;
     }
 
-    /// Whether the cluster is so large that the agent avoids new connections.
+    /// How much longer the agent waits for a late server, because the cluster is large.
+    pub(crate) fn patience(&self) -> Duration {
+        self.reasons_to_wait().patience
+    }
+
+    /// Whether the cluster is so large that the agent avoids new connections while servers are late.
     pub(crate) fn is_patient(&self) -> bool {
-        !self.reasons_to_wait().postponed.is_zero()
+        !self.patience().is_zero()
     }
 
     fn reasons_to_wait(&self) -> MutexGuard<'_, ReasonsToWait> {
@@ -208,7 +221,7 @@ impl SharedLease {
             .leader_heard_at
             .map_or(half, |heard_at| heard_at + quarter);
         // The last quarter is left for questions, in case that leader dies.
-        after_leader.max(half + reasons.postponed).min(half + quarter)
+        after_leader.max(half + reasons.patience / 2).min(half + quarter)
     }
 
     /// See [`Lease::extended_without_leader`].

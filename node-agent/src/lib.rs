@@ -34,6 +34,7 @@ mod server_clients;
 mod server_user;
 mod session;
 mod session_client;
+mod standby;
 mod streams;
 pub mod sync;
 mod volume_directories;

@@ -10,10 +10,11 @@ use bosun_host::{Host, Network};
 use bosun_proto::node::node_agents_client::NodeAgentsClient;
 use tokio::sync::watch;
 use tokio::time::timeout;
+use tonic::Status;
 use tonic::transport::Channel;
-use tonic::{Response, Status};
 
 use crate::join_attempts::ServerHealth;
+use crate::session::ServerSession;
 
 /// A server that has sent nothing for this long during a call gets a ping. That happens while the agent waits for its turn to join,
 /// and while the server is late with the answer to a heartbeat.
@@ -22,8 +23,8 @@ const PING_AFTER: Duration = Duration::from_secs(2);
 /// Clients by the address of their server.
 pub(crate) type ClientsByAddress = BTreeMap<String, NodeAgentsClient<Channel>>;
 
-/// The clients of the servers that were tried since the last session. They keep their connections, so that another attempt
-/// costs no TLS handshake.
+/// The clients of the standby server, and of those that were tried since the last session. They keep their connections, so that another
+/// attempt costs no TLS handshake.
 pub(crate) struct ServerClients {
     network: Arc<dyn Network>,
     by_address: watch::Sender<ClientsByAddress>,
@@ -44,7 +45,7 @@ impl ServerClients {
 
     /// The client of this server. A new one connects with its first call, and gives up after `connect_timeout`.
     pub(crate) fn client(
-        &mut self,
+        &self,
         server: &str,
         connect_timeout: Duration,
     ) -> Result<NodeAgentsClient<Channel>, Status> {
@@ -67,15 +68,17 @@ impl ServerClients {
     }
 
     /// Forgets the client of a server that does not answer. The next attempt begins a new connection.
-    pub(crate) fn forget(&mut self, server: &str) {
+    pub(crate) fn forget(&self, server: &str) {
         self.by_address
             .send_modify(|clients| drop(clients.remove(server)));
     }
 
-    /// Forgets all but this client of this server, because the agent has a session there.
-    pub(crate) fn keep_only(&mut self, server: &str, client: NodeAgentsClient<Channel>) {
-        self.by_address
-            .send_replace(BTreeMap::from([(server.to_owned(), client)]));
+    /// Forgets all clients but that of this session, and that of the standby server.
+    pub(crate) fn keep_only(&self, session: &ServerSession, standby: Option<&str>) {
+        self.by_address.send_modify(|clients| {
+            clients.retain(|server, _| Some(server.as_str()) == standby);
+            clients.insert(session.server.to_string(), session.client.clone());
+        });
     }
 }
 
@@ -102,10 +105,10 @@ fn invalid_address(error: AddressError) -> Status {
 /// The answer to a call, or an error if it takes longer.
 pub(crate) async fn answer_within<T>(
     answer_timeout: Duration,
-    call: impl Future<Output = Result<Response<T>, Status>>,
+    call: impl Future<Output = Result<T, Status>>,
 ) -> Result<T, Status> {
     match timeout(answer_timeout, call).await {
-        Ok(answer) => answer.map(Response::into_inner),
+        Ok(answer) => answer,
         Err(elapsed) => {
             let seconds = answer_timeout.as_secs();
             let mut status = Status::deadline_exceeded(format!("no answer within {seconds} s"));

@@ -7,7 +7,9 @@ use std::time::Duration;
 
 use bosun_host::Host;
 use bosun_proto::node::node_agents_client::NodeAgentsClient;
-use bosun_proto::node::{Assignments, FullSet, OpenDialogue, OpenLogs, RemoveVolumes, Settings};
+use bosun_proto::node::{
+    Assignments, FullSet, OpenDialogue, OpenLogs, RemoveVolumes, SessionOrigin, Settings,
+};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -24,6 +26,8 @@ pub(crate) struct ServerSession {
     /// The address of that server.
     pub(crate) server: Arc<str>,
     pub(crate) session_id: Arc<str>,
+    /// Identifies the run of the agent that has begun it.
+    pub(crate) boot_id: Arc<str>,
     /// Counts the sessions since the agent's start, from 1.
     pub(crate) number: u64,
     pub(crate) heartbeat_interval: Duration,
@@ -78,6 +82,15 @@ impl ServerSession {
     /// The same, for another service.
     pub(crate) fn open_channel(&self, host: &Host) -> Result<Channel, Status> {
         open_channel(host, &self.server)
+    }
+
+    /// What a later leader needs to take the session over; `None` if the leader that has begun it is too old for that.
+    pub(crate) fn origin(&self) -> Option<SessionOrigin> {
+        (self.term > 0).then(|| SessionOrigin {
+            boot_id: self.boot_id.to_string(),
+            lease_ms: i64::try_from(self.lease.as_millis()).unwrap_or(i64::MAX),
+            term: self.term,
+        })
     }
 
     /// Extends the lease after the leader of `term` has accepted a heartbeat. False if the agent has to join again instead.
@@ -156,6 +169,7 @@ pub(crate) mod testing {
             client: dial(host, SERVER).unwrap(),
             server: SERVER.into(),
             session_id: "s".into(),
+            boot_id: "b".into(),
             number: 1,
             heartbeat_interval: Duration::from_secs(1),
             lease: Duration::from_secs(1),

@@ -12,9 +12,7 @@ use bosun_proto::api::InvitationProof;
 use bosun_proto::core_v1::Node;
 use bosun_proto::node::node_agents_client::NodeAgentsClient;
 use bosun_proto::node::session_event::Event;
-use bosun_proto::node::{
-    JoinRequest, JoinResponse, LastingSessionRequest, SessionEvent, SessionOrigin, SessionRequest,
-};
+use bosun_proto::node::{JoinRequest, JoinResponse, LastingSessionRequest, SessionEvent, SessionRequest};
 use futures::future::OptionFuture;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep};
@@ -34,6 +32,7 @@ use crate::own_address::OwnAddress;
 use crate::server_clients::{ServerClients, answer_within, health_of_server};
 use crate::server_user::ServerUser;
 use crate::session::{ServerMessage, ServerSession, SessionEnd, StreamSource, milliseconds};
+use crate::standby::Standby;
 
 /// The heartbeat interval if the server sends none.
 const HEARTBEAT_DEFAULT: Duration = Duration::from_millis(500);
@@ -75,7 +74,7 @@ impl SessionClient {
         }
     }
 
-    async fn run(mut self, mut attempts: JoinAttempts, mut clients: ServerClients) -> Option<AgentError> {
+    async fn run(mut self, mut attempts: JoinAttempts, clients: ServerClients) -> Option<AgentError> {
         let mut warnings = Warnings::default();
         let mut server = self.servers.after(None);
         let mut number = 0;
@@ -85,13 +84,13 @@ impl SessionClient {
             let servers = self.servers.addresses();
             self.address.update(&*self.host.network, &servers).await;
             let begun = Instant::now();
-            let joining = self.join(&server, number, &attempts, &mut clients, detour.as_mut());
+            let joining = self.join(&server, number, &attempts, &clients, detour.as_mut());
             let joined = Box::pin(joining).await;
             let attempt = match joined {
                 Ok(session) => {
                     let (lease, servers) = (Arc::clone(&self.lease), Arc::clone(&self.servers));
                     let detour = detour.insert(Detour::new(self.node_name(), &session, lease, servers));
-                    self.attend(session, &attempts, detour, &mut clients).await
+                    self.attend(session, &attempts, detour, &clients).await
                 }
                 Err(status) => Attempt::failed(&status),
             };
@@ -108,7 +107,9 @@ impl SessionClient {
                     ..
                 } => {
                     let lease = detour.as_ref().map_or(LEASE_DEFAULT, Detour::lease_duration);
-                    attempts = JoinAttempts::new(rejoin_within).with_lease(lease);
+                    // A node that has been silent for long has no time to let others go first.
+                    attempts =
+                        JoinAttempts::new(rejoin_within.min(self.lease.until_half())).with_lease(lease);
                     (health, next)
                 }
                 Attempt::Moved(emptier) => {
@@ -154,7 +155,7 @@ impl SessionClient {
         mut session: ServerSession,
         attempts: &JoinAttempts,
         detour: &mut Detour,
-        clients: &mut ServerClients,
+        clients: &ServerClients,
     ) -> Attempt {
         let client = session.client.clone();
         let opening = self.wait_for_turn(self.open_stream(&mut session), &client, attempts, Some(detour));
@@ -165,19 +166,20 @@ impl SessionClient {
             Err(status) => return Attempt::failed(&status),
         };
         tracing::info!(server = %session.server, "joined the control plane");
-        clients.keep_only(&session.server, client);
+        let mut standby = Standby::new(session, &self.lease, &self.servers, clients, &*self.host.entropy);
+        standby.forget_other_servers();
         let retry = (session.source == StreamSource::LeaderForNow)
             .then(|| sleep(LASTING_RETRY + part(LASTING_RETRY, self.host.entropy.next_u64())));
         let ended = tokio::select! {
             Some(()) = OptionFuture::from(retry) => Attempt::Moved(session.server.to_string()),
             attempt = self.receive(session, events) => attempt,
-            attempt = detour.find_better_server(clients) => attempt,
+            attempt = detour.find_better_server(clients, &mut standby) => attempt,
         };
         match (ended, detour.close()) {
             (Attempt::Lost { next: Some(_), .. }, Some(tried)) => Attempt::left_for(tried),
             (moved @ Attempt::Moved(_), _) => moved,
             (ended, _) => {
-                clients.keep_only(&session.server, session.client.clone());
+                standby.forget_other_servers();
                 ended
             }
         }
@@ -189,15 +191,11 @@ impl SessionClient {
         session: &mut ServerSession,
     ) -> Result<Response<Streaming<SessionEvent>>, Status> {
         let (node_name, session_id) = (self.node_name(), session.session_id.to_string());
-        if session.term > 0 {
+        if let origin @ Some(_) = session.origin() {
             let request = LastingSessionRequest {
                 node_name: node_name.clone(),
                 session_id: session_id.clone(),
-                origin: Some(SessionOrigin {
-                    boot_id: self.boot_id.clone(),
-                    lease_ms: i64::try_from(session.lease.as_millis()).unwrap_or(i64::MAX),
-                    term: session.term,
-                }),
+                origin,
             };
             match session.client.lasting_session(request).await {
                 Err(status) if status.code() == Code::Unimplemented => {}
@@ -277,7 +275,7 @@ impl SessionClient {
         server: &str,
         number: u64,
         attempts: &JoinAttempts,
-        clients: &mut ServerClients,
+        clients: &ServerClients,
         detour: Option<&mut Detour>,
     ) -> Result<ServerSession, Status> {
         let client = clients.client(server, attempts.connect_timeout())?;
@@ -311,6 +309,7 @@ impl SessionClient {
             client,
             server: server.into(),
             session_id: session_id.into(),
+            boot_id: self.boot_id.as_str().into(),
             number,
             heartbeat_interval: milliseconds(heartbeat_interval_ms).unwrap_or(HEARTBEAT_DEFAULT),
             lease,
@@ -335,7 +334,7 @@ impl SessionClient {
     ) -> Result<T, Status> {
         let heartbeats = OptionFuture::from(detour.map(|detour| detour.while_joining(client.clone())));
         tokio::select! {
-            answer = Box::pin(answer_within(attempts.answer_timeout(), call)) => answer,
+            answer = Box::pin(answer_within(attempts.answer_timeout(), call)) => answer.map(Response::into_inner),
             never = self.note_leader_after(attempts.connect_timeout()) => match never {},
             Some(never) = heartbeats => match never {},
         }

@@ -25,7 +25,7 @@ const NODE: &str = "node-";
 const DOOMED: &str = "doomed-";
 /// One node in so many is of the latter.
 pub(super) const DOOMED_PART: usize = 10;
-/// An agent has one for its session. While there is no leader, it also asks each of three servers.
+/// An agent has one for its session, and may have a standby connection. While there is no leader, it also asks each of three servers.
 const CONNECTIONS_PER_AGENT: u64 = 4;
 /// Files and connections that a process has besides those.
 const OTHER_FILES: u64 = 1_000;

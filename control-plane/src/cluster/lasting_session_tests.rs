@@ -10,8 +10,8 @@ use bosun_proto::core_v1::{
 use bosun_proto::node::node_agents_client::NodeAgentsClient;
 use bosun_proto::node::session_event::Event;
 use bosun_proto::node::{
-    HeartbeatRequest, JoinRequest, JoinResponse, LastingSessionRequest, ReportRequest, SessionEvent,
-    SessionOrigin,
+    HeartbeatRequest, JoinRequest, JoinResponse, LastingSessionRequest, LeaderContactRequest, ReportRequest,
+    SessionEvent, SessionOrigin,
 };
 use futures::stream;
 use tonic::transport::Channel;
@@ -84,12 +84,17 @@ impl Agent {
 
     /// The term of the leader that accepts a heartbeat.
     async fn heartbeat(&self) -> Result<u64, Code> {
+        self.heartbeat_through(self.channel.clone(), None).await
+    }
+
+    async fn heartbeat_through(&self, channel: Channel, origin: Option<SessionOrigin>) -> Result<u64, Code> {
         let heartbeat = HeartbeatRequest {
             node_name: NODE.into(),
             session_id: self.joined.session_id.clone(),
+            origin,
             ..HeartbeatRequest::default()
         };
-        let mut client = NodeAgentsClient::new(self.channel.clone());
+        let mut client = NodeAgentsClient::new(channel);
         let answers = client.heartbeats(stream::iter([heartbeat])).await;
         let answer = async { answers?.into_inner().message().await }.await;
         Ok(answer.map_err(|status| status.code())?.unwrap().term)
@@ -182,6 +187,48 @@ async fn the_next_leader_takes_the_session_over_whether_or_not_it_has_the_stream
         let mut objects = ObjectsClient::new(agent.channel.clone());
         let (_unanswered, request) = tokio::join!(objects.logs(logs), agent.next_event());
         assert!(matches!(request, Some(Event::OpenLogs(_))));
+    }
+}
+
+/// Otherwise the agents of a leader that hangs need a join for their next lease, and thousands of joins take longer than that lasts.
+#[tokio::test(start_paused = true)]
+async fn the_next_leader_takes_over_a_session_whose_server_is_gone_if_the_agent_names_its_origin() {
+    for place in 0..2 {
+        let mut world = three_with_leader().await;
+        let agent = Agent::join(&world, &world.leader().unwrap(), "a", None)
+            .await
+            .unwrap();
+        stop_leader(&mut world).await;
+        let other = address(world.running.keys().nth(place).unwrap());
+        let channel = server_channel::open(&world.network.at("10.0.0.99:1"), &other).unwrap();
+        let origin = |boot_id: &str, lease_ms| {
+            Some(SessionOrigin {
+                boot_id: boot_id.into(),
+                lease_ms,
+                term: agent.joined.term,
+            })
+        };
+        let lease_ms = agent.joined.lease_ms;
+        for refused in [None, origin("a", lease_ms + 1), origin(&"a".repeat(65), lease_ms)] {
+            let answer = agent.heartbeat_through(channel.clone(), refused).await;
+            assert_eq!(answer, Err(Code::FailedPrecondition));
+        }
+        let term = agent.heartbeat_through(channel, origin("a", lease_ms)).await;
+        assert!(term.unwrap() > agent.joined.term);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_leader_tells_agents_that_it_leads() {
+    let world = three_with_leader().await;
+    for server in world.running.keys() {
+        let channel = server_channel::open(&world.network.at("10.0.0.99:1"), &address(server)).unwrap();
+        let mut client = NodeAgentsClient::new(channel);
+        let answer = client.leader_contact(LeaderContactRequest::default()).await;
+        assert_eq!(
+            answer.unwrap().into_inner().leads,
+            world.leader().as_ref() == Some(server)
+        );
     }
 }
 

@@ -25,7 +25,7 @@ use super::agent_keys::AgentKeys;
 use super::agent_timeouts::AgentTimeouts;
 use super::lasting_streams::LastingStreams;
 use super::rejoining::agent_patience;
-use super::service::milliseconds;
+use super::service::{BOOT_ID_BYTES_MAX, milliseconds};
 use super::sessions::{ReceivedHeartbeat, Sessions};
 use super::spreading::{Loads, Moves, ServerLoad, Spreading};
 use crate::api::caller::{Caller, caller_of};
@@ -175,6 +175,7 @@ impl Heartbeats {
         // An agent has to join to get a lease of another duration, or to create its Node again.
         let may_take_over = |node: &str, origin: &SessionOrigin| {
             origin.lease_ms == milliseconds(self.times.lease)
+                && origin.boot_id.len() <= BOOT_ID_BYTES_MAX
                 && self.replica.snapshot().find::<Node>("", node).is_some()
         };
         self.sessions

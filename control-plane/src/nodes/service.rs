@@ -41,7 +41,7 @@ use crate::replica::Replica;
 /// An agent that has missed this many heartbeats no longer reserves the name of its node.
 const HEARTBEATS_MISSED_MAX: u32 = 3;
 /// The longest id of a run of an agent. It goes to the leader with each heartbeat.
-const BOOT_ID_BYTES_MAX: usize = 64;
+pub(super) const BOOT_ID_BYTES_MAX: usize = 64;
 /// How long a call waits for this server to apply what another one has. Together with its turn, a little less than an agent waits.
 const CATCH_UP_MAX: Duration = Duration::from_secs(2);
 /// How long a report waits in all: longer than work is held back by default, and less than its own agent allows.
@@ -312,6 +312,7 @@ impl NodeAgents for NodeAgentsService {
         let (term, leader_id, index) = contact.voters_made_by;
         Ok(Response::new(LeaderContactResponse {
             server_id: contact.node_id,
+            leads: self.replica.leadership().borrow().elected,
             knows_no_leader: contact.knows_no_leader(Duration::from_millis(round_ms)),
             voters: Some(Voters {
                 term,

@@ -1,7 +1,7 @@
 //! The sessions of agents, and their latest heartbeats.
 //!
 //! They are only in the leader's memory, and use its monotonic clock. Heartbeats never enter the log. A new leader takes over the sessions
-//! whose streams are still open ([`super::lasting_streams`]).
+//! whose streams are still open ([`super::lasting_streams`]), and those whose agents send heartbeats through another server.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
@@ -66,7 +66,7 @@ pub(super) enum SessionStream {
 /// A heartbeat, as the leader gets it.
 pub(super) struct ReceivedHeartbeat {
     pub(super) request: HeartbeatRequest,
-    /// The server that the agent is connected to; `None` if the heartbeat is a call of its own, as on a detour.
+    /// The server to which the agent has sent it; `None` if the heartbeat is a call of its own, as from an older agent.
     pub(super) server: Option<NodeId>,
     /// Present if that server has the lasting stream of the session.
     pub(super) origin: Option<SessionOrigin>,
@@ -175,7 +175,8 @@ impl Sessions {
     }
 
     /// Records heartbeats that came together, and the usage in them. Locks once. Returns for each of them whether it is recorded: its session
-    /// is the node's current one. A lasting session of an earlier leader becomes that if the node has none, and `may_take_over` agrees.
+    /// is the node's current one. A session of an earlier leader becomes that if its origin is known, the node has none, and
+    /// `may_take_over` agrees.
     pub(super) fn record_heartbeats(
         &self,
         heartbeats: &mut [ReceivedHeartbeat],
@@ -188,7 +189,7 @@ impl Sessions {
         let mut table = self.lock();
         let recorded = heartbeats.iter_mut().map(|heartbeat| {
             let node = &heartbeat.request.node_name;
-            if let Some(origin) = &heartbeat.origin
+            if let Some(origin) = heartbeat.origin.as_ref().or(heartbeat.request.origin.as_ref())
                 && origin.term < term
                 && table.is_vacant(node)
                 && may_take_over(node, origin)

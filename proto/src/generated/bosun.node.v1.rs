@@ -269,6 +269,10 @@ pub struct HeartbeatRequest {
     /// Now and then: what the node and its containers take. Never stored.
     #[prost(message, optional, tag = "4")]
     pub usage: ::core::option::Option<NodeUsage>,
+    /// Present if the heartbeat does not come beside the stream of its session. With it, a later leader takes the session over, so the
+    /// lease stays valid although the server of that stream is gone.
+    #[prost(message, optional, tag = "5")]
+    pub origin: ::core::option::Option<SessionOrigin>,
 }
 /// Processor time in billionths of a core, as the mean over the window; memory in bytes.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -407,6 +411,9 @@ pub struct LeaderContactResponse {
     /// The newest voters that this server has in its log, agreed on or not. Answers count together only when these are equal.
     #[prost(message, optional, tag = "3")]
     pub voters: ::core::option::Option<Voters>,
+    /// This server is the leader. Agents keep their standby connection with another one if they can.
+    #[prost(bool, tag = "4")]
+    pub leads: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Voters {

@@ -117,6 +117,7 @@ impl Server {
         LeaderContactResponse {
             server_id: contact.node_id,
             knows_no_leader,
+            leads: false,
             voters: Some(Voters {
                 term: 1,
                 leader_id: 0,

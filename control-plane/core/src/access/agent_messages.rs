@@ -153,6 +153,7 @@ impl AgentMessage for HeartbeatRequest {
             session_id: _,
             servers_version: _,
             usage: _,
+            origin: _,
         } = self;
         vec![MessageTopic::Node(node_name)]
     }

@@ -1,0 +1,67 @@
+//! The standby connection of an agent in a large cluster.
+
+use super::*;
+
+/// An agent with a session at the first server, after it has had time for its standby connection.
+async fn settled(patience_ms: i64, leader: u64) -> Shared {
+    let script = rig().await;
+    {
+        let mut script = script.lock().unwrap();
+        (script.patience_ms, script.leader) = (patience_ms, leader);
+        script.others_forward = true;
+    }
+    sleep(Duration::from_secs(31)).await;
+    script
+}
+
+/// Lets the first server hang. Returns the server that gets the first heartbeat instead, and to which ones the agent has to connect.
+async fn fail_over(script: &Shared) -> (u64, Vec<u64>) {
+    script.lock().unwrap().connected.clear();
+    script.lock().unwrap().is_first_deaf = true;
+    until(script, |script| script.sessions == 2).await;
+    sleep(Duration::from_secs(9)).await;
+    assert_eq!(asked(script), STARTED);
+    let script = script.lock().unwrap();
+    (script.detours[0], script.connected.clone())
+}
+
+/// When the leader of 5,000 nodes hung, 1,900 leases expired during the handshakes with the other servers.
+#[tokio::test(start_paused = true)]
+async fn an_agent_whose_server_hangs_goes_on_with_a_follower_without_a_new_connection() {
+    for (leader, follower) in [(2, 3), (3, 2)] {
+        let script = settled(2_000, leader).await;
+        assert_eq!(fail_over(&script).await, (follower, vec![]));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_standby_connection_moves_away_from_a_new_leader() {
+    for (leader, next_leader) in [(2, 3), (3, 2)] {
+        let script = settled(2_000, leader).await;
+        script.lock().unwrap().leader = next_leader;
+        sleep(Duration::from_secs(31)).await;
+        assert_eq!(fail_over(&script).await, (leader, vec![]));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_agent_keeps_one_standby_connection_and_none_in_a_small_cluster() {
+    for (patience_ms, connections) in [(0, 1), (2_000, 2)] {
+        let script = settled(patience_ms, 1).await;
+        sleep(Duration::from_mins(5)).await;
+        assert_eq!(script.lock().unwrap().connected.len(), connections);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn another_address_of_its_own_server_is_no_standby_and_is_tried_only_once() {
+    let script = rig_at("alias:1").await;
+    {
+        let mut script = script.lock().unwrap();
+        (script.patience_ms, script.leader) = (2_000, 3);
+        script.others_forward = true;
+    }
+    sleep(Duration::from_mins(5)).await;
+    assert_eq!(script.lock().unwrap().connected.len(), 3);
+    assert_eq!(fail_over(&script).await, (3, vec![]));
+}

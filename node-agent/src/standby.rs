@@ -1,0 +1,133 @@
+//! In a large cluster, keeps an idle connection to the server that the agent tries first if its own one fails.
+//!
+//! An agent notices a server that hangs only when half of its lease has passed. In the other half, the busy servers that are left cannot
+//! finish the TLS handshakes of thousands of agents. So these are done beforehand, a few at a time.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use bosun_host::Entropy;
+use bosun_proto::node::LeaderContactResponse;
+use tokio::time::{Instant, sleep_until, timeout};
+
+use crate::join_attempts::part;
+use crate::known_servers::{Direction, KnownServers};
+use crate::leaderless::ask_server;
+use crate::lease::SharedLease;
+use crate::server_clients::ServerClients;
+use crate::session::ServerSession;
+
+/// How long a session is open before the agent connects. If many sessions have begun together, the servers are busy until then.
+const FIRST_CHECK_AFTER: Duration = Duration::from_secs(10);
+/// The agents of such sessions are spread over this much more time.
+const FIRST_CHECK_SPREAD: Duration = Duration::from_secs(20);
+/// How often the agent checks the connection. The server may have been restarted, or may have become the leader.
+const CHECK_INTERVAL: Duration = Duration::from_secs(30);
+
+/// The standby connection of one session. [`ServerClients`] has it, and [`KnownServers::after`] leads to its server.
+pub(crate) struct Standby<'a> {
+    session: &'a ServerSession,
+    lease: &'a SharedLease,
+    servers: &'a KnownServers,
+    clients: &'a ServerClients,
+    /// Random at first, so that the two neighbours of a dead server share its agents.
+    direction: Direction,
+    /// The number of the session's server, once that has said it.
+    own_server_id: Option<u64>,
+    /// The addresses of that server. The agent's settings may have another one than the list of voters.
+    own_addresses: Vec<String>,
+    check_at: Instant,
+}
+
+/// How well a server would stand in for that of the session; the best is the last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Suitability {
+    /// It does not answer, or is the same server under another address.
+    Useless,
+    /// It has the least time and memory to spare.
+    Leader,
+    Follower,
+}
+
+impl<'a> Standby<'a> {
+    pub(crate) fn new(
+        session: &'a ServerSession,
+        lease: &'a SharedLease,
+        servers: &'a KnownServers,
+        clients: &'a ServerClients,
+        entropy: &dyn Entropy,
+    ) -> Self {
+        let direction = if entropy.next_u64().is_multiple_of(2) {
+            Direction::Forwards
+        } else {
+            Direction::Backwards
+        };
+        Self {
+            session,
+            lease,
+            servers,
+            clients,
+            direction,
+            own_server_id: None,
+            own_addresses: vec![session.server.to_string()],
+            check_at: Instant::now() + FIRST_CHECK_AFTER + part(FIRST_CHECK_SPREAD, entropy.next_u64()),
+        }
+    }
+
+    /// Opens the connection and checks it regularly, until the caller drops this future.
+    pub(crate) async fn keep(&mut self) -> Infallible {
+        loop {
+            sleep_until(self.check_at).await;
+            self.check_at = Instant::now() + CHECK_INTERVAL;
+            if self.lease.is_patient() {
+                Box::pin(self.choose_server()).await;
+            }
+            self.forget_other_servers();
+        }
+    }
+
+    /// Closes all connections but that of the session and the standby connection.
+    pub(crate) fn forget_other_servers(&self) {
+        let next = || self.servers.after(Some(&self.session.server));
+        let standby = self.lease.is_patient().then(next);
+        self.clients.keep_only(self.session, standby.as_deref());
+    }
+
+    /// Stays with the current neighbour of the session's server, unless the other one is better.
+    async fn choose_server(&mut self) {
+        if self.own_server_id.is_none() {
+            self.own_server_id = self.ask(&self.session.server).await.map(|own| own.server_id);
+        }
+        let current = self.suitability(self.direction).await;
+        if current < Suitability::Follower && self.suitability(self.direction.reversed()).await > current {
+            self.direction = self.direction.reversed();
+        }
+        self.servers.turn(self.direction);
+    }
+
+    async fn suitability(&mut self, direction: Direction) -> Suitability {
+        let server = self.servers.neighbour(Some(&self.session.server), direction);
+        if self.own_addresses.contains(&server) {
+            return Suitability::Useless;
+        }
+        let Some(answer) = self.ask(&server).await else {
+            self.clients.forget(&server);
+            return Suitability::Useless;
+        };
+        if Some(answer.server_id) == self.own_server_id {
+            self.own_addresses.push(server);
+            Suitability::Useless
+        } else if answer.leads {
+            Suitability::Leader
+        } else {
+            Suitability::Follower
+        }
+    }
+
+    async fn ask(&self, server: &str) -> Option<LeaderContactResponse> {
+        // The connection also ends if a ping takes longer. It will be needed when its server is at its busiest.
+        let answer_max = self.session.lease / 2;
+        let client = self.clients.client(server, answer_max).ok()?;
+        timeout(answer_max, ask_server(client)).await.ok()?
+    }
+}

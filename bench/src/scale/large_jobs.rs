@@ -21,15 +21,14 @@ use crate::machine::per_second;
 const JOBS: usize = 10;
 /// How many pods run at once on each node, if the servers keep up.
 const AT_ONCE_PER_NODE: usize = 10;
-/// The command of these pods. They are so short that the servers limit the rate.
+/// The command of these pods. They are so short that the servers limit the rate. Half load has the same, because a longer pod is also
+/// reported while it runs, and so costs more.
 const SHORT: &str = "sleep 0.1";
-/// The command of pods at half load.
-const ONE_SECOND: &str = "sleep 1";
-/// The namespace of these pods.
+/// The namespace of half load.
 const HALF_LOAD: &str = "half-load";
 /// How often half load corrects the number of pods that run at once.
 const ADJUSTMENT_INTERVAL: Duration = Duration::from_secs(10);
-/// If a pod of one second exists for longer than this, the servers do not manage half load, and more pods at once would not help.
+/// If a pod exists for longer than this, the servers do not manage half load, and more pods at once would not help.
 const POD_SECONDS_MAX: usize = 10;
 /// The target for full load. Half load is half of this if full load was not measured.
 const PODS_PER_SECOND: usize = 3_000;
@@ -78,14 +77,14 @@ pub(super) async fn begin_full_load(
     namespace: &str,
 ) -> anyhow::Result<LeaderUsage> {
     let at_once = cluster.nodes * AT_ONCE_PER_NODE;
-    submit_endless(cluster, namespace, at_once, SHORT).await
+    submit_endless(cluster, namespace, at_once).await
 }
 
 /// Runs half as many. The figure is that of the second half of the time.
 pub(super) async fn half_load(cluster: &mut ScaleCluster, time: Duration) -> anyhow::Result<Figures> {
     let wanted = cluster.pods_per_second.unwrap_or(PODS_PER_SECOND) / 2;
     let mut at_once = wanted;
-    submit_endless(cluster, HALF_LOAD, at_once, ONE_SECOND).await?;
+    submit_endless(cluster, HALF_LOAD, at_once).await?;
     let mut counts = vec![(Instant::now(), 0)];
     while counts[0].0.elapsed() < time {
         cluster.run_for(ADJUSTMENT_INTERVAL).await;
@@ -162,14 +161,13 @@ async fn submit_endless(
     cluster: &mut ScaleCluster,
     namespace: &str,
     at_once: usize,
-    command: &'static str,
 ) -> anyhow::Result<LeaderUsage> {
     cluster.create_namespace(namespace).await?;
     let usage = LeaderUsage::start(&cluster.servers).await?;
     let pods = Pods {
         count: usize::try_from(i32::MAX)?,
         at_once: at_once.div_ceil(JOBS),
-        command,
+        command: SHORT,
     };
     submit(cluster, namespace, pods).await?;
     Ok(usage)

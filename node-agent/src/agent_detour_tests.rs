@@ -29,7 +29,7 @@ async fn a_node_is_heard_and_keeps_its_lease_while_it_changes_to_a_better_server
     let heard = script.lock().unwrap().heard;
     {
         let mut script = script.lock().unwrap();
-        (script.others_forward, script.is_first_deaf) = (true, true);
+        (script.others_forward, script.deaf) = (true, Some(1));
         // Longer than a lease.
         script.join_delay = Duration::from_secs(9);
     }
@@ -54,7 +54,7 @@ async fn an_agent_that_cannot_join_does_not_keep_its_old_session_for_ever() {
     let begun = Instant::now();
     {
         let mut script = script.lock().unwrap();
-        (script.others_forward, script.is_first_deaf) = (true, true);
+        (script.others_forward, script.deaf) = (true, Some(1));
         script.join_delay = Duration::from_hours(1);
     }
     until(&script, |script| script.asked.len() > 2).await;

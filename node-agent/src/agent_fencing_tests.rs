@@ -50,8 +50,8 @@ struct Script {
     emptier_server: String,
     /// Whether the other servers pass requests on to it.
     others_forward: bool,
-    /// Whether heartbeats that are sent to the first server get lost.
-    is_first_deaf: bool,
+    /// Heartbeats that are sent to this server get lost.
+    deaf: Option<u64>,
     /// How long a join waits for its turn.
     join_delay: Duration,
     /// The same for the stream of a session.
@@ -119,7 +119,7 @@ impl Server {
     }
 
     async fn answer(&self, heartbeat: HeartbeatRequest) -> Result<HeartbeatResponse, Status> {
-        if self.id == 1 && self.script.lock().unwrap().is_first_deaf {
+        if self.script.lock().unwrap().deaf == Some(self.id) {
             return std::future::pending().await;
         }
         let (delay, heartbeat_interval_ms, term) = {
@@ -351,7 +351,7 @@ async fn rig_at(configured: &str) -> Shared {
         are_behind: false,
         emptier_server: String::new(),
         others_forward: false,
-        is_first_deaf: false,
+        deaf: None,
         join_delay: Duration::ZERO,
         stream_delay: Duration::ZERO,
         no_leader: BTreeMap::from([(1, None), (2, None), (3, None)]),

@@ -14,11 +14,16 @@ async fn settled(patience_ms: i64, leader: u64) -> Shared {
     script
 }
 
-/// Lets the first server hang. Returns the server that gets the first heartbeat instead, and to which ones the agent has to connect.
-async fn fail_over(script: &Shared) -> (u64, Vec<u64>) {
-    script.lock().unwrap().connected.clear();
-    script.lock().unwrap().is_first_deaf = true;
-    until(script, |script| script.sessions == 2).await;
+/// Lets the agent's server hang. Returns the server that gets the first heartbeat instead, and to which ones the agent has to connect.
+async fn fail_over(script: &Shared, own: u64) -> (u64, Vec<u64>) {
+    let sessions = {
+        let mut script = script.lock().unwrap();
+        script.connected.clear();
+        script.detours.clear();
+        script.deaf = Some(own);
+        script.sessions
+    };
+    until(script, |script| script.sessions > sessions).await;
     sleep(Duration::from_secs(9)).await;
     assert_eq!(asked(script), STARTED);
     let script = script.lock().unwrap();
@@ -30,7 +35,7 @@ async fn fail_over(script: &Shared) -> (u64, Vec<u64>) {
 async fn an_agent_whose_server_hangs_goes_on_with_a_follower_without_a_new_connection() {
     for (leader, follower) in [(2, 3), (3, 2)] {
         let script = settled(2_000, leader).await;
-        assert_eq!(fail_over(&script).await, (follower, vec![]));
+        assert_eq!(fail_over(&script, 1).await, (follower, vec![]));
     }
 }
 
@@ -40,7 +45,7 @@ async fn the_standby_connection_moves_away_from_a_new_leader() {
         let script = settled(2_000, leader).await;
         script.lock().unwrap().leader = next_leader;
         sleep(Duration::from_secs(31)).await;
-        assert_eq!(fail_over(&script).await, (leader, vec![]));
+        assert_eq!(fail_over(&script, 1).await, (leader, vec![]));
     }
 }
 
@@ -63,5 +68,19 @@ async fn another_address_of_its_own_server_is_no_standby_and_is_tried_only_once(
     }
     sleep(Duration::from_mins(5)).await;
     assert_eq!(script.lock().unwrap().connected.len(), 3);
-    assert_eq!(fail_over(&script).await, (3, vec![]));
+    assert_eq!(fail_over(&script, 1).await, (3, vec![]));
+}
+
+/// A server hung just after agents had moved to it, and the leases of those that had come last expired.
+#[tokio::test(start_paused = true)]
+async fn an_agent_that_has_moved_has_a_standby_connection_at_once() {
+    for leader in [1, 2] {
+        let script = settled(2_000, leader).await;
+        script.lock().unwrap().emptier_server = "three:1".to_owned();
+        until(&script, |script| script.sessions == 2).await;
+        script.lock().unwrap().emptier_server.clear();
+        sleep(Duration::from_secs(1)).await;
+        let follower = 3 - leader;
+        assert_eq!(fail_over(&script, 3).await, (follower, vec![]));
+    }
 }

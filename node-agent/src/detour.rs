@@ -113,7 +113,7 @@ impl Detour {
                 continue;
             }
             *may_move_at = Instant::now() + MOVE_PAUSE;
-            let timeout = JoinAttempts::new(Duration::ZERO).connect_timeout();
+            let timeout = self.session.planned_connect_timeout();
             if let Answer::Accepted = Box::pin(self.send_through(&server, timeout, clients)).await {
                 return server;
             }

@@ -48,6 +48,8 @@ pub(crate) struct JoinAttempts {
     connect_timeout: Duration,
     /// Since when the current server has answered without letting the agent in.
     refusing_since: Option<Instant>,
+    /// The agent has left the last session although nothing had failed.
+    is_move: bool,
 }
 
 impl JoinAttempts {
@@ -58,7 +60,21 @@ impl JoinAttempts {
             spread: rejoin_within.min(SPREAD_MAX),
             connect_timeout: CONNECT_TIMEOUT_FIRST,
             refusing_since: None,
+            is_move: false,
         }
+    }
+
+    /// The attempts of an agent that has left its session although nothing has failed.
+    pub(crate) fn after_move() -> Self {
+        Self {
+            is_move: true,
+            ..Self::new(Duration::ZERO)
+        }
+    }
+
+    /// Whether these are the attempts [`JoinAttempts::after_move`].
+    pub(crate) fn is_move(&self) -> bool {
+        self.is_move
     }
 
     /// The same for an agent with a lease of this duration. A longer one than the default leaves a busy server more time for the handshake.

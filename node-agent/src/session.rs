@@ -84,6 +84,12 @@ impl ServerSession {
         open_channel(host, &self.server)
     }
 
+    /// How long another server may take for a connection that the agent opens while this one answers, and later for each ping on it. If
+    /// pings ended the connection sooner, the agents of a server that hangs would all join before their detours have extended their leases.
+    pub(crate) fn planned_connect_timeout(&self) -> Duration {
+        self.lease / 2
+    }
+
     /// What a later leader needs to take the session over; `None` if the leader that has begun it is too old for that.
     pub(crate) fn origin(&self) -> Option<SessionOrigin> {
         (self.term > 0).then(|| SessionOrigin {

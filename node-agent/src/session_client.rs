@@ -113,7 +113,7 @@ impl SessionClient {
                     (health, next)
                 }
                 Attempt::Moved(emptier) => {
-                    attempts = JoinAttempts::new(Duration::ZERO);
+                    attempts = JoinAttempts::after_move();
                     (ServerHealth::Answers, Some(NextServer::Chosen(emptier)))
                 }
                 Attempt::Failed { health, .. } | Attempt::NotAdmitted { health, .. } => {
@@ -167,7 +167,11 @@ impl SessionClient {
         };
         tracing::info!(server = %session.server, "joined the control plane");
         let mut standby = Standby::new(session, &self.lease, &self.servers, clients, &*self.host.entropy);
-        standby.forget_other_servers();
+        if attempts.is_move() {
+            standby.check_now();
+        } else {
+            standby.forget_other_servers();
+        }
         let retry = (session.source == StreamSource::LeaderForNow)
             .then(|| sleep(LASTING_RETRY + part(LASTING_RETRY, self.host.entropy.next_u64())));
         let ended = tokio::select! {

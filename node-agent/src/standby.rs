@@ -74,6 +74,11 @@ impl<'a> Standby<'a> {
         }
     }
 
+    /// Lets the first check follow at once. For a session after a move: the leader asks only a few agents at a time to move.
+    pub(crate) fn check_now(&mut self) {
+        self.check_at = Instant::now();
+    }
+
     /// Opens the connection and checks it regularly, until the caller drops this future.
     pub(crate) async fn keep(&mut self) -> Infallible {
         loop {
@@ -125,8 +130,7 @@ impl<'a> Standby<'a> {
     }
 
     async fn ask(&self, server: &str) -> Option<LeaderContactResponse> {
-        // The connection also ends if a ping takes longer. It will be needed when its server is at its busiest.
-        let answer_max = self.session.lease / 2;
+        let answer_max = self.session.planned_connect_timeout();
         let client = self.clients.client(server, answer_max).ok()?;
         timeout(answer_max, ask_server(client)).await.ok()?
     }

@@ -108,7 +108,7 @@ async fn an_agent_of_a_large_cluster_connects_to_others_later_but_long_before_it
         script.lock().unwrap().interval_ms = 1_000;
         // More than any agent accepts.
         script.lock().unwrap().patience_ms = 60_000;
-        // Not so long that the agent has a standby connection.
+        // The test has to end within 10 s, because the agent may then open its standby connection.
         sleep(Duration::from_secs(2)).await;
         let earlier = script.lock().unwrap().heard;
         until(&script, |script| script.heard > earlier).await;

@@ -71,7 +71,7 @@ async fn another_address_of_its_own_server_is_no_standby_and_is_tried_only_once(
     assert_eq!(fail_over(&script, 1).await, (3, vec![]));
 }
 
-/// A server hung just after agents had moved to it, and the leases of those that had come last expired.
+/// Otherwise a server that hangs just after hundreds of agents have moved to it leaves them without a standby connection.
 #[tokio::test(start_paused = true)]
 async fn an_agent_that_has_moved_has_a_standby_connection_at_once() {
     for leader in [1, 2] {

@@ -23,6 +23,7 @@ mod log_uploads;
 mod meter;
 mod nfs_exports;
 mod node_object;
+mod outbox;
 mod own_address;
 pub mod pod;
 mod pod_network;

@@ -15,8 +15,8 @@ use tokio::time::{Instant, sleep};
 
 use crate::health::Health;
 use crate::linux::machine::{self, possible_processes, running_processes};
+use crate::outbox::Outbox;
 use crate::pod::eviction::ScarceResource;
-use crate::report::Outbox;
 use crate::runtime::Runtime;
 use crate::session::Sessions;
 

@@ -8,6 +8,7 @@ use bosun_proto::volumes::is_provisioned;
 use super::NodeFacts;
 use super::container_spec::SpecError;
 use super::settings::KnownSettings;
+use super::status::CONTAINER_CREATING;
 use crate::nfs_exports::Export;
 use crate::runtime::{HostPathKind, MountSource};
 use crate::volume_directories::WantedDirectory;
@@ -112,7 +113,7 @@ pub(super) fn outside_source(
         VolumeData::Missing(problem) => (problem, false),
     };
     Err(SpecError {
-        reason: "ContainerCreating",
+        reason: CONTAINER_CREATING,
         message: format!("volume {:?} has to wait: {problem}", volume.name),
         waits: true,
         is_brief,

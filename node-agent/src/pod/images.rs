@@ -10,6 +10,7 @@ use super::image_name;
 use super::lifecycle::{Advance, Note, Step};
 use super::security_context::is_privileged;
 use super::starting::{RETRY_AFTER, refused};
+use super::status::CONTAINER_CREATING;
 use super::{ContainerRecord, ContainerState, NodeFacts, PodRecord, api_access, pull_secrets};
 use crate::runtime::{
     ContainerId, PortMapping, Preparation, PrepareError, Prepared, PullPolicy, SandboxSpec,
@@ -162,7 +163,7 @@ impl PodRecord {
         let image = self.containers[index].run_image.clone();
         let (reason, message, wait) = match result {
             Ok(prepared) => return self.take_prepared(index, prepared, &image),
-            Err(PrepareError::Other(problem)) => ("ContainerCreating", problem, RETRY_AFTER),
+            Err(PrepareError::Other(problem)) => (CONTAINER_CREATING, problem, RETRY_AFTER),
             Err(PrepareError::NoImage) => {
                 let message = format!("image {image:?} is not on the node, and imagePullPolicy is Never");
                 let wait = self.containers[index].pull_failed();

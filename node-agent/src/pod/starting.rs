@@ -7,6 +7,7 @@ use chrono::TimeDelta;
 use super::container_spec::{SpecError, container_spec};
 use super::images;
 use super::lifecycle::{Advance, Note, Step};
+use super::status::CONTAINER_CREATING;
 use super::volumes::files;
 use super::{ContainerRecord, ContainerState, NodeFacts, PodRecord, api_access};
 use crate::nfs_exports::is_in_export;
@@ -35,7 +36,7 @@ pub(super) fn start(
     if let Some(retry_at) = api_access::account_check(record, node, now) {
         advance.requeue_no_later_than(retry_at);
         record.containers[index].state = ContainerState::Blocked {
-            reason: "ContainerCreating",
+            reason: CONTAINER_CREATING,
             message: "the pod's ServiceAccount does not exist yet".to_owned(),
             retry_at: Some(retry_at),
         };
@@ -161,7 +162,7 @@ pub fn cannot_start(record: &mut PodRecord, id: &ContainerId, problem: &str, now
         .iter_mut()
         .find(|container| container.name == id.container && container.run == id.run)?;
     container.state = ContainerState::Blocked {
-        reason: "ContainerCreating",
+        reason: CONTAINER_CREATING,
         message: problem.to_owned(),
         retry_at: Some(retry_at),
     };

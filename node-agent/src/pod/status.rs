@@ -20,6 +20,9 @@ pub const OWN_CONDITIONS: [&str; 4] = [
     "Ready",
 ];
 
+/// The reason of a container that is being started. If a problem holds it up, a message names that. Source: Kubernetes.
+pub(crate) const CONTAINER_CREATING: &str = "ContainerCreating";
+
 /// How long the messages of all containers of a pod may be together, in bytes. Source: Kubernetes.
 const MESSAGES_BYTES_MAX: usize = 12 << 10;
 
@@ -206,7 +209,7 @@ fn reported_state(
             } else if has_init {
                 "PodInitializing"
             } else {
-                "ContainerCreating"
+                CONTAINER_CREATING
             };
             waiting(reason, String::new())
         }

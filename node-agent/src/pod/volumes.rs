@@ -17,6 +17,7 @@ use super::container_spec::SpecError;
 use super::environment::{expand, pod_field, resource_field};
 use super::security_context::group_of_volumes;
 use super::settings::{SettingsKind, referred_name};
+use super::status::CONTAINER_CREATING;
 use crate::runtime::{HostPathKind, Mount, MountSource};
 
 /// The default mode of files. Source: Kubernetes.
@@ -230,7 +231,7 @@ impl FileCollector<'_> {
 
     fn missing(&self, problem: &str) -> SpecError {
         SpecError {
-            reason: "ContainerCreating",
+            reason: CONTAINER_CREATING,
             message: format!("volume {:?} cannot be filled: {problem}", self.volume),
             waits: true,
             is_brief: false,

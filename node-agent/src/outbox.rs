@@ -1,0 +1,284 @@
+//! Collects what the agent has to report, with the latest status of each pod, and decides when a report is due. [`crate::report`] sends it.
+//!
+//! Each report costs the servers a commit and a turn of the controllers. Each status in it costs a write. So the outbox holds back a status
+//! that is about to be outdated, and collects the ends of pods while the node has enough others to start.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::mem::take;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bosun_proto::core_v1::NodeCondition;
+use bosun_proto::node::{EventReport, PodReport, VolumeReport};
+use tokio::sync::Notify;
+use tokio::time::{Instant, timeout_at};
+
+use crate::pod::status::CONTAINER_CREATING;
+
+/// How many pods fit in one report.
+const PODS_MAX: usize = 256;
+/// How many events fit in one report.
+const EVENTS_MAX: usize = 100;
+/// How many events may wait. Beyond that, the oldest are dropped.
+const EVENTS_WAITING_MAX: usize = 1000;
+/// How long a change waits for others at least, unless it is the end of a pod. A pod that runs for less than this time is
+/// reported once.
+const LINGER: Duration = Duration::from_millis(5);
+/// A change also waits this many times as long as the servers took for the last report. So busy servers get fewer reports.
+const LINGER_PER_ANSWER: u32 = 4;
+/// The longest such time.
+const LINGER_MAX: Duration = Duration::from_millis(500);
+/// After this time, the last answer says nothing about how busy the servers are.
+const ANSWER_AGE_MAX: Duration = Duration::from_mins(1);
+/// How long the status of a starting pod waits for the next one. Otherwise a node with a queue of short pods would report each of them
+/// three times: as starting, as running and as ended.
+const STARTING_WAIT_MAX: Duration = Duration::from_millis(200);
+/// How long the status of other pods waits while pods are starting. Short, because after a power failure only a reported status keeps a
+/// container from being started again.
+const BUSY_WAIT_MAX: Duration = Duration::from_millis(50);
+
+/// What has to be reported.
+#[derive(Default)]
+pub(crate) struct Outbox {
+    waiting: Mutex<Waiting>,
+    changed: Notify,
+}
+
+/// The content of one report.
+#[derive(Debug, Default)]
+pub(crate) struct Batch {
+    pub(crate) pods: BTreeMap<Arc<str>, PodReport>,
+    pub(crate) events: Vec<EventReport>,
+    pub(crate) conditions: Vec<NodeCondition>,
+    pub(crate) volumes: BTreeMap<String, VolumeReport>,
+}
+
+impl Batch {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.pods.is_empty()
+            && self.events.is_empty()
+            && self.conditions.is_empty()
+            && self.volumes.is_empty()
+    }
+}
+
+/// How long the servers took for the last report, and when they answered.
+#[derive(Clone, Copy)]
+pub(crate) struct LastAnswer {
+    pub(crate) took: Duration,
+    pub(crate) at: Instant,
+}
+
+impl Outbox {
+    /// Adds the latest status of a pod.
+    pub(crate) fn put(&self, uid: Arc<str>, report: PodReport) {
+        self.change(|waiting| waiting.put(uid, report, Instant::now()));
+    }
+
+    /// Adds an event.
+    pub(crate) fn put_event(&self, event: EventReport) {
+        self.change(|waiting| {
+            waiting.since.get_or_insert_with(Instant::now);
+            waiting.events.push_back(event);
+            if waiting.events.len() > EVENTS_WAITING_MAX {
+                waiting.events.pop_front();
+            }
+        });
+    }
+
+    /// Adds the latest conditions of the node.
+    pub(crate) fn put_conditions(&self, conditions: Vec<NodeCondition>) {
+        self.change(|waiting| {
+            waiting.since.get_or_insert_with(Instant::now);
+            waiting.conditions = conditions;
+        });
+    }
+
+    /// Adds what has become of the directory of a volume. It is sent at once, because containers may wait for the answer.
+    pub(crate) fn put_volume(&self, report: VolumeReport) {
+        self.change(|waiting| drop(waiting.volumes.insert(report.name.clone(), report)));
+    }
+
+    /// Removes what waits about a pod.
+    pub(crate) fn forget(&self, uid: &str) {
+        self.change(|waiting| drop(waiting.pods.remove(uid)));
+    }
+
+    /// Waits until a report is due.
+    pub(crate) async fn wait_until_due(&self, last: Option<LastAnswer>) {
+        loop {
+            let now = Instant::now();
+            let due = self.waiting().due(last, now);
+            match due {
+                None => self.changed.notified().await,
+                Some(due) if due <= now => return,
+                Some(due) => drop(timeout_at(due, self.changed.notified()).await),
+            }
+        }
+    }
+
+    /// Takes the content of the next report.
+    pub(crate) fn take(&self) -> Batch {
+        self.waiting().take(Instant::now())
+    }
+
+    /// Returns what could not be sent, unless there is something newer.
+    pub(crate) fn put_back(&self, batch: Batch) {
+        self.change(|waiting| waiting.put_back(batch, Instant::now()));
+    }
+
+    fn change(&self, change: impl FnOnce(&mut Waiting)) {
+        change(&mut self.waiting());
+        self.changed.notify_one();
+    }
+
+    fn waiting(&self) -> MutexGuard<'_, Waiting> {
+        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[derive(Default)]
+struct Waiting {
+    pods: BTreeMap<Arc<str>, WaitingStatus>,
+    events: VecDeque<EventReport>,
+    /// The conditions of the node; empty if they have not changed.
+    conditions: Vec<NodeCondition>,
+    /// What has become of the directories of volumes, by name.
+    volumes: BTreeMap<String, VolumeReport>,
+    /// Since when events or conditions wait.
+    since: Option<Instant>,
+}
+
+struct WaitingStatus {
+    report: Box<PodReport>,
+    stage: Stage,
+    /// When the oldest unsent change of the pod happened. After its start, earlier changes do not count.
+    since: Instant,
+}
+
+/// What decides how long the status of a pod waits.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    /// Its containers are about to be started, and no problem holds them up. Pods with init containers do not count, because those may
+    /// run for long.
+    Starting,
+    Ended,
+    Other,
+}
+
+const STAGES: [Stage; 3] = [Stage::Starting, Stage::Ended, Stage::Other];
+
+impl Waiting {
+    fn put(&mut self, uid: Arc<str>, report: PodReport, now: Instant) {
+        let stage = stage_of(&report);
+        let earlier = self.pods.get(&uid);
+        let earlier = earlier.filter(|earlier| earlier.stage != Stage::Starting || stage == Stage::Starting);
+        let since = earlier.map_or(now, |earlier| earlier.since);
+        let report = Box::new(report);
+        self.pods.insert(uid, WaitingStatus { report, stage, since });
+    }
+
+    /// When the next report is due; `None` if nothing waits.
+    fn due(&self, last: Option<LastAnswer>, now: Instant) -> Option<Instant> {
+        let lingered = |since| since + linger(last, since);
+        let pods = STAGES.map(|stage| match stage {
+            Stage::Ended => self.held_until(stage),
+            Stage::Starting | Stage::Other => self.held_until(stage).max(self.oldest(stage).map(lingered)),
+        });
+        let others = [
+            self.since.map(lingered),
+            (!self.volumes.is_empty()).then_some(now),
+        ];
+        pods.into_iter().chain(others).flatten().min()
+    }
+
+    /// Until when reports leave out the pods of a stage; `None` if there are none.
+    fn held_until(&self, stage: Stage) -> Option<Instant> {
+        let starting = self.count(Stage::Starting);
+        let wait = match stage {
+            Stage::Starting => STARTING_WAIT_MAX,
+            // Ends go out when half of the queue is left. The servers have the time of the other half to send new pods.
+            Stage::Ended if starting > self.count(Stage::Ended) => BUSY_WAIT_MAX,
+            Stage::Other if starting > 0 => BUSY_WAIT_MAX,
+            Stage::Ended | Stage::Other => Duration::ZERO,
+        };
+        Some(self.oldest(stage)? + wait)
+    }
+
+    fn count(&self, stage: Stage) -> usize {
+        self.pods.values().filter(|status| status.stage == stage).count()
+    }
+
+    fn oldest(&self, stage: Stage) -> Option<Instant> {
+        let statuses = self.pods.values().filter(|status| status.stage == stage);
+        statuses.map(|status| status.since).min()
+    }
+
+    fn take(&mut self, now: Instant) -> Batch {
+        // An end cannot become outdated, so it goes with any report.
+        let is_sent = |stage: &Stage| *stage == Stage::Ended || self.held_until(*stage) <= Some(now);
+        let sent: Vec<Stage> = STAGES.into_iter().filter(is_sent).collect();
+        let pods = self.pods.extract_if(.., |_, status| sent.contains(&status.stage));
+        let pods = pods
+            .take(PODS_MAX)
+            .map(|(uid, status)| (uid, *status.report))
+            .collect();
+        let count = self.events.len().min(EVENTS_MAX);
+        let events = self.events.drain(..count).collect();
+        if self.events.is_empty() {
+            self.since = None;
+        }
+        Batch {
+            pods,
+            events,
+            conditions: take(&mut self.conditions),
+            volumes: take(&mut self.volumes),
+        }
+    }
+
+    fn put_back(&mut self, batch: Batch, now: Instant) {
+        for (uid, report) in batch.pods {
+            if !self.pods.contains_key(&uid) {
+                self.put(uid, report, now);
+            }
+        }
+        if self.conditions.is_empty() {
+            self.conditions = batch.conditions;
+        }
+        for (name, report) in batch.volumes {
+            self.volumes.entry(name).or_insert(report);
+        }
+        for event in batch.events.into_iter().rev() {
+            if self.events.len() < EVENTS_WAITING_MAX {
+                self.events.push_front(event);
+            }
+        }
+        if !self.events.is_empty() || !self.conditions.is_empty() {
+            self.since.get_or_insert(now);
+        }
+    }
+}
+
+fn stage_of(report: &PodReport) -> Stage {
+    let containers = report.status.iter().flat_map(|status| &status.container_statuses);
+    let mut waiting = containers.filter_map(|container| container.state.as_ref()?.waiting.as_ref());
+    if report.stopped {
+        Stage::Ended
+    } else if waiting.any(|waiting| waiting.reason == CONTAINER_CREATING && waiting.message.is_empty()) {
+        Stage::Starting
+    } else {
+        Stage::Other
+    }
+}
+
+/// How long news of this time waits for other news.
+fn linger(last: Option<LastAnswer>, since: Instant) -> Duration {
+    let recent = last.filter(|last| since < last.at + ANSWER_AGE_MAX);
+    recent.map_or(LINGER, |last| {
+        (last.took * LINGER_PER_ANSWER).clamp(LINGER, LINGER_MAX)
+    })
+}
+
+#[cfg(test)]
+#[path = "outbox_tests.rs"]
+mod tests;

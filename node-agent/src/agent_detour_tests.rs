@@ -135,6 +135,30 @@ async fn an_agent_is_patient_before_the_first_answer_in_its_next_session() {
     assert!((3_400..3_600).contains(&waited), "{waited}");
 }
 
+/// When 5,000 agents started, the earliest ones joined a cluster that was still small, and left their server before its first answer.
+#[tokio::test(start_paused = true)]
+async fn an_agent_whose_first_session_opens_slowly_waits_longer_but_only_for_the_first_heartbeat() {
+    let waited_for_silent_server = async |script: &Shared, since: Instant| {
+        script.lock().unwrap().others_forward = true;
+        until(script, |script| !script.detours.is_empty()).await;
+        since.elapsed().as_millis() / 100 * 100
+    };
+    for (opening_ms, expected_ms) in [(0, 1_500), (200, 2_100), (1_000, 3_500)] {
+        let script = spawn_rig("one:1", 1);
+        script.lock().unwrap().stream_delay = Duration::from_millis(opening_ms);
+        script.lock().unwrap().deaf = Some(1);
+        let opened = Instant::now() + Duration::from_millis(opening_ms);
+        assert_eq!(waited_for_silent_server(&script, opened).await, expected_ms);
+    }
+    let script = spawn_rig("one:1", 1);
+    script.lock().unwrap().stream_delay = Duration::from_secs(1);
+    let begun = Instant::now();
+    until(&script, |script| script.heard > begun).await;
+    script.lock().unwrap().deaf = Some(1);
+    let heard = script.lock().unwrap().heard;
+    assert_eq!(waited_for_silent_server(&script, heard).await, 1_500);
+}
+
 /// When the servers were late, each of 5,000 agents opened four connections. That kept them late until the leases had expired.
 #[tokio::test(start_paused = true)]
 async fn an_agent_connects_to_all_servers_only_if_one_knows_no_leader() {

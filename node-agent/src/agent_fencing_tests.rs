@@ -344,6 +344,13 @@ async fn rig() -> Shared {
 
 /// The same with this address of the first server in the agent's settings.
 async fn rig_at(configured: &str) -> Shared {
+    let script = spawn_rig(configured, 1);
+    until(&script, |script| script.told.len() == 2).await;
+    script
+}
+
+/// The same, before the agent has done anything. `seed` decides its random numbers.
+fn spawn_rig(configured: &str, seed: u64) -> Shared {
     let script = Arc::new(Mutex::new(Script {
         leads: true,
         leader: 1,
@@ -385,7 +392,7 @@ async fn rig_at(configured: &str) -> Shared {
             .serve_with_incoming(incoming);
         tokio::spawn(serving);
     }
-    let (mut host, _) = bosun_host_testing::host(1, WallTime::UNIX_EPOCH);
+    let (mut host, _) = bosun_host_testing::host(seed, WallTime::UNIX_EPOCH);
     host.network = Arc::new(network);
     host.clock = Arc::new(NodeClock(host.clock, Arc::clone(&script)));
     let runtime = Instantly {
@@ -397,7 +404,6 @@ async fn rig_at(configured: &str) -> Shared {
         ..Config::new("node-1", vec![configured.to_owned()], "/data")
     };
     tokio::spawn(async move { run(config, host, runtime).await.unwrap() });
-    until(&script, |script| script.told.len() == 2).await;
     script
 }
 

@@ -1,5 +1,7 @@
 //! The standby connection of an agent in a large cluster.
 
+use std::collections::BTreeSet;
+
 use super::*;
 
 /// An agent with a session at the first server, after it has had time for its standby connection.
@@ -83,4 +85,17 @@ async fn an_agent_that_has_moved_has_a_standby_connection_at_once() {
         let follower = 3 - leader;
         assert_eq!(fail_over(&script, 3).await, (follower, vec![]));
     }
+}
+
+/// Otherwise one server would get all agents of a dead leader.
+#[tokio::test(start_paused = true)]
+async fn the_agents_of_the_leader_are_spread_over_both_followers() {
+    let mut standbys = BTreeSet::new();
+    for seed in 1..=8 {
+        let script = spawn_rig("one:1", seed);
+        script.lock().unwrap().patience_ms = 2_000;
+        until(&script, |script| script.connected.len() == 2).await;
+        standbys.insert(script.lock().unwrap().connected[1]);
+    }
+    assert_eq!(standbys, BTreeSet::from([2, 3]));
 }

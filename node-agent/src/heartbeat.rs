@@ -81,8 +81,11 @@ impl HeartbeatSender {
             let first = (session.heartbeat_interval * UNANSWERED_INTERVALS_MAX).max(UNANSWERED_MIN);
             // A longer interval gives the server no more time to answer: the node is not ready after the same silence.
             let silence_max = first + interval.saturating_sub(session.heartbeat_interval);
-            let late_at =
-                (answered + silence_max).min(accepted + first + REFUSING_MAX) + self.lease.patience();
+            let patience = self
+                .lease
+                .patience()
+                .unwrap_or_else(|| session.guessed_patience());
+            let late_at = (answered + silence_max).min(accepted + first + REFUSING_MAX) + patience;
             // By then no other server has done better either.
             let deadline = late_at.max(accepted + session.lease);
             let is_late = *session.is_late.borrow();
@@ -139,7 +142,7 @@ impl HeartbeatSender {
         }
         self.servers.learn(answer.servers_version, answer.servers);
         let patience = milliseconds(answer.patience_ms).unwrap_or_default();
-        self.lease.set_patience(patience.min(session.lease / 4));
+        self.lease.set_patience(patience.min(session.patience_max()));
         if !answer.emptier_server.is_empty() {
             session.emptier_server.send_replace(answer.emptier_server);
         }

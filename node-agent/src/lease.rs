@@ -109,8 +109,8 @@ pub(crate) struct SharedLease {
 struct ReasonsToWait {
     /// When the agent last waited for its turn at a leader.
     leader_heard_at: Option<Instant>,
-    /// How much longer the agent waits for a late server, because the cluster is large.
-    patience: Duration,
+    /// How much longer the agent waits for a late server, because the cluster is large. `None` until a leader has said it.
+    patience: Option<Duration>,
 }
 
 impl SharedLease {
@@ -192,17 +192,17 @@ impl SharedLease {
     /// Notes the patience that a leader has asked for. It outlasts the session: after the death of a server, the next one begins while
     /// the other servers are late.
     pub(crate) fn set_patience(&self, patience: Duration) {
-        self.reasons_to_wait().patience = patience;
+        self.reasons_to_wait().patience = Some(patience);
     }
 
-    /// How much longer the agent waits for a late server, because the cluster is large.
-    pub(crate) fn patience(&self) -> Duration {
+    /// How much longer the agent waits for a late server, because the cluster is large. `None` until a leader has said it.
+    pub(crate) fn patience(&self) -> Option<Duration> {
         self.reasons_to_wait().patience
     }
 
     /// Whether the cluster is so large that the agent avoids new connections while servers are late.
     pub(crate) fn is_patient(&self) -> bool {
-        !self.patience().is_zero()
+        self.patience().is_some_and(|patience| !patience.is_zero())
     }
 
     fn reasons_to_wait(&self) -> MutexGuard<'_, ReasonsToWait> {
@@ -221,7 +221,9 @@ impl SharedLease {
             .leader_heard_at
             .map_or(half, |heard_at| heard_at + quarter);
         // The last quarter is left for questions, in case that leader dies.
-        after_leader.max(half + reasons.patience / 2).min(half + quarter)
+        after_leader
+            .max(half + reasons.patience.unwrap_or_default() / 2)
+            .min(half + quarter)
     }
 
     /// See [`Lease::extended_without_leader`].

@@ -19,6 +19,9 @@ use tonic::{Code, Status};
 use crate::lease::SharedLease;
 use crate::server_clients::{dial, open_channel};
 
+/// While thousands of agents start, the server gets busier between the join of an early one and its first heartbeat.
+const PATIENCE_PER_OPENING: u32 = 3;
+
 /// A session with a server.
 #[derive(Clone, Debug)]
 pub(crate) struct ServerSession {
@@ -40,6 +43,8 @@ pub(crate) struct ServerSession {
     pub(crate) state_version: Arc<AtomicU64>,
     /// The time over which all agents join again if their sessions end at once.
     pub(crate) rejoin_within: Duration,
+    /// How long the agent needed to connect, to join and to open the stream.
+    pub(crate) opened_in: Duration,
     /// True while the server is so late with accepting a heartbeat that others are tried.
     pub(crate) is_late: watch::Sender<bool>,
     /// The server to which the leader last asked the agent to move.
@@ -88,6 +93,17 @@ impl ServerSession {
     /// pings ended the connection sooner, the agents of a server that hangs would all join before their detours have extended their leases.
     pub(crate) fn planned_connect_timeout(&self) -> Duration {
         self.lease / 2
+    }
+
+    /// The patience of an agent that has no answer to a heartbeat yet. The answer to its join could not name one: when thousands of agents
+    /// start together, the leader still sees a small cluster. A slow opening is the only sign that the server is busy.
+    pub(crate) fn guessed_patience(&self) -> Duration {
+        (self.opened_in * PATIENCE_PER_OPENING).min(self.patience_max())
+    }
+
+    /// The agent waits no longer than this for a late server, so that it can reach another one before its lease ends.
+    pub(crate) fn patience_max(&self) -> Duration {
+        self.lease / 4
     }
 
     /// What a later leader needs to take the session over; `None` if the leader that has begun it is too old for that.
@@ -183,6 +199,7 @@ pub(crate) mod testing {
             source: StreamSource::Leader,
             state_version: Arc::default(),
             rejoin_within: Duration::ZERO,
+            opened_in: Duration::ZERO,
             is_late: watch::Sender::new(false),
             emptier_server: watch::Sender::default(),
             broken: CancellationToken::new(),

@@ -90,7 +90,7 @@ impl SessionClient {
                 Ok(session) => {
                     let (lease, servers) = (Arc::clone(&self.lease), Arc::clone(&self.servers));
                     let detour = detour.insert(Detour::new(self.node_name(), &session, lease, servers));
-                    self.attend(session, &attempts, detour, &clients).await
+                    self.attend(session, begun, &attempts, detour, &clients).await
                 }
                 Err(status) => Attempt::failed(&status),
             };
@@ -150,9 +150,11 @@ impl SessionClient {
     }
 
     /// Opens the stream of a session. Stays with it until it ends, or another server does better than its own.
+    /// `begun` is when the agent began to connect for it.
     async fn attend(
         &self,
         mut session: ServerSession,
+        begun: Instant,
         attempts: &JoinAttempts,
         detour: &mut Detour,
         clients: &ServerClients,
@@ -160,6 +162,7 @@ impl SessionClient {
         let client = session.client.clone();
         let opening = self.wait_for_turn(self.open_stream(&mut session), &client, attempts, Some(detour));
         let opened = Box::pin(opening).await;
+        session.opened_in = begun.elapsed();
         let session = &session;
         let events = match opened {
             Ok(events) => events,
@@ -321,6 +324,7 @@ impl SessionClient {
             source: StreamSource::Leader,
             state_version: Arc::default(),
             rejoin_within: milliseconds(rejoin_within_ms).unwrap_or_default(),
+            opened_in: Duration::ZERO,
             is_late: watch::Sender::new(false),
             emptier_server: watch::Sender::default(),
             broken: CancellationToken::new(),

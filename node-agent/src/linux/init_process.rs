@@ -162,7 +162,8 @@ pub(crate) struct InitProcess {
 impl InitProcess {
     /// Starts it in the namespaces that this thread has created. It mounts their /proc.
     pub(crate) fn start(self) -> io::Result<Child> {
-        let path = |file: i32| format!("/proc/thread-self/fd/{file}");
+        // Not thread-self, for which the kernel would create two more directories in /proc for each init process.
+        let path = |file: i32| format!("/proc/self/fd/{file}");
         // Opened again for each one, since only one process can get signals from an open file.
         let holder = open(
             path(self.init.holder.as_raw_fd()),

@@ -4,6 +4,8 @@ use std::io::Write;
 use std::process::{Command, Stdio};
 use std::time::Instant;
 
+use anyhow::{Context, ensure};
+
 use crate::statistics::Sorted;
 
 /// How many appends the disk is measured by.
@@ -21,28 +23,33 @@ pub(crate) fn describe() -> String {
     format!("{cores} cores, {model}, Linux {}", kernel.trim())
 }
 
-/// How many times per second this machine spawns `true` and waits for it, on so many threads.
-pub(crate) fn spawns_per_second(threads: usize, spawns: usize) -> f64 {
+/// `true` alone.
+pub(crate) const TRUE: &[&str] = &["true"];
+/// `true` with its own PID and mount namespaces and its own /proc, as a container has them, by unshare(1).
+pub(crate) const ISOLATED_TRUE: &[&str] = &["unshare", "--pid", "--fork", "--mount-proc", "true"];
+
+/// How many times per second this machine spawns a command and waits for it, on so many threads. Fails if the command does.
+pub(crate) fn spawns_per_second(command: &[&str], threads: usize, spawns: usize) -> anyhow::Result<f64> {
+    let spawn_all = || {
+        for _ in 0..spawns / threads {
+            let status = Command::new(command[0])
+                .args(&command[1..])
+                .stdin(Stdio::null())
+                .stdout(Stdio::null())
+                .status()
+                .with_context(|| format!("cannot start {}", command[0]))?;
+            ensure!(status.success(), "{} has failed: {status}", command[0]);
+        }
+        Ok(())
+    };
     let start = Instant::now();
-    let workers: Vec<_> = (0..threads)
-        .map(|_| {
-            std::thread::spawn(move || {
-                for _ in 0..spawns / threads {
-                    let child = Command::new("true")
-                        .stdin(Stdio::null())
-                        .stdout(Stdio::null())
-                        .spawn();
-                    if let Ok(mut child) = child {
-                        drop(child.wait());
-                    }
-                }
-            })
-        })
-        .collect();
-    for worker in workers {
-        drop(worker.join());
-    }
-    per_second(spawns, start.elapsed())
+    std::thread::scope(|scope| {
+        let workers: Vec<_> = (0..threads).map(|_| scope.spawn(spawn_all)).collect();
+        workers
+            .into_iter()
+            .try_for_each(|worker| worker.join().expect("nothing in it panics"))
+    })?;
+    Ok(per_second(spawns, start.elapsed()))
 }
 
 /// How long this machine takes to append 1 KiB to a file and have it on disk, where temporary data directories are made.

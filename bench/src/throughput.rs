@@ -11,24 +11,28 @@ use bosun_proto::{Kind, Resource, Shared};
 
 use crate::cluster::Cluster;
 use crate::latency::true_spec;
-use crate::machine::{per_second, spawns_per_second};
+use crate::machine::{ISOLATED_TRUE, TRUE, per_second, spawns_per_second};
 
 /// No load here takes so long.
 const LOAD_MAX: Duration = Duration::from_mins(10);
 
-/// Prints pods per second of one Job, of the same without name spaces for its containers, and the machine's own rates before and after.
+/// Prints pods per second of one Job, and of the same without namespaces for its containers. Also prints the machine's own rate,
+/// measured before and after, and that of unshare(1).
 pub(crate) async fn measure(completions: i32, parallelism: i32) -> anyhow::Result<()> {
     let cluster = Cluster::start().await?;
     let spawns = usize::try_from(completions)?;
-    let before = tokio::task::spawn_blocking(move || spawns_per_second(2, spawns)).await?;
+    let machine_rate = async |command, threads| {
+        tokio::task::spawn_blocking(move || spawns_per_second(command, threads, spawns)).await?
+    };
+    let before = machine_rate(TRUE, 2).await?;
     let elapsed = run_job(&cluster, "load", true_spec(), (completions, parallelism)).await?;
     let of_node = PodSpec {
         host_pid: true,
         ..true_spec()
     };
     let plain = run_job(&cluster, "plain", of_node, (completions, parallelism)).await?;
-    let after = tokio::task::spawn_blocking(move || spawns_per_second(2, spawns)).await?;
-    let single = tokio::task::spawn_blocking(move || spawns_per_second(1, spawns)).await?;
+    let after = machine_rate(TRUE, 2).await?;
+    let single = machine_rate(TRUE, 1).await?;
     let rate = per_second(spawns, elapsed);
     let machine = f64::midpoint(before, after);
     let plain = per_second(spawns, plain);
@@ -37,6 +41,14 @@ pub(crate) async fn measure(completions: i32, parallelism: i32) -> anyhow::Resul
          {plain:.0}/s with hostPID; the machine spawns and waits {machine:.0}/s on two threads ({single:.0}/s on one): {:.0} %",
         100.0 * rate / machine
     );
+    match machine_rate(ISOLATED_TRUE, 2).await {
+        Ok(isolated) => println!(
+            "`{}` on two threads: {isolated:.0}/s, {:.0} %",
+            ISOLATED_TRUE.join(" "),
+            100.0 * isolated / machine
+        ),
+        Err(error) => println!("cannot measure unshare(1): {error:#}. It needs util-linux and root"),
+    }
     Ok(())
 }
 

@@ -43,7 +43,7 @@ pub(crate) struct Settings {
     #[arg(long, value_delimiter = ',', default_value = "1000")]
     nodes: Vec<usize>,
     /// For how many minutes full load lasts, and half load
-    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=1440))]
     minutes: u64,
     /// How many servers: an odd number
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=7))]

@@ -8,7 +8,7 @@ use std::mem::take;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use bosun_proto::core_v1::NodeCondition;
+use bosun_proto::core_v1::{ContainerStatus, NodeCondition};
 use bosun_proto::node::{EventReport, PodReport, VolumeReport};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
@@ -159,7 +159,7 @@ struct WaitingStatus {
 /// What decides how long the status of a pod waits.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Stage {
-    /// Its containers are about to be started, and no problem holds them up. Pods with init containers do not count, because those may
+    /// All its containers are about to be started, and no problem holds them up. Pods with init containers do not count, because those may
     /// run for long.
     Starting,
     Ended,
@@ -260,15 +260,20 @@ impl Waiting {
 }
 
 fn stage_of(report: &PodReport) -> Stage {
-    let containers = report.status.iter().flat_map(|status| &status.container_statuses);
-    let mut waiting = containers.filter_map(|container| container.state.as_ref()?.waiting.as_ref());
+    let status = report.status.as_ref();
+    let containers = status.map_or(&[][..], |status| &status.container_statuses);
     if report.stopped {
         Stage::Ended
-    } else if waiting.any(|waiting| waiting.reason == CONTAINER_CREATING && waiting.message.is_empty()) {
+    } else if !containers.is_empty() && containers.iter().all(is_starting) {
         Stage::Starting
     } else {
         Stage::Other
     }
+}
+
+fn is_starting(container: &ContainerStatus) -> bool {
+    let waiting = container.state.as_ref().and_then(|state| state.waiting.as_ref());
+    waiting.is_some_and(|waiting| waiting.reason == CONTAINER_CREATING && waiting.message.is_empty())
 }
 
 /// How long news of this time waits for other news.

@@ -1,6 +1,6 @@
 //! What the outbox hands out, and when.
 
-use bosun_proto::core_v1::{ContainerState, ContainerStateWaiting, ContainerStatus, PodStatus};
+use bosun_proto::core_v1::{ContainerState, ContainerStateWaiting, PodStatus};
 use tokio::time::timeout;
 
 use super::*;
@@ -134,6 +134,12 @@ async fn reports_of(statuses: &str) -> String {
         let (uid, state) = status.split_once(':').unwrap();
         let status = match state {
             "starting" => waiting(status, CONTAINER_CREATING, ""),
+            "half-started" => {
+                let mut pod = waiting(status, CONTAINER_CREATING, "");
+                let containers = &mut pod.status.as_mut().unwrap().container_statuses;
+                containers.push(ContainerStatus::default());
+                pod
+            }
             "crashing" => waiting(status, "CrashLoopBackOff", ""),
             "blocked" => waiting(status, CONTAINER_CREATING, "a volume is missing"),
             _ => report(status, state == "ended"),
@@ -156,6 +162,7 @@ async fn statuses_wait_for_a_limited_time_while_pods_are_starting() {
     for (statuses, expected) in [
         ("a:starting", "200 a:starting"),
         ("a:crashing", "5 a:crashing"),
+        ("a:half-started", "5 a:half-started"),
         ("a:blocked", "5 a:blocked"),
         ("a:starting a:running", "5 a:running"),
         ("a:starting a:ended", "0 a:ended"),

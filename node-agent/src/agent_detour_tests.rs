@@ -135,7 +135,7 @@ async fn an_agent_is_patient_before_the_first_answer_in_its_next_session() {
     assert!((3_400..3_600).contains(&waited), "{waited}");
 }
 
-/// When 5,000 agents started, the earliest ones joined a cluster that was still small, and left their server before its first answer.
+/// When 5,000 agents started, the earliest ones joined a cluster that was still small, and their first heartbeat took 2 s.
 #[tokio::test(start_paused = true)]
 async fn an_agent_whose_first_session_opens_slowly_waits_longer_but_only_for_the_first_heartbeat() {
     let waited_for_silent_server = async |script: &Shared, since: Instant| {

@@ -150,7 +150,7 @@ struct Waiting {
 }
 
 struct WaitingStatus {
-    report: Box<PodReport>,
+    report: PodReport,
     stage: Stage,
     /// When the oldest unsent change of the pod happened. After its start, earlier changes do not count.
     since: Instant,
@@ -174,7 +174,6 @@ impl Waiting {
         let earlier = self.pods.get(&uid);
         let earlier = earlier.filter(|earlier| earlier.stage != Stage::Starting || stage == Stage::Starting);
         let since = earlier.map_or(now, |earlier| earlier.since);
-        let report = Box::new(report);
         self.pods.insert(uid, WaitingStatus { report, stage, since });
     }
 
@@ -221,7 +220,7 @@ impl Waiting {
         let pods = self.pods.extract_if(.., |_, status| sent.contains(&status.stage));
         let pods = pods
             .take(PODS_MAX)
-            .map(|(uid, status)| (uid, *status.report))
+            .map(|(uid, status)| (uid, status.report))
             .collect();
         let count = self.events.len().min(EVENTS_MAX);
         let events = self.events.drain(..count).collect();

@@ -236,3 +236,22 @@ fn a_deleted_key_does_not_come_back() {
     let again = admit(&mut fixture, "for-nodes", '5', '1', Some("n1"));
     assert!(again.contains("not known"), "{again}");
 }
+
+/// Servers look at all their connections when it changes. While 5,000 nodes joined, they did that every second.
+#[test]
+fn the_version_of_key_owners_changes_when_a_key_loses_its_owner_and_not_when_one_is_let_in() {
+    for deleted in [
+        Key::new(Kind::Credential, "", hash('1')),
+        Key::new(Kind::Node, "", "n1"),
+        Key::new(Kind::User, "", "alice"),
+    ] {
+        let mut fixture = fixture();
+        let before = fixture.snapshot().key_owners_version();
+        fixture.add_node("n1", &[]);
+        assert_eq!(admit(&mut fixture, "for-nodes", '5', '1', Some("n1")), "node n1");
+        assert_eq!(admit(&mut fixture, "for-alice", '5', '2', None), "user alice");
+        assert_eq!(fixture.snapshot().key_owners_version(), before);
+        fixture.delete(&deleted, None);
+        assert_ne!(fixture.snapshot().key_owners_version(), before, "{deleted}");
+    }
+}

@@ -28,8 +28,8 @@ impl fmt::Display for KeyOwner {
 
 /// Whose key has this hash. `None` if it was never let in, or if its Credential or owner is deleted.
 ///
-/// A deletion counts from its beginning, even if finalizers delay it. So access ends at once. Servers ask again only when
-/// [`Snapshot::key_owners_version`] changes, so that has to cover all that is read here.
+/// A deletion counts from its beginning, even if finalizers delay it. So access ends at once. Once a key has an owner, servers
+/// ask again only when [`Snapshot::key_owners_version`] changes, so that has to cover all that is read here.
 pub fn owner_of_key(snapshot: &Snapshot, key: &str) -> Option<KeyOwner> {
     let credential = snapshot.find::<Credential>("", key)?;
     let owner = snapshot.owner("", credential::owner(credential)?)?;

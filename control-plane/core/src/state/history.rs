@@ -38,14 +38,14 @@ impl Change {
             .expect("a change has an old or a new object")
     }
 
-    /// Whether a key may have another owner after this change, or none.
+    /// Whether a key that had an owner may have another one after this change, or none. A new Credential is for a key that had none.
     pub(super) fn may_change_key_owner(&self) -> bool {
         let is_deleted = || {
             let new = self.new.as_ref();
             new.is_none_or(|new| new.metadata().deletion_timestamp.is_some())
         };
         match self.key.kind {
-            Kind::Credential => true,
+            Kind::Credential => self.old.is_some(),
             Kind::User | Kind::Node => is_deleted(),
             _ => false,
         }

@@ -72,8 +72,8 @@ impl Snapshot {
         self.version
     }
 
-    /// Two snapshots with the same number have the same person or node as the owner of each key that has one. It is the
-    /// version of the latest change that may matter for that, or of the restored state. So it differs between servers.
+    /// While this number stays the same, each key that has an owner keeps it; other keys may get one. It is the version
+    /// of the latest change that may matter for that, or of the restored state. So it differs between servers.
     pub fn key_owners_version(&self) -> u64 {
         self.key_owners_version
     }

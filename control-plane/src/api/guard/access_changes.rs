@@ -1,5 +1,5 @@
-//! Notices when keys may have got an owner, or have lost theirs. One task does that for all connections of a server, so that thousands
-//! of idle ones need no timers.
+//! Notices when keys may have lost their owners. One task does that for all connections of a server, so that thousands of idle ones need
+//! no timers. A new key wakes none of them: while thousands of nodes join, each would be woken every second.
 
 use std::mem::replace;
 
@@ -10,7 +10,7 @@ use tokio::time::sleep;
 use crate::api::permit::CHECK_INTERVAL;
 use crate::replica::SharedValue;
 
-/// Wakes when the owner of some key may have changed. Clones share the task, which ends with the last of them.
+/// Wakes when some key may have lost its owner. Clones share the task, which ends with the last of them.
 #[derive(Clone)]
 pub(super) struct AccessChanges(watch::Receiver<()>);
 

@@ -43,6 +43,7 @@ pub(crate) use unknown_clients::{UNKNOWN_STREAMS_MAX, UnknownClient};
 use super::caller::{Caller, CallerRequest};
 use super::freshness::Freshness;
 use super::joining_server::not_yet;
+use super::permit::CHECK_INTERVAL;
 use super::protocol::Protocol;
 use super::rest;
 use crate::audit::AuditLog;
@@ -180,18 +181,20 @@ impl Guard {
         let mut changes = changes.clone();
         let key = key.to_string();
         let owner = || owner_of_key(&replica.snapshot(), &key);
-        let mut last = owner();
+        let mut last = loop {
+            match owner() {
+                Some(first) => break first,
+                // Somebody who is about to be let in.
+                None => sleep(CHECK_INTERVAL).await,
+            }
+        };
         loop {
             changes.next().await;
-            match owner() {
-                Some(current) => last = Some(current),
-                None if last.is_some() => break,
-                // Somebody who is about to be let in.
-                None => {}
-            }
+            let Some(current) = owner() else { break };
+            last = current;
         }
         // Servers send Secrets to an agent as long as it is connected.
-        if let Some(KeyOwner::User(_)) = last {
+        if let KeyOwner::User(_) = last {
             sleep(LAST_MESSAGE_TIMEOUT).await;
         }
     }

@@ -99,3 +99,30 @@ async fn the_agents_of_the_leader_are_spread_over_both_followers() {
     }
     assert_eq!(standbys, BTreeSet::from([2, 3]));
 }
+
+/// With 5,000 agents on slow processors, the standby connections of the first ones kept the last ones out for half a minute.
+#[tokio::test(start_paused = true)]
+async fn busy_servers_get_a_standby_connection_later_but_only_from_an_agent_without_fenced_pods() {
+    let (busy, idle) = (Duration::from_millis(150), Duration::from_millis(20));
+    for (delay, on_node_loss, expected_seconds) in [
+        (busy, "keep", 70..=90),
+        (busy, "stop", 10..=30),
+        (idle, "keep", 10..=30),
+    ] {
+        let script = spawn_rig("one:1", 1);
+        {
+            let mut script = script.lock().unwrap();
+            (script.patience_ms, script.delay) = (2_000, delay);
+            script.assigned = vec![make("pod", on_node_loss)];
+        }
+        let begun = Instant::now();
+        while script.lock().unwrap().connected.len() < 2 && begun.elapsed() < Duration::from_mins(2) {
+            sleep(Duration::from_secs(1)).await;
+        }
+        let seconds = begun.elapsed().as_secs();
+        assert!(
+            expected_seconds.contains(&seconds),
+            "{delay:?}, {on_node_loss}: {seconds} s"
+        );
+    }
+}

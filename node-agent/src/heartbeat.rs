@@ -3,6 +3,7 @@
 use std::mem::{replace, take};
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bosun_proto::node::node_agents_client::NodeAgentsClient;
@@ -28,6 +29,8 @@ const UNANSWERED_MIN: Duration = Duration::from_secs(1);
 /// the leader may only be busy; TLS handshakes of all agents would make it busier. But the server may also be cut off
 /// from a new leader, and that has to hear the agent before the node is not ready.
 const REFUSING_MAX: Duration = Duration::from_secs(1);
+/// Servers that take longer for an answer are busy. One that is idle holds a heartbeat for 20 ms at most.
+const BUSY_AFTER: Duration = Duration::from_millis(100);
 
 /// Sends the heartbeats of a node.
 pub(crate) struct HeartbeatSender {
@@ -140,6 +143,8 @@ impl HeartbeatSender {
         if !session.extend_lease(&self.lease, sent_at, answer.term) {
             session.end(SessionEnd::Over);
         }
+        let is_busy = self.lease.now() > sent_at + BUSY_AFTER;
+        session.is_busy.store(is_busy, Ordering::Relaxed);
         self.servers.learn(answer.servers_version, answer.servers);
         let patience = milliseconds(answer.patience_ms).unwrap_or_default();
         self.lease.set_patience(patience.min(session.patience_max()));

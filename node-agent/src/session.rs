@@ -1,7 +1,7 @@
 //! The agent's session with the control plane, as its other tasks use it. [`crate::session_client`] opens it.
 
 use std::net::IpAddr;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -45,6 +45,8 @@ pub(crate) struct ServerSession {
     pub(crate) rejoin_within: Duration,
     /// How long the agent needed to connect, to join and to open the stream.
     pub(crate) opened_in: Duration,
+    /// Whether the latest heartbeat has waited so long for its answer that the servers must be busy.
+    pub(crate) is_busy: Arc<AtomicBool>,
     /// True while the server is so late with accepting a heartbeat that others are tried.
     pub(crate) is_late: watch::Sender<bool>,
     /// The server to which the leader last asked the agent to move.
@@ -200,6 +202,7 @@ pub(crate) mod testing {
             state_version: Arc::default(),
             rejoin_within: Duration::ZERO,
             opened_in: Duration::ZERO,
+            is_busy: Arc::default(),
             is_late: watch::Sender::new(false),
             emptier_server: watch::Sender::default(),
             broken: CancellationToken::new(),

@@ -325,6 +325,7 @@ impl SessionClient {
             state_version: Arc::default(),
             rejoin_within: milliseconds(rejoin_within_ms).unwrap_or_default(),
             opened_in: Duration::ZERO,
+            is_busy: Arc::default(),
             is_late: watch::Sender::new(false),
             emptier_server: watch::Sender::default(),
             broken: CancellationToken::new(),

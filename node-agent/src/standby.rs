@@ -4,10 +4,12 @@
 //! finish the TLS handshakes of thousands of agents. So these are done beforehand, a few at a time.
 
 use std::convert::Infallible;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bosun_host::Entropy;
 use bosun_proto::node::LeaderContactResponse;
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::join_attempts::part;
@@ -21,6 +23,8 @@ use crate::session::ServerSession;
 const FIRST_CHECK_AFTER: Duration = Duration::from_secs(10);
 /// The agents of such sessions are spread over this much more time.
 const FIRST_CHECK_SPREAD: Duration = Duration::from_secs(20);
+/// How often the first check may be put off by [`FIRST_CHECK_SPREAD`], which keeps the agents spread.
+const DELAYS_MAX: u32 = 3;
 /// How often the agent checks the connection. The server may have been restarted, or may have become the leader.
 const CHECK_INTERVAL: Duration = Duration::from_secs(30);
 
@@ -37,6 +41,10 @@ pub(crate) struct Standby<'a> {
     /// The addresses of that server. The agent's settings may have another one than the list of voters.
     own_addresses: Vec<String>,
     check_at: Instant,
+    /// How often the check may still be put off; only the first one may.
+    delays_left: u32,
+    /// Whether there are fenced pods. It is never marked as seen, so it also tells whether there were any in this session.
+    has_fenced_pods: watch::Receiver<bool>,
 }
 
 /// How well a server would stand in for that of the session; the best is the last.
@@ -71,24 +79,41 @@ impl<'a> Standby<'a> {
             own_server_id: None,
             own_addresses: vec![session.server.to_string()],
             check_at: Instant::now() + FIRST_CHECK_AFTER + part(FIRST_CHECK_SPREAD, entropy.next_u64()),
+            delays_left: DELAYS_MAX,
+            has_fenced_pods: lease.needed_flag().subscribe(),
         }
     }
 
     /// Lets the first check follow at once. For a session after a move: the leader asks only a few agents at a time to move.
     pub(crate) fn check_now(&mut self) {
         self.check_at = Instant::now();
+        self.delays_left = 0;
     }
 
     /// Opens the connection and checks it regularly, until the caller drops this future.
     pub(crate) async fn keep(&mut self) -> Infallible {
         loop {
             sleep_until(self.check_at).await;
+            if self.should_wait() {
+                self.delays_left -= 1;
+                self.check_at = Instant::now() + FIRST_CHECK_SPREAD;
+                continue;
+            }
+            self.delays_left = 0;
             self.check_at = Instant::now() + CHECK_INTERVAL;
             if self.lease.is_patient() {
                 Box::pin(self.choose_server()).await;
             }
             self.forget_other_servers();
         }
+    }
+
+    /// Busy servers may still be letting thousands of agents in, and each handshake for a standby connection would delay these. An agent
+    /// that runs fenced pods does not wait, even between two of them: it would lose them with its lease.
+    fn should_wait(&self) -> bool {
+        let fenced = self.has_fenced_pods.borrow();
+        let runs_fenced_pods = *fenced || fenced.has_changed();
+        self.delays_left > 0 && self.session.is_busy.load(Ordering::Relaxed) && !runs_fenced_pods
     }
 
     /// Closes all connections but that of the session and the standby connection.

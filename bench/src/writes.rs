@@ -25,14 +25,19 @@ const VALUE_BYTES: usize = 1024;
 /// By this header a server recognises a write that is sent again; our own client always sends it.
 const REQUEST_ID: &str = "bosun-request-id";
 
+/// The numbers of clients that have a target.
+const CLIENTS: [usize; 3] = [1, 64, 1_000];
+/// How many connections they share at most.
+const CONNECTIONS: usize = 16;
+
 /// What to measure.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Settings {
     /// How many clients at once; several separated by commas
-    #[arg(long, value_delimiter = ',', default_values_t = [1, 64, 1000])]
+    #[arg(long, value_delimiter = ',', default_values_t = CLIENTS)]
     clients: Vec<usize>,
     /// How many connections they share at most
-    #[arg(long, default_value_t = 16)]
+    #[arg(long, default_value_t = CONNECTIONS)]
     connections: usize,
     /// Talk to all three servers alike, not only to the leader
     #[arg(long)]
@@ -46,6 +51,20 @@ pub(crate) struct Settings {
     /// Leave etcd out
     #[arg(long)]
     alone: bool,
+}
+
+impl Settings {
+    /// The measurement to which the targets apply.
+    pub(crate) fn of_targets() -> Self {
+        Self {
+            clients: CLIENTS.to_vec(),
+            connections: CONNECTIONS,
+            spread: false,
+            seconds: 1,
+            rounds: 10,
+            alone: false,
+        }
+    }
 }
 
 /// Prints rates, latencies and memory of both sides.

@@ -33,8 +33,7 @@ const AFTERMATH: Duration = Duration::from_secs(5);
 
 /// How often the leader is killed.
 const DEATHS: usize = 100;
-/// How many CronJobs are due again and again meanwhile, how often, and the schedule that says so.
-const STEADY: usize = 100;
+/// How often CronJobs are due meanwhile, and the schedule that says so.
 const PERIOD_SECONDS: i64 = 5;
 const STEADY_SCHEDULE: &str = "@every 5s";
 
@@ -64,9 +63,9 @@ pub(super) async fn due_together(cluster: &mut ScaleCluster) -> anyhow::Result<F
     )]))
 }
 
-/// Kills the leader again and again, and checks that no due time is missed or doubled.
-pub(super) async fn while_leaders_die(cluster: &mut ScaleCluster) -> anyhow::Result<Figures> {
-    create(cluster, STEADY, STEADY_SCHEDULE).await?;
+/// Kills the leader again and again, and checks that no due time of so many CronJobs is missed or doubled.
+pub(super) async fn while_leaders_die(cluster: &mut ScaleCluster, count: usize) -> anyhow::Result<Figures> {
+    create(cluster, count, STEADY_SCHEDULE).await?;
     let mut jobs = cluster.client().follow(Query::new(Kind::Job, NAMESPACE));
     let mut started = StartedJobs::default();
     let deaths = async {
@@ -85,15 +84,15 @@ pub(super) async fn while_leaders_die(cluster: &mut ScaleCluster) -> anyhow::Res
             step = jobs.next() => started.observe(&step?),
         }
     }
-    let (missed, doubled) = started.compare(STEADY, PERIOD_SECONDS);
+    let (missed, doubled) = started.compare(count, PERIOD_SECONDS);
+    let due_times: usize = started.0.values().map(BTreeSet::len).sum();
     ensure!(
         missed + doubled == 0,
-        "{missed} due times were missed, {doubled} doubled"
+        "{due_times} Jobs were created; {missed} due times were missed, {doubled} doubled"
     );
-    let due_times: usize = started.0.values().map(BTreeSet::len).sum();
     Ok(Figures::from([(
         Figure::CronJobsAndDeaths,
-        format!("none of {due_times}"),
+        format!("{count} CronJobs: none of {due_times}"),
     )]))
 }
 

@@ -14,6 +14,7 @@ mod no_disk;
 mod node_watch;
 mod objects;
 mod pretended_runtime;
+mod rounds;
 mod single_pods;
 mod table;
 
@@ -27,10 +28,12 @@ use tokio::time::sleep;
 use self::cluster::{DOOMED_PART, Failure, ScaleCluster};
 use self::health::Health;
 use self::leader_usage::LeaderUsage;
+use self::rounds::Round;
 use self::table::{Figure, Figures, Table};
 use crate::footprint::megabytes;
 use crate::machine::sync_time;
 use crate::servers::Protection;
+use crate::writes;
 
 /// How long nothing happens before the idle leader is measured, and how long it is measured.
 const CALM: Duration = Duration::from_secs(5);
@@ -58,6 +61,12 @@ pub(crate) struct Settings {
         default_value = "idle,full-load,half-load,single-pods,cron-jobs,leader-death,node-deaths"
     )]
     phases: Vec<Phase>,
+    /// How many CronJobs are due every five seconds in the phase hundred-deaths
+    #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u16).range(1..))]
+    steady_cron_jobs: u16,
+    /// Measure 10 to 5000 nodes, each phase at the size that its target names, and then writes beside etcd. Takes about an hour
+    #[arg(long, conflicts_with_all = ["nodes", "minutes", "servers", "plain", "phases"])]
+    targets: bool,
     /// Fail only if a healthy node is called NotReady, not if sessions are lost or leases expire. Debug builds answer late and may lose some
     #[arg(long)]
     allow_lost_sessions: bool,
@@ -130,12 +139,15 @@ async fn measure_all(settings: &Settings) -> anyhow::Result<()> {
     let sync = tokio::task::spawn_blocking(sync_time).await??;
     println!("the disk, append of 1 KiB and fdatasync: {sync}");
     let mut results = Results::default();
-    for nodes in &settings.nodes {
-        let figures = measure_size(*nodes, settings, &mut results).await;
-        results.table.0.push((*nodes, figures));
+    for round in rounds::of(settings) {
+        let figures = measure_round(&round, settings, &mut results).await;
+        results.table.0.push((round.nodes, figures));
     }
     println!("\n{}", results.table);
     println!("{}", results.health);
+    if settings.targets {
+        writes::measure(&writes::Settings::of_targets()).await?;
+    }
     let Health {
         not_ready,
         starved: _,
@@ -159,8 +171,9 @@ async fn measure_all(settings: &Settings) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Measures all phases with so many nodes.
-async fn measure_size(nodes: usize, settings: &Settings, results: &mut Results) -> Figures {
+/// Starts a cluster, and measures the phases of a round with it.
+async fn measure_round(round: &Round, settings: &Settings, results: &mut Results) -> Figures {
+    let nodes = round.nodes;
     println!("{nodes} nodes");
     let protection = if settings.plain {
         Protection::PlainText
@@ -180,13 +193,13 @@ async fn measure_size(nodes: usize, settings: &Settings, results: &mut Results) 
     cluster.until_start_has_settled().await;
     let mut health = cluster.take_health().await;
     println!("  start: {took:.1?}; {health}");
-    for phase in &settings.phases {
+    for phase in &round.phases {
         let name = phase.name();
         if settings.servers == 1 && phase.kills_leader() {
             println!("  {name}: left out, because one server has no successor");
             continue;
         }
-        let measured = Box::pin(measure_phase(*phase, &mut cluster, settings)).await;
+        let measured = Box::pin(measure_phase(*phase, &mut cluster, round, settings)).await;
         let of_phase = cluster.take_health().await;
         match measured {
             Ok(measured) => {
@@ -210,14 +223,14 @@ async fn measure_size(nodes: usize, settings: &Settings, results: &mut Results) 
 async fn measure_phase(
     phase: Phase,
     cluster: &mut ScaleCluster,
+    round: &Round,
     settings: &Settings,
 ) -> anyhow::Result<Figures> {
     cluster.clear().await?;
-    let time = Duration::from_mins(settings.minutes);
     match phase {
         Phase::Idle => idle(cluster).await,
-        Phase::FullLoad => large_jobs::full_load(cluster, time).await,
-        Phase::HalfLoad => large_jobs::half_load(cluster, time).await,
+        Phase::FullLoad => large_jobs::full_load(cluster, round.full_load).await,
+        Phase::HalfLoad => large_jobs::half_load(cluster, round.half_load).await,
         Phase::SinglePods => single_pods::measure(cluster).await,
         Phase::CronJobs => cron_jobs::due_together(cluster).await,
         Phase::LeaderDeath => deaths::leader(cluster).await,
@@ -225,7 +238,7 @@ async fn measure_phase(
         Phase::BusyHangs => deaths::under_load(cluster, Failure::Hang).await,
         Phase::NodeDeaths => deaths::nodes(cluster).await,
         Phase::Million => large_jobs::million(cluster).await,
-        Phase::HundredDeaths => cron_jobs::while_leaders_die(cluster).await,
+        Phase::HundredDeaths => cron_jobs::while_leaders_die(cluster, settings.steady_cron_jobs.into()).await,
     }
 }
 

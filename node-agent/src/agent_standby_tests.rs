@@ -104,16 +104,16 @@ async fn the_agents_of_the_leader_are_spread_over_both_followers() {
 #[tokio::test(start_paused = true)]
 async fn busy_servers_get_a_standby_connection_later_but_only_from_an_agent_without_fenced_pods() {
     let (busy, idle) = (Duration::from_millis(150), Duration::from_millis(20));
-    for (delay, on_node_loss, expected_seconds) in [
-        (busy, "keep", 70..=90),
-        (busy, "stop", 10..=30),
-        (idle, "keep", 10..=30),
+    for (delay, name, on_node_loss, expected_seconds) in [
+        (busy, "kept", "keep", 70..=90),
+        (busy, "fenced", "stop", 10..=30),
+        (idle, "kept", "keep", 10..=30),
     ] {
         let script = spawn_rig("one:1", 1);
         {
             let mut script = script.lock().unwrap();
             (script.patience_ms, script.delay) = (2_000, delay);
-            script.assigned = vec![make("pod", on_node_loss)];
+            script.assigned = vec![make(name, on_node_loss)];
         }
         let begun = Instant::now();
         while script.lock().unwrap().connected.len() < 2 && begun.elapsed() < Duration::from_mins(2) {

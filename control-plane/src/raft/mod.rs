@@ -14,6 +14,7 @@ mod apply_thread;
 mod backup_file;
 #[cfg(test)]
 mod backup_file_tests;
+mod candidacy;
 mod catch_up;
 mod cluster_id;
 #[cfg(test)]

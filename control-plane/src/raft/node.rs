@@ -16,6 +16,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tonic::service::interceptor::InterceptedService;
 
+use super::candidacy;
 use super::cluster_id::CheckClusterId;
 use super::encryption::Encryption;
 use super::error::{ProposeError, ReadError, StartError, reason_of};
@@ -140,6 +141,7 @@ impl<M: StateMachine> RaftNode<M> {
         };
         let mut tasks = JoinSet::new();
         bosun_host::spawn_in(&mut tasks, heartbeats::send(raft.clone(), settings.heartbeat));
+        bosun_host::spawn_in(&mut tasks, candidacy::wait_while_behind(raft.clone()));
         bosun_host::spawn_in(
             &mut tasks,
             leadership::follow(

@@ -12,9 +12,11 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::server::TcpIncoming;
 
-use super::test_machine::{Seen, TestMachine, entry};
+use super::test_machine::{HeldMachine, Seen, TestMachine, entry};
 use super::{Leadership, ProposeError, RaftNode, RaftSettings, ReadError, ServerAddress, StorageLimits};
 
+#[path = "candidacy_tests.rs"]
+mod candidacy;
 #[path = "dead_peer_tests.rs"]
 mod dead_peer;
 #[path = "stalled_tests.rs"]
@@ -442,19 +444,7 @@ async fn a_follower_that_is_behind_reads_when_it_has_applied_what_was_acknowledg
     let follower = &cluster.running[&(1..=3).find(|id| *id != leader).unwrap()];
     until(&follower.node, |leadership| leadership.current.is_some()).await;
     follower.node.catch_up().await.unwrap();
-    // As long as this is locked, the follower applies nothing.
-    let (seen, (locked, held), (release, released)) = (
-        Arc::clone(&follower.seen),
-        std::sync::mpsc::channel(),
-        std::sync::mpsc::channel(),
-    );
-    let holding = tokio::task::spawn_blocking(move || {
-        let guard = seen.lock().unwrap();
-        locked.send(()).unwrap();
-        released.recv().unwrap();
-        drop(guard);
-    });
-    held.recv().unwrap();
+    let held = HeldMachine::new(&follower.seen);
     cluster.propose(1).await;
     let mut reading = std::pin::pin!(follower.node.catch_up());
     // Enough for an answer from the leader, which is not enough.
@@ -463,10 +453,9 @@ async fn a_follower_that_is_behind_reads_when_it_has_applied_what_was_acknowledg
         assert!(futures::poll!(&mut reading).is_pending());
         tokio::task::yield_now().await;
     }
-    release.send(()).unwrap();
+    drop(held);
     reading.await.unwrap();
     assert_eq!(follower.seen.lock().unwrap().last(), Some(&1));
-    holding.await.unwrap();
 }
 
 #[tokio::test]

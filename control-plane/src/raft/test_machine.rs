@@ -2,7 +2,7 @@
 //! a server that encrypts its files.
 
 use std::io::{self, Read};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, mpsc};
 
 use bosun_identity::DataKeys;
 use bosun_proto::log::{Command, Entry};
@@ -52,6 +52,26 @@ impl TestMachine {
         let machine = Self::default();
         let seen = Arc::clone(&machine.seen);
         (machine, seen)
+    }
+}
+
+/// While this exists, a [`TestMachine`] publishes nothing, so its server does not finish applying an entry.
+pub(super) struct HeldMachine {
+    _release: mpsc::Sender<()>,
+}
+
+impl HeldMachine {
+    pub(super) fn new(seen: &Seen) -> Self {
+        let seen = Arc::clone(seen);
+        let (locked, held) = mpsc::channel();
+        let (release, released) = mpsc::channel();
+        tokio::task::spawn_blocking(move || {
+            let _guard = seen.lock().unwrap();
+            locked.send(()).unwrap();
+            released.recv().unwrap_err();
+        });
+        held.recv().unwrap();
+        Self { _release: release }
     }
 }
 

@@ -64,7 +64,7 @@ pub(crate) struct Settings {
     /// How many CronJobs are due every five seconds in the phase hundred-deaths
     #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u16).range(1..))]
     steady_cron_jobs: u16,
-    /// Measure 10 to 5000 nodes, each phase at the size that its target names, and then writes beside etcd. Takes 60 to 90 minutes
+    /// Measure 10 to 5000 nodes, each phase with the nodes that its target names, and then writes beside etcd. Takes 60 to 90 minutes
     #[arg(long, conflicts_with_all = ["nodes", "minutes", "servers", "plain", "phases"])]
     targets: bool,
     /// Fail only if a healthy node is called NotReady, not if sessions are lost or leases expire. Debug builds answer late and may lose some

@@ -1,17 +1,19 @@
-//! Lets a server start an election only when it has applied all that it knows to be committed.
+//! Keeps a server from starting an election while it is still applying what it knows to be committed.
 //!
 //! Raft only compares logs. A server that has just returned has the whole log long before it has applied it, and could do nothing as the
 //! leader until then. It still votes, so the other servers can elect one of themselves. If its log is the longest, there is no leader until it
 //! has caught up, and agents extend their leases as in any election.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use bosun_host::Clock;
 use openraft::Raft;
 use openraft::rt::WatchReceiver;
 use tokio::time::{Instant, sleep};
 
 use super::machine::OpenraftMachine;
-use super::types::{LogId, Types};
+use super::types::Types;
 
 /// The shortest pause between two checks of the library's reports, which come with each entry. Much shorter than an election timeout.
 const CHECK_PAUSE: Duration = Duration::from_millis(20);
@@ -20,25 +22,19 @@ const CHECK_PAUSE: Duration = Duration::from_millis(20);
 const STANDSTILL_MAX: Duration = Duration::from_secs(10);
 
 /// Runs until the library stops.
-pub(super) async fn wait_while_behind(raft: Raft<Types, OpenraftMachine>) {
+pub(super) async fn run(raft: Raft<Types, OpenraftMachine>, clock: Arc<dyn Clock>) {
     let mut metrics = raft.metrics();
     let mut backlog = Backlog::default();
     loop {
-        let (applied, committed, is_running) = {
+        let [applied, committed] = {
             let metrics = metrics.borrow_and_update();
-            let index = |id: Option<LogId>| id.map(|id| id.index);
-            let is_running = metrics.running_state.is_ok();
-            (
-                index(metrics.last_applied),
-                index(metrics.local_committed),
-                is_running,
-            )
+            [metrics.last_applied, metrics.local_committed].map(|id| id.map(|id| id.index))
         };
-        let should_wait = backlog.should_wait(applied, committed, Instant::now());
+        let should_wait = backlog.should_wait(applied, committed, clock.instant());
         raft.runtime_config().elect(!should_wait);
         sleep(CHECK_PAUSE).await;
         // A standstill causes no report.
-        if !is_running || (!should_wait && metrics.changed().await.is_err()) {
+        if !should_wait && metrics.changed().await.is_err() {
             return;
         }
     }

@@ -141,7 +141,7 @@ impl<M: StateMachine> RaftNode<M> {
         };
         let mut tasks = JoinSet::new();
         bosun_host::spawn_in(&mut tasks, heartbeats::send(raft.clone(), settings.heartbeat));
-        bosun_host::spawn_in(&mut tasks, candidacy::wait_while_behind(raft.clone()));
+        bosun_host::spawn_in(&mut tasks, candidacy::run(raft.clone(), Arc::clone(&host.clock)));
         bosun_host::spawn_in(
             &mut tasks,
             leadership::follow(

@@ -126,6 +126,8 @@ pub(crate) enum Verb {
     Uncordon(verbs::cordon::Args),
     /// Cordon nodes and evict their pods, to run elsewhere
     Drain(verbs::drain::Args),
+    /// Say that the machines of silent nodes are off, so that all their pods are replaced
+    DeclareOff(verbs::declare_off::Args),
     /// Wait until objects are in a certain state
     Wait(verbs::wait::Args),
     /// Open the web page, or make a link to it for a phone
@@ -204,6 +206,7 @@ impl Verb {
             | Self::Resume(_)
             | Self::Cordon(_)
             | Self::Uncordon(_)
+            | Self::DeclareOff(_)
             | Self::Drain(_) => ClusterUse::Changed,
             Self::Invite(args) if args.needs_server() => ClusterUse::Changed,
             Self::Servers(args) if args.is_change() => ClusterUse::Changed,
@@ -340,6 +343,7 @@ mod tests {
         "logs job/x --grep error --grep warning --since=7d",
         "cordon n-1 node/n-2",
         "uncordon n-1",
+        "declare-off n-1 node/n-2",
         "drain n-1 --force --ignore-daemonsets --delete-emptydir-data --grace-period=-1 --timeout=60s",
         "wait --for=condition=Complete job/x --timeout=10s",
         "wait --for=delete pod/x",

@@ -118,6 +118,7 @@ async fn carry_out(context: &CommandContext, verb: Verb) -> Result<()> {
         Verb::Retry(args) => verbs::retry::run(context, args).await,
         Verb::Suspend(args) => verbs::suspend::run_suspend(context, args).await,
         Verb::Resume(args) => verbs::suspend::run_resume(context, args).await,
+        Verb::DeclareOff(args) => verbs::declare_off::run(context, args).await,
         Verb::Cordon(args) => verbs::cordon::run_cordon(context, args).await,
         Verb::Uncordon(args) => verbs::cordon::run_uncordon(context, args).await,
         Verb::Drain(args) => verbs::drain::run(context, args).await,

@@ -68,6 +68,11 @@ pub trait Disk: Send + Sync + 'static {
         0
     }
 
+    /// A text that tells a directory from its copies, and stays the same when the machine restarts. `None` where there is none.
+    fn fingerprint(&self, _directory: &Path) -> Option<String> {
+        None
+    }
+
     /// The whole content of a file.
     fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
         let file = self.open(path, OpenMode::Read)?;

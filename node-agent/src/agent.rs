@@ -1,27 +1,29 @@
 //! The agent's main loop: receives messages from the control plane and events from the runtime, lets pure functions
 //! decide, and carries out the decisions. It never waits for a container or a server.
 
+mod advance;
+mod after_restore;
 mod claimed_volumes;
 mod eviction;
 mod last_outputs;
 mod lease_check;
 mod server_requests;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_host::{DataDirectory, Host, WallTime};
 use bosun_proto::Resource as _;
-use bosun_proto::node::{EventReport, PodReport};
-use bosun_proto::node_loss::is_fenced;
+use bosun_proto::node::EventReport;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
+use self::after_restore::AfterRestore;
 use self::claimed_volumes::{ClaimedVolumes, DirectoryResult};
 use self::lease_check::shared_lease;
 use crate::api_forwarder::ApiForwarder;
@@ -37,10 +39,8 @@ use crate::meter::meter;
 use crate::node_object::{MachineInfo, facts, node_object};
 use crate::outbox::Outbox;
 use crate::own_address::OwnAddress;
-use crate::pod::claimed_volumes::exports_for;
-use crate::pod::lifecycle::{self, Step};
-use crate::pod::status::status;
-use crate::pod::{NodeFacts, PodRecord};
+use crate::paused_pods::PausedPods;
+use crate::pod::{NodeFacts, PodRecord, lifecycle};
 use crate::pod_network::host_for_pods;
 use crate::pressure::Shortage;
 use crate::report::{Acknowledged, report};
@@ -52,7 +52,7 @@ use crate::server_user::host_for_servers;
 use crate::session::{ServerMessage, Sessions};
 use crate::session_client::SessionClient;
 use crate::streams::STREAMS_MAX;
-use crate::sync::{Changes, Pods, ToCleanUp, is_removed};
+use crate::sync::{Changes, Pods};
 use crate::volume_files::VolumeWriter;
 use crate::{AgentError, Config, pressure};
 
@@ -97,7 +97,7 @@ pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(
         boot_id: host.entropy.uuid().to_string(),
         invitation: config.invitation.clone(),
         sessions: sessions_sender,
-        inbox: inbox_sender,
+        inbox: inbox_sender.clone(),
     };
     let (container_tasks, task_results) =
         container_tasks(&host, directory.path(), &servers, &sessions, &runtime).await;
@@ -124,11 +124,14 @@ pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(
         lease: lease.subscribe(),
         is_lease_needed: lease.needed_flag(),
         fencing: FencingState::default(),
+        paused_pods: watch::Sender::default(),
+        after_restore: AfterRestore::default(),
         session: 0,
     };
     let (name, attempts) = (config.node_name, JoinAttempts::at_start(&agent.pods));
     let questions = LeaderQuestions::new(&host, &servers, &sessions, &clients);
-    bosun_host::spawn_in(&mut tasks, questions.keep_extending(Arc::clone(&lease)));
+    let paused = PausedPods::new(&name, agent.paused_pods.subscribe(), inbox_sender);
+    bosun_host::spawn_in(&mut tasks, questions.keep_extending(Arc::clone(&lease), paused));
     let heartbeats = HeartbeatSender::new(name.clone(), lease, servers, measured);
     bosun_host::spawn_in(&mut tasks, heartbeats.run(sessions.clone()));
     bosun_host::spawn_in(&mut tasks, watching);
@@ -205,6 +208,9 @@ struct Agent<R> {
     /// Set while there are fenced pods.
     is_lease_needed: watch::Sender<bool>,
     fencing: FencingState,
+    /// See [`Pods::paused`]. Up to date only while there is no lease.
+    paused_pods: watch::Sender<BTreeMap<String, u64>>,
+    after_restore: AfterRestore,
     /// The number of the current session.
     session: u64,
 }
@@ -231,6 +237,7 @@ impl<R: Runtime> Agent<R> {
         mut shortages: mpsc::Receiver<Shortage>,
     ) {
         loop {
+            self.publish_paused_pods();
             let wait = self.requeue.next().map_or(IDLE, |time| {
                 let left = time - self.host.clock.wall();
                 left.to_std().unwrap_or(Duration::ZERO).min(IDLE)
@@ -274,6 +281,9 @@ impl<R: Runtime> Agent<R> {
             for uid in to_advance {
                 self.advance(&uid, now);
             }
+            if self.after_restore.take_report(&self.pods) {
+                self.outbox.put_surplus_stopped();
+            }
             self.remove_volumes();
             self.remove_old_outputs(now);
             while self.request_tasks.try_join_next().is_some() {}
@@ -283,20 +293,7 @@ impl<R: Runtime> Agent<R> {
     /// Handles one message or event. Returns the pods to advance.
     fn handle(&mut self, input: Input, now: WallTime) -> BTreeSet<Arc<str>> {
         let changes = match input {
-            Input::Runtime(event) => {
-                let (RuntimeEvent::Started { id, .. } | RuntimeEvent::Ended { id, .. }) = &event;
-                if let RuntimeEvent::Ended { .. } = &event {
-                    self.container_tasks.abort(id);
-                }
-                let Some(record) = self.pods.records.get_mut(&id.pod_uid) else {
-                    self.pods.observe_recovered(&event);
-                    return BTreeSet::new();
-                };
-                if let Some(note) = record.observe(&event) {
-                    report_event(&self.outbox, record, note, now);
-                }
-                return BTreeSet::from([Arc::clone(&id.pod_uid)]);
-            }
+            Input::Runtime(event) => return self.handle_event(&event, now),
             Input::TaskResult(result) => return self.handle_task_result(result, now),
             Input::Server(ServerMessage::Opened { number, address }) => {
                 self.session = number;
@@ -321,6 +318,8 @@ impl<R: Runtime> Agent<R> {
                 return BTreeSet::new();
             }
             Input::Server(ServerMessage::FullSet(part)) => {
+                self.node.holds_fenced = part.hold_fenced;
+                self.after_restore.note(&part);
                 if part.complete {
                     self.fencing.completed(self.session);
                     self.node.settings.session_complete();
@@ -331,6 +330,7 @@ impl<R: Runtime> Agent<R> {
                 self.node.settings.forget_tokens(&assignments.removed_uids);
                 self.pods.assignments(assignments, now)
             }
+            Input::Server(ServerMessage::Replaced(uids)) => self.pods.replaced(uids, now),
             Input::Acknowledged(Acknowledged { stopped, unknown }) => {
                 for uid in &stopped {
                     if self.pods.end_acknowledged(uid, now) {
@@ -359,6 +359,7 @@ impl<R: Runtime> Agent<R> {
         } = changes;
         for id in to_kill {
             self.runtime.signal(&id, StopSignal::Kill);
+            self.after_restore.dying.insert(id);
         }
         for uid in finished {
             self.runtime.clean_up(Cleanup::AllButOutput(uid));
@@ -370,6 +371,26 @@ impl<R: Runtime> Agent<R> {
             self.log_uploads.retain(known);
         }
         to_advance
+    }
+
+    fn handle_event(&mut self, event: &RuntimeEvent, now: WallTime) -> BTreeSet<Arc<str>> {
+        let id = event.id();
+        match event {
+            RuntimeEvent::Started { .. } => {}
+            RuntimeEvent::Paused { .. } => self.container_tasks.abort(id),
+            RuntimeEvent::Ended { .. } => {
+                self.container_tasks.abort(id);
+                self.after_restore.dying.remove(id);
+            }
+        }
+        let Some(record) = self.pods.records.get_mut(&id.pod_uid) else {
+            self.pods.observe_recovered(event);
+            return BTreeSet::new();
+        };
+        if let Some(note) = record.observe(event, now) {
+            report_event(&self.outbox, record, note, now);
+        }
+        BTreeSet::from([Arc::clone(&id.pod_uid)])
     }
 
     fn handle_task_result(&mut self, result: TaskResult, now: WallTime) -> BTreeSet<Arc<str>> {
@@ -389,85 +410,6 @@ impl<R: Runtime> Agent<R> {
             report_event(&self.outbox, record, note, now);
         }
         BTreeSet::from([uid])
-    }
-
-    /// Advances one pod as far as possible, and reports its status.
-    fn advance(&mut self, uid: &Arc<str>, now: WallTime) {
-        let Some(record) = self.pods.records.get_mut(uid) else {
-            return;
-        };
-        self.log_uploads.take(record, &self.node.name);
-        record.held = !self.fencing.may_start() && is_fenced(&record.pod);
-        let mut advance = lifecycle::advance(record, &self.node, now);
-        if record.waits_for_something() {
-            let exports = exports_for(&record.pod, &self.node.settings);
-            self.claimed_volumes.mount(exports, &mut self.request_tasks);
-        }
-        let mut written = Ok(());
-        for step in std::mem::take(&mut advance.steps) {
-            match step {
-                Step::Prepare(preparation) => self.container_tasks.prepare(*preparation),
-                Step::Files(volumes) => written = self.volumes.write(uid, &volumes),
-                Step::CheckPaths(id, mounts) => match &written {
-                    Ok(()) => self.container_tasks.check_paths(id, mounts),
-                    Err(problem) => advance.postpone(record, &id, problem, now),
-                },
-                Step::Start(spec) => match &written {
-                    Ok(()) => self.runtime.start(*spec),
-                    Err(problem) => advance.postpone(record, &spec.id, problem, now),
-                },
-                Step::Signal(id, signal) => self.runtime.signal(&id, signal),
-                Step::Probe(probing) => self.container_tasks.probe(*probing),
-                Step::Hook(call) => self.container_tasks.hook(*call),
-            }
-        }
-        self.requeue.set(uid, advance.requeue_at);
-        if record.stopped {
-            // An image may still be pulled for it.
-            for container in &record.containers {
-                self.container_tasks.abort(&record.container_id(container));
-            }
-        }
-        if is_removed(record) {
-            self.outbox.forget(uid);
-            match self.pods.drop_if_removed(uid) {
-                ToCleanUp::Nothing => {}
-                ToCleanUp::AllButOutput => self.runtime.clean_up(Cleanup::AllButOutput(Arc::clone(uid))),
-                ToCleanUp::Everything => self.log_uploads.remove(uid),
-            }
-            return;
-        }
-        for note in advance.notes {
-            report_event(&self.outbox, record, note, now);
-        }
-        let report = pod_report(record, &self.node, now);
-        let (outbox, uid) = (Arc::clone(&self.outbox), Arc::clone(uid));
-        let is_deleted = record.pod.metadata().deletion_timestamp.is_some();
-        // The servers remove a deleted pod as soon as they know that it has ended. From then on, clients get its output
-        // only from the servers, so the report waits a moment until they have it.
-        if report.stopped
-            && is_deleted
-            && let Some(sending) = self.log_uploads.sending(&uid)
-        {
-            bosun_host::spawn_in(&mut self.request_tasks, async move {
-                sending.await;
-                outbox.put(uid, report);
-            });
-        } else {
-            outbox.put(uid, report);
-        }
-    }
-}
-
-fn pod_report(record: &mut PodRecord, node: &NodeFacts, now: WallTime) -> PodReport {
-    let status = status(record, node, now);
-    let metadata = record.pod.metadata();
-    PodReport {
-        namespace: metadata.namespace.clone(),
-        name: metadata.name.clone(),
-        uid: record.uid.to_string(),
-        status: Some(status),
-        stopped: record.stopped,
     }
 }
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
-use std::sync::{Mutex, OnceLock};
+use std::sync::Mutex;
 
 use async_trait::async_trait;
 use bosun_host::Clock;
@@ -29,6 +29,8 @@ use crate::runtime::{
 
 #[path = "agent_detour_tests.rs"]
 mod detours;
+#[path = "agent_pause_tests.rs"]
+mod pauses;
 #[path = "agent_standby_tests.rs"]
 mod standby;
 #[path = "agent_takeover_tests.rs"]
@@ -60,6 +62,13 @@ struct Script {
     /// leader.
     no_leader: BTreeMap<u64, Option<u64>>,
     assigned: Vec<Pod>,
+    /// What full sets say about a restore.
+    is_restored: bool,
+    has_stopped_surplus: bool,
+    /// The pods that the third server knows to be replaced.
+    replaced: Vec<String>,
+    /// Where the runtime reports.
+    events: Option<mpsc::Sender<RuntimeEvent>>,
     /// When the last answered heartbeat arrived.
     heard: Instant,
     /// How long a heartbeat waits for its answer.
@@ -173,10 +182,13 @@ impl NodeAgents for Server {
     async fn session(&self, _: Request<SessionRequest>) -> Result<Response<Self::SessionStream>, Status> {
         let delay = self.require_lead()?.stream_delay;
         sleep(delay).await;
+        let is_restored = self.require_lead()?.is_restored;
         let set = FullSet {
             pods: self.require_lead()?.assigned.clone(),
             finished_uids: Vec::new(),
             complete: true,
+            after_restore: is_restored,
+            hold_fenced: is_restored,
         };
         let event = SessionEvent {
             sequence: 1,
@@ -226,10 +238,14 @@ impl NodeAgents for Server {
         &self,
         request: Request<LeaderContactRequest>,
     ) -> Result<Response<LeaderContactResponse>, Status> {
-        assert_eq!(request.into_inner().round_ms, 1_000);
+        let request = request.into_inner();
+        assert!(request.round_ms == 1_000 || !request.paused_pods.is_empty());
+        let mut replaced_uids = self.script.lock().unwrap().replaced.clone();
+        replaced_uids.retain(|uid| self.id == 3 && request.paused_pods.contains_key(uid));
         let made_by = self.script.lock().unwrap().no_leader[&self.id];
         Ok(Response::new(LeaderContactResponse {
             server_id: self.id,
+            replaced_uids,
             knows_no_leader: made_by.is_some(),
             leads: self.id == self.script.lock().unwrap().leader,
             voters: Some(Voters {
@@ -246,6 +262,7 @@ impl NodeAgents for Server {
     async fn report(&self, request: Request<ReportRequest>) -> Result<Response<ReportResponse>, Status> {
         let mut script = self.require_lead()?;
         let report = request.into_inner();
+        script.has_stopped_surplus |= report.surplus_stopped;
         for pod in report.pods {
             assert_eq!(report.state_version, STATE_VERSION);
             let status = pod.status.unwrap();
@@ -269,7 +286,6 @@ impl NodeAgents for Server {
 /// A runtime in which everything succeeds at once.
 struct Instantly {
     script: Shared,
-    events: OnceLock<mpsc::Sender<RuntimeEvent>>,
 }
 
 impl Instantly {
@@ -279,13 +295,20 @@ impl Instantly {
     }
 
     fn tell(&self, event: RuntimeEvent) {
-        self.events.get().unwrap().try_send(event).unwrap();
+        self.script
+            .lock()
+            .unwrap()
+            .events
+            .as_ref()
+            .unwrap()
+            .try_send(event)
+            .unwrap();
     }
 }
 
 impl Runtime for Instantly {
     async fn recover(&self, events: mpsc::Sender<RuntimeEvent>) -> Result<Recovery, RuntimeError> {
-        self.events.set(events).unwrap();
+        self.script.lock().unwrap().events = Some(events);
         Ok(Recovery::default())
     }
 
@@ -300,6 +323,15 @@ impl Runtime for Instantly {
 
     fn extend_lease(&self, until: Instant) {
         self.script.lock().unwrap().until = Some(until);
+    }
+
+    fn resume(&self, id: &ContainerId, lease_end: Instant) {
+        assert!(Instant::now() < lease_end);
+        self.asked("resume", id);
+        self.tell(RuntimeEvent::Started {
+            id: id.clone(),
+            at: WallTime::UNIX_EPOCH,
+        });
     }
 
     fn signal(&self, id: &ContainerId, signal: StopSignal) {
@@ -363,6 +395,10 @@ fn spawn_rig(configured: &str, seed: u64) -> Shared {
         stream_delay: Duration::ZERO,
         no_leader: BTreeMap::from([(1, None), (2, None), (3, None)]),
         assigned: vec![make("fenced", "stop"), make("kept", "keep")],
+        is_restored: false,
+        has_stopped_surplus: false,
+        replaced: Vec::new(),
+        events: None,
         heard: Instant::now(),
         delay: Duration::ZERO,
         interval_ms: 0,
@@ -397,7 +433,6 @@ fn spawn_rig(configured: &str, seed: u64) -> Shared {
     host.clock = Arc::new(NodeClock(host.clock, Arc::clone(&script)));
     let runtime = Instantly {
         script: Arc::clone(&script),
-        events: OnceLock::new(),
     };
     let config = Config {
         insecure_plaintext: true,

@@ -264,6 +264,7 @@ impl Rig {
             pods,
             finished_uids,
             complete: true,
+            ..FullSet::default()
         };
         self.send(Event::FullSet(set)).await;
     }
@@ -272,6 +273,7 @@ impl Rig {
         let assignments = Assignments {
             pods: vec![pod],
             removed_uids: Vec::new(),
+            ..Assignments::default()
         };
         self.send(Event::Assignments(assignments)).await;
     }
@@ -280,6 +282,7 @@ impl Rig {
         let assignments = Assignments {
             pods: Vec::new(),
             removed_uids: vec![uid.to_owned()],
+            ..Assignments::default()
         };
         self.send(Event::Assignments(assignments)).await;
     }

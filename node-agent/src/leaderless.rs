@@ -17,6 +17,7 @@ use tonic::transport::Channel;
 
 use crate::known_servers::{KnownServers, ServerList};
 use crate::lease::SharedLease;
+use crate::paused_pods::PausedPods;
 use crate::server_clients::{ClientsByAddress, ServerClients, dial};
 use crate::session::Sessions;
 
@@ -79,8 +80,9 @@ impl LeaderQuestions {
         }
     }
 
-    /// Asks whenever the lease gets old and there are fenced pods. Runs as long as the agent.
-    pub(crate) async fn keep_extending(mut self, shared_lease: Arc<SharedLease>) {
+    /// Asks whenever the lease gets old and there are fenced pods. Once the lease has expired, asks about the paused pods instead.
+    /// Runs as long as the agent.
+    pub(crate) async fn keep_extending(mut self, shared_lease: Arc<SharedLease>, mut paused: PausedPods) {
         let mut lease = shared_lease.subscribe();
         let mut is_needed = shared_lease.needed_flag().subscribe();
         let mut asked_at = Instant::now();
@@ -97,7 +99,13 @@ impl LeaderQuestions {
             });
             // The waits for changes cannot fail, because `shared_lease` has the senders.
             match wait {
-                None => drop(lease.changed().await),
+                None => tokio::select! {
+                    _ = lease.changed() => {}
+                    () = paused.due() => {
+                        asked_at = Instant::now();
+                        paused.ask(self.all_clients()).await;
+                    }
+                },
                 Some(wait) if !wait.is_zero() => drop(timeout(wait, lease.changed()).await),
                 Some(_) if !*is_needed.borrow_and_update() => tokio::select! {
                     _ = is_needed.changed() => {}
@@ -150,6 +158,12 @@ impl LeaderQuestions {
         false
     }
 
+    fn all_clients(&mut self) -> Vec<NodeAgentsClient<Channel>> {
+        let addresses = self.servers.borrow().addresses.clone();
+        let client = |address: String| self.existing_client(&address).or_else(|| self.connect(address));
+        addresses.into_iter().filter_map(client).collect()
+    }
+
     fn existing_client(&self, address: &str) -> Option<NodeAgentsClient<Channel>> {
         let own = self.own_clients.get(address).cloned();
         own.or_else(|| self.borrowed_clients.borrow().get(address).cloned())
@@ -173,6 +187,7 @@ impl LeaderQuestions {
 pub(crate) async fn ask_server(mut client: NodeAgentsClient<Channel>) -> Option<LeaderContactResponse> {
     let request = LeaderContactRequest {
         round_ms: i64::try_from(ROUND_MAX.as_millis()).unwrap_or(i64::MAX),
+        ..LeaderContactRequest::default()
     };
     let answer = client.leader_contact(request).await;
     let answer = answer.inspect_err(|status| tracing::trace!(%status, "no answer about leaders"));
@@ -197,6 +212,7 @@ mod tests {
             server_id,
             knows_no_leader: true,
             leads: false,
+            replaced_uids: Vec::new(),
             voters: Some(Voters {
                 term: 1,
                 leader_id: 1,

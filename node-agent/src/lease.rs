@@ -256,7 +256,7 @@ impl SharedLease {
 /// What to do with fenced pods.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FencingAction {
-    /// Stop those that run, at once.
+    /// The lease has expired: stop those that are neither paused nor have a delay, at once.
     pub stop: bool,
     /// They may be started from now on.
     pub may_start: bool,
@@ -288,6 +288,12 @@ impl FencingState {
     /// Whether fenced pods may be started.
     pub fn may_start(&self) -> bool {
         self.may_start_pods
+    }
+
+    /// Whether paused pods may go on under this lease, until it expires. Their pod was in the full set of the session that granted the
+    /// lease, and a session ends before any of its fenced pods is replaced. A lease of another session says nothing about them.
+    pub fn may_resume(&self, lease: Lease) -> bool {
+        self.complete == Some(lease.session)
     }
 
     /// Whether the lease was valid at the last check.

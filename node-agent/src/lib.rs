@@ -25,6 +25,7 @@ mod nfs_exports;
 mod node_object;
 mod outbox;
 mod own_address;
+mod paused_pods;
 pub mod pod;
 mod pod_network;
 mod pressure;

@@ -7,6 +7,7 @@ use std::path::Path;
 use bosun_host::Disk;
 use bosun_proto::core_v1::{Node, NodeAddress, NodeCondition, NodeSpec, NodeStatus, NodeSystemInfo};
 use bosun_proto::meta_v1::ObjectMeta;
+use bosun_proto::node_loss::{DATA_DIRECTORY_ANNOTATION, NODE_LOSS_POLICIES};
 use bosun_proto::scalars::{Amount, Quantity};
 use bosun_proto::volumes::CLAIMED_VOLUMES;
 use bosun_proto::{KUBERNETES_RELEASE, POD_ISOLATION};
@@ -31,6 +32,8 @@ pub(crate) struct MachineInfo {
     pub(crate) disk_bytes: i64,
     pub(crate) id: String,
     pub(crate) boot_id: String,
+    /// Tells the data directory from its copies, also from those in a cloned virtual machine.
+    pub(crate) data_directory: Option<String>,
     pub(crate) kernel: String,
     pub(crate) os_image: String,
     /// How many processes and threads it can have.
@@ -52,6 +55,10 @@ impl MachineInfo {
                 .map_or(0, |space| i64::try_from(space.total).unwrap_or(i64::MAX)),
             id: read("/etc/machine-id").trim().to_owned(),
             boot_id: boot_id(disk),
+            data_directory: disk.fingerprint(data_directory).map(|directory| {
+                // Only root may read it.
+                format!("{}/{directory}", read("/sys/class/dmi/id/product_uuid").trim())
+            }),
             kernel: kernel_release(disk),
             os_image: os_image(&read("/etc/os-release")),
             processes: possible_processes(disk),
@@ -132,6 +139,7 @@ pub(crate) fn facts(
         is_root: rustix::process::getuid().is_root(),
         processes_max: config.pids_limit.or(by_default.filter(|_| has_images)),
         settings: KnownSettings::default(),
+        holds_fenced: false,
     }
 }
 
@@ -162,10 +170,13 @@ pub(crate) fn node_object(
         r#type: kind.to_owned(),
         address,
     };
+    let directory = machine.data_directory.iter();
+    let directory = directory.map(|directory| (DATA_DIRECTORY_ANNOTATION.to_owned(), directory.clone()));
     Node {
         metadata: Some(ObjectMeta {
             name: config.node_name.clone(),
             labels: labels.into(),
+            annotations: directory.collect::<BTreeMap<_, _>>().into(),
             ..ObjectMeta::default()
         }),
         spec: Some(NodeSpec {
@@ -193,7 +204,7 @@ pub(crate) fn node_object(
                 architecture: architecture.to_owned(),
                 ..NodeSystemInfo::default()
             }),
-            declared_features: [CLAIMED_VOLUMES]
+            declared_features: [CLAIMED_VOLUMES, NODE_LOSS_POLICIES]
                 .into_iter()
                 .chain(isolates_pods.then_some(POD_ISOLATION))
                 .map(str::to_owned)

@@ -51,6 +51,7 @@ pub(crate) struct Batch {
     pub(crate) events: Vec<EventReport>,
     pub(crate) conditions: Vec<NodeCondition>,
     pub(crate) volumes: BTreeMap<String, VolumeReport>,
+    pub(crate) surplus_stopped: bool,
 }
 
 impl Batch {
@@ -59,6 +60,7 @@ impl Batch {
             && self.events.is_empty()
             && self.conditions.is_empty()
             && self.volumes.is_empty()
+            && !self.surplus_stopped
     }
 }
 
@@ -97,6 +99,11 @@ impl Outbox {
     /// Adds what has become of the directory of a volume. It is sent at once, because containers may wait for the answer.
     pub(crate) fn put_volume(&self, report: VolumeReport) {
         self.change(|waiting| drop(waiting.volumes.insert(report.name.clone(), report)));
+    }
+
+    /// Adds that no pod is left that a restored cluster may have replaced. It is sent at once, because all fenced pods wait for it.
+    pub(crate) fn put_surplus_stopped(&self) {
+        self.change(|waiting| waiting.surplus_stopped = true);
     }
 
     /// Removes what waits about a pod.
@@ -145,6 +152,7 @@ struct Waiting {
     conditions: Vec<NodeCondition>,
     /// What has become of the directories of volumes, by name.
     volumes: BTreeMap<String, VolumeReport>,
+    surplus_stopped: bool,
     /// Since when events or conditions wait.
     since: Option<Instant>,
 }
@@ -186,7 +194,7 @@ impl Waiting {
         });
         let others = [
             self.since.map(lingered),
-            (!self.volumes.is_empty()).then_some(now),
+            (!self.volumes.is_empty() || self.surplus_stopped).then_some(now),
         ];
         pods.into_iter().chain(others).flatten().min()
     }
@@ -232,6 +240,7 @@ impl Waiting {
             events,
             conditions: take(&mut self.conditions),
             volumes: take(&mut self.volumes),
+            surplus_stopped: take(&mut self.surplus_stopped),
         }
     }
 
@@ -244,6 +253,7 @@ impl Waiting {
         if self.conditions.is_empty() {
             self.conditions = batch.conditions;
         }
+        self.surplus_stopped |= batch.surplus_stopped;
         for (name, report) in batch.volumes {
             self.volumes.entry(name).or_insert(report);
         }

@@ -56,6 +56,7 @@ pub(crate) async fn report(
                 StreamSource::Server => session.term,
                 StreamSource::Leader | StreamSource::LeaderForNow => 0,
             },
+            surplus_stopped: batch.surplus_stopped,
             state_version: session.state_version.load(Ordering::Relaxed),
         };
         let mut client = session.client.clone();

@@ -172,6 +172,8 @@ pub(crate) enum ServerMessage {
     OpenDialogue(OpenDialogue),
     Settings(Settings),
     RemoveVolumes(RemoveVolumes),
+    /// The uids of paused pods that a server knows to be replaced. Comes without a session.
+    Replaced(Vec<String>),
 }
 
 /// A time that a server has named. `None` if it names none, as older servers do.

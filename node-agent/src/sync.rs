@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bosun_host::WallTime;
+use bosun_proto::Resource;
 use bosun_proto::core_v1::Pod;
 use bosun_proto::node::{Assignments, FullSet};
 
@@ -86,19 +87,47 @@ impl Pods {
 
     /// Handles an event of a pod that was not assigned again yet.
     pub fn observe_recovered(&mut self, event: &RuntimeEvent) {
-        let (id, found) = match event {
-            RuntimeEvent::Started { id, at } => (id, RunState::Running { started_at: *at }),
-            RuntimeEvent::Ended { id, ended } => (id, RunState::Ended(ended.clone())),
-        };
+        let (id, found) = (event.id(), event.state());
         let Some(containers) = self.recovered.get_mut(&id.pod_uid) else {
             return;
         };
         match containers.iter_mut().find(|(known, _)| known == id) {
-            // States only move forward.
-            Some((_, known @ RunState::Running { .. })) => *known = found,
+            // An end is final.
+            Some((_, known @ (RunState::Running { .. } | RunState::Paused { .. }))) => *known = found,
             Some((_, RunState::Ended(_))) => {}
             None => containers.push((id.clone(), found)),
         }
+    }
+
+    /// The paused pods, each with a version of the state that has it on this node. That is unknown for a pod that was not assigned again yet.
+    pub fn paused(&self) -> BTreeMap<String, u64> {
+        let records = self.records.values().filter(|record| record.is_paused());
+        let assigned =
+            records.map(|record| (&record.uid, record.pod.metadata().resource_version.parse().ok()));
+        let recovered = self.recovered.iter().filter_map(|(uid, found)| {
+            let is_paused = found
+                .iter()
+                .any(|(_, state)| matches!(state, RunState::Paused { .. }));
+            is_paused.then_some((uid, None))
+        });
+        let paused = assigned.chain(recovered);
+        paused
+            .map(|(uid, version)| (uid.to_string(), version.unwrap_or(u64::MAX)))
+            .collect()
+    }
+
+    /// Kills paused pods that a server knows to be replaced. The next session says what else becomes of them.
+    pub fn replaced(&mut self, uids: Vec<String>, now: WallTime) -> Changes {
+        let mut changes = Changes::default();
+        for uid in uids.into_iter().map(Arc::<str>::from) {
+            let recovered = self.recovered.get(&uid).cloned().unwrap_or_default();
+            changes.to_kill.extend(running(recovered));
+            if let Some(record) = self.records.get_mut(&uid) {
+                lifecycle::fence(record, now);
+                changes.to_advance.insert(uid);
+            }
+        }
+        changes
     }
 
     /// A session has started. It sends all assignments again.
@@ -132,8 +161,14 @@ impl Pods {
         for pod in assignments.pods {
             self.assign(uid_of(&pod), pod, now, &mut changes);
         }
+        let surplus: BTreeSet<String> = assignments.surplus_uids.into_iter().collect();
         for uid in assignments.removed_uids {
-            self.remove(&Arc::from(uid), now, &mut changes);
+            let stop = if surplus.contains(&uid) {
+                lifecycle::remove_surplus
+            } else {
+                lifecycle::remove
+            };
+            self.remove(&Arc::from(uid), |record| stop(record, now), &mut changes);
         }
         changes
     }
@@ -142,7 +177,11 @@ impl Pods {
     pub fn unknown(&mut self, uids: Vec<String>, now: WallTime) -> Changes {
         let mut changes = Changes::default();
         for uid in uids {
-            self.remove(&Arc::from(uid), now, &mut changes);
+            self.remove(
+                &Arc::from(uid),
+                |record| lifecycle::remove_surplus(record, now),
+                &mut changes,
+            );
         }
         changes
     }
@@ -244,7 +283,7 @@ impl Pods {
             // has marked it as finished.
             Some(record) if finished => {
                 if !record.stopped {
-                    kill_at_once(record, now);
+                    lifecycle::remove_surplus(record, now);
                     self.finished.insert(Arc::clone(&uid), Some(now));
                 }
             }
@@ -262,13 +301,14 @@ impl Pods {
         changes.to_advance.insert(uid);
     }
 
-    fn remove(&mut self, uid: &Arc<str>, now: WallTime, changes: &mut Changes) {
+    fn remove(&mut self, uid: &Arc<str>, stop: impl FnOnce(&mut PodRecord), changes: &mut Changes) {
         self.finished.remove(uid);
         let recovered = self.recovered.remove(uid).unwrap_or_default();
         changes.to_kill.extend(running(recovered));
         match self.records.get_mut(uid) {
             Some(record) => {
-                kill_at_once(record, now);
+                // If it has ended already, it is advanced again, so that it is forgotten.
+                stop(record);
                 changes.to_advance.insert(Arc::clone(uid));
             }
             None => changes.removed.push(Arc::clone(uid)),
@@ -278,7 +318,7 @@ impl Pods {
     fn complete(&mut self, arrived: Arriving, now: WallTime, changes: &mut Changes) {
         for (uid, record) in &mut self.records {
             if !arrived.pods.contains(uid) {
-                kill_at_once(record, now);
+                lifecycle::remove_surplus(record, now);
             }
             changes.to_advance.insert(Arc::clone(uid));
         }
@@ -317,13 +357,8 @@ pub(crate) fn is_removed(record: &PodRecord) -> bool {
 fn running(found: Vec<(ContainerId, RunState)>) -> impl Iterator<Item = ContainerId> {
     found
         .into_iter()
-        .filter(|(_, found)| matches!(found, RunState::Running { .. }))
+        .filter(|(_, found)| found.is_alive())
         .map(|(id, _)| id)
-}
-
-/// Kills the containers of a removed pod. If it has ended already, it is advanced again, so that it is forgotten.
-fn kill_at_once(record: &mut PodRecord, now: WallTime) {
-    lifecycle::remove(record, now);
 }
 
 fn uid_of(pod: &Pod) -> Arc<str> {

@@ -20,6 +20,7 @@ fn full(pods: &[&str], finished: &[&str], complete: bool) -> FullSet {
         pods: pods.iter().map(|uid| make(uid)).collect(),
         finished_uids: finished.iter().map(ToString::to_string).collect(),
         complete,
+        ..FullSet::default()
     }
 }
 
@@ -27,6 +28,7 @@ fn added(pods: &[&str], removed: &[&str]) -> Assignments {
     Assignments {
         pods: pods.iter().map(|uid| make(uid)).collect(),
         removed_uids: removed.iter().map(ToString::to_string).collect(),
+        ..Assignments::default()
     }
 }
 
@@ -35,7 +37,7 @@ fn run(pods: &mut Pods, uid: &str) {
     let record = pods.records.get_mut(uid).unwrap();
     lifecycle::advance(record, &node(), at(0));
     let id = record.container_id(&record.containers[0]);
-    record.observe(&RuntimeEvent::Started { id, at: at(0) });
+    record.observe(&RuntimeEvent::Started { id, at: at(0) }, at(0));
 }
 
 /// How a container ended.
@@ -56,7 +58,7 @@ fn end(pods: &mut Pods, uid: &str) {
     let record = pods.records.get_mut(uid).unwrap();
     let id = record.container_id(&record.containers[0]);
     let ended = ended(0, "Completed");
-    record.observe(&RuntimeEvent::Ended { id, ended });
+    record.observe(&RuntimeEvent::Ended { id, ended }, at(0));
     lifecycle::advance(record, &node(), at(1));
 }
 
@@ -263,6 +265,7 @@ fn a_pod_marked_as_finished_is_stopped_and_keeps_its_output() {
     let declared = |uid: &str| Assignments {
         pods: vec![failed(uid)],
         removed_uids: Vec::new(),
+        ..Assignments::default()
     };
     let mut pods = Pods::default();
     pods.assignments(added(&["a", "b"], &[]), at(0));

@@ -1,48 +1,97 @@
-//! What happens to a pod when its node is cut off from the control plane. Both sides use this rule: the control plane
-//! to decide when it replaces the pod, the agent to decide whether it must stop the pod before that.
+//! What happens to a pod when its node is cut off from the control plane. Both sides read it here: the control plane
+//! to decide when it replaces the pod, the agent to decide what it must do before that. bosun-core chooses the policy that
+//! is recorded in a pod's status when the pod gets its node.
+
+use std::time::Duration;
 
 use crate::Resource;
-use crate::core_v1::Pod;
+use crate::core_v1::{NodeLossPolicy, Pod};
 use crate::kind::Kind;
 
-/// The annotation of a pod that chooses: `stop` or `keep`.
+/// The annotation of a pod that chooses one of [`ON_NODE_LOSS_VALUES`].
 pub const ON_NODE_LOSS_ANNOTATION: &str = "bosun.dev/on-node-loss";
 /// The values it may have.
-pub const ON_NODE_LOSS_VALUES: [&str; 2] = ["stop", "keep"];
+pub const ON_NODE_LOSS_VALUES: [&str; 4] = [WAIT, PAUSE, STOP, KEEP];
+/// See [`OnNodeLoss::Wait`].
+pub const WAIT: &str = "wait";
+/// See [`OnNodeLoss::Pause`].
+pub const PAUSE: &str = "pause";
+/// See [`OnNodeLoss::Stop`].
+pub const STOP: &str = "stop";
+/// See [`OnNodeLoss::Keep`].
+pub const KEEP: &str = "keep";
 /// The status reason of a pod that failed because its node was lost, or was stopped because its node was cut off.
 pub const NODE_LOST: &str = "NodeLost";
+/// Part of `status.declaredFeatures` of a node whose agent follows `status.onNodeLoss` of pods.
+pub const NODE_LOSS_POLICIES: &str = "bosun.dev/node-loss-policies";
+/// The annotation of a Node that tells its agent's data directory from a copy of that directory.
+pub const DATA_DIRECTORY_ANNOTATION: &str = "bosun.dev/data-directory";
+/// The taint by which an operator says that the machine of a node is off. Source: Kubernetes.
+pub const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
+/// The value of an [`OUT_OF_SERVICE`] taint that the servers remove when the node is back.
+pub const DECLARED_OFF: &str = "declared-off";
 
 /// What happens to a pod when its node is cut off from the control plane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OnNodeLoss {
-    /// `stop`: the node stops the pod when its lease expires, and the pod is replaced when the node is lost. The pod is
-    /// *fenced*: two copies never run at the same time, but the replacement comes late.
-    StopThenReplace,
+    /// `wait`: the node lets the pod run. It is not replaced unless an operator declares the machine off.
+    Wait,
+    /// `pause`: the node freezes the pod when its lease expires, and the pod is replaced when the node is lost. If it was not
+    /// replaced, it goes on when the node has contact again.
+    Pause,
+    /// `stop`: the node kills the pod when its lease expires, and the pod is replaced when the node is lost.
+    Stop,
     /// `keep`: the node lets the pod run, and the pod is replaced as soon as the node is unreachable. So it stays
     /// available, but two copies may run for a while.
-    ReplaceAtOnce,
+    Keep,
     /// `keep` for a pod of a DaemonSet: the node lets it run, and it is not replaced, because it belongs to the node.
-    WaitForNode,
+    KeepOnNode,
 }
 
 impl OnNodeLoss {
-    /// The choice in the pod's annotation. Without one, pods of ReplicaSets and DaemonSets are kept, and all others are
-    /// stopped. Another node needs no copy of a DaemonSet's pod. Pods of ReplicaSets with a PersistentVolumeClaim are
-    /// stopped, too: if a database ran twice, it could ruin its data.
+    /// What the pod's status records. For a pod without that record, the rule of releases that know only `stop` and `keep`:
+    /// its annotation decides. Without one, pods of ReplicaSets and DaemonSets are kept, and all others are stopped. Pods of
+    /// ReplicaSets with a PersistentVolumeClaim are stopped, too: if a database ran twice, it could ruin its data.
     pub fn of(pod: &Pod) -> Self {
         let metadata = pod.metadata();
         let mut owners = metadata.owner_references.iter();
         let controller = owners.find(|owner| owner.controller == Some(true));
         let belongs_to = |kind: Kind| controller.is_some_and(|owner| owner.kind == kind.info().kind);
-        let choice = metadata.annotations.get(ON_NODE_LOSS_ANNOTATION);
+        let recorded = policy(pod).map(|policy| &policy.action);
+        let choice = recorded.or_else(|| metadata.annotations.get(ON_NODE_LOSS_ANNOTATION));
         match choice.map(String::as_str) {
-            None | Some("keep") if belongs_to(Kind::DaemonSet) => Self::WaitForNode,
-            Some("keep") => Self::ReplaceAtOnce,
-            None if belongs_to(Kind::ReplicaSet) && !has_claim(pod) => Self::ReplaceAtOnce,
-            // "stop". Admission refuses other values; if there is one all the same, stopping is the safe choice.
-            None | Some(_) => Self::StopThenReplace,
+            Some(WAIT) if recorded.is_some() => Self::Wait,
+            Some(PAUSE) if recorded.is_some() => Self::Pause,
+            None | Some(KEEP) if belongs_to(Kind::DaemonSet) => Self::KeepOnNode,
+            Some(KEEP) => Self::Keep,
+            None if belongs_to(Kind::ReplicaSet) && !has_claim(pod) => Self::Keep,
+            // Stopping is also the safe choice for a value that this program does not know.
+            None | Some(_) => Self::Stop,
         }
     }
+
+    /// Whether the pod may run only while its node has a lease.
+    pub fn needs_lease(self) -> bool {
+        matches!(self, Self::Pause | Self::Stop)
+    }
+}
+
+fn policy(pod: &Pod) -> Option<&NodeLossPolicy> {
+    pod.status.as_ref()?.on_node_loss.as_ref()
+}
+
+/// How much later than other pods this one is paused or stopped, and replaced.
+pub fn delay(pod: &Pod) -> Duration {
+    seconds(policy(pod).map_or(0, |policy| policy.delay_seconds))
+}
+
+/// How long the pod may stay paused before it is killed. Zero for a pod that is never paused.
+pub fn pause_limit(pod: &Pod) -> Duration {
+    seconds(policy(pod).map_or(0, |policy| policy.pause_limit_seconds))
+}
+
+fn seconds(count: i32) -> Duration {
+    Duration::from_secs(u64::try_from(count).unwrap_or(0))
 }
 
 fn has_claim(pod: &Pod) -> bool {
@@ -53,9 +102,17 @@ fn has_claim(pod: &Pod) -> bool {
     })
 }
 
-/// Whether the pod must not run twice: see [`OnNodeLoss::StopThenReplace`].
+/// Whether two copies of the pod must never run at the same instant.
 pub fn is_fenced(pod: &Pod) -> bool {
-    OnNodeLoss::of(pod) == OnNodeLoss::StopThenReplace
+    match OnNodeLoss::of(pod) {
+        OnNodeLoss::Wait | OnNodeLoss::Pause | OnNodeLoss::Stop => true,
+        OnNodeLoss::Keep | OnNodeLoss::KeepOnNode => false,
+    }
+}
+
+/// Whether only its agent or an operator can say that the pod has ended: see [`OnNodeLoss::Wait`].
+pub fn waits_for_its_node(pod: &Pod) -> bool {
+    OnNodeLoss::of(pod) == OnNodeLoss::Wait
 }
 
 #[cfg(test)]
@@ -104,6 +161,20 @@ mod tests {
             (Some(("ReplicaSet", CONTROLS)), Some("perhaps"), true),
         ] {
             assert_eq!(is_fenced(&pod(owner, choice)), fenced, "{owner:?} {choice:?}");
+        }
+    }
+
+    #[test]
+    fn only_a_record_makes_a_pod_wait_or_pause() {
+        for (action, recorded) in [(WAIT, OnNodeLoss::Wait), (PAUSE, OnNodeLoss::Pause)] {
+            let mut pod = pod(None, Some(action));
+            // As an agent or server of the release before reads it.
+            assert_eq!(OnNodeLoss::of(&pod), OnNodeLoss::Stop);
+            pod.status.get_or_insert_default().on_node_loss = Some(NodeLossPolicy {
+                action: action.into(),
+                ..NodeLossPolicy::default()
+            });
+            assert_eq!(OnNodeLoss::of(&pod), recorded);
         }
     }
 

@@ -10,6 +10,7 @@ pub(crate) mod completion;
 pub(crate) mod config;
 pub(crate) mod cordon;
 pub(crate) mod create;
+pub(crate) mod declare_off;
 pub(crate) mod delete;
 pub(crate) mod describe;
 pub(crate) mod diff;

@@ -167,6 +167,13 @@ impl Liveness {
             .count()
     }
 
+    /// For how long the node has not been heard, since the timeouts were last restarted.
+    pub fn silence(&self, node: &str, at: Duration) -> Duration {
+        self.nodes
+            .get(node)
+            .map_or(Duration::ZERO, |watched| at.saturating_sub(watched.since))
+    }
+
     /// The nodes whose objects show them as unreachable or lost.
     pub fn unreachable_or_lost(&self) -> impl Iterator<Item = (&str, NodeHealth)> {
         let nodes = self

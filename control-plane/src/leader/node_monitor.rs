@@ -23,11 +23,14 @@ use super::node_timeouts::NodeTimeouts;
 use super::routine_events::RoutineEvents;
 use super::silent_servers::{ServerContact, SilentServers};
 use crate::nodes::{Sessions, WorkControl, agent_patience, comeback_time};
+use crate::raft::CLOCK_DRIFT_PERCENT;
 use crate::replica::Replica;
 
 /// How often the leader checks. Limits how late a silent node is noticed.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
+/// How often the pods of lost nodes are checked while the state does not change. Limits how late a pod with a delay is replaced.
+const SWEEP_INTERVAL_MAX: Duration = Duration::from_secs(1);
 /// A check that is this much late means that this process was suspended, and could not have received heartbeats.
 const PAUSE_MAX: Duration = Duration::from_millis(500);
 /// Nodes whose state is being written at once. They share writes to disk, so the last of thousands of nodes is not
@@ -74,6 +77,7 @@ struct NodeMonitor<'a> {
     contact: Option<Instant>,
     /// The version up to which the recorded states match the known ones.
     swept: u64,
+    swept_at: Duration,
     /// The version up to which every existing node is monitored.
     observed: u64,
 }
@@ -108,6 +112,7 @@ impl<'a> NodeMonitor<'a> {
             silent_servers: SilentServers::new(timeouts),
             contact: None,
             swept: 0,
+            swept_at: Duration::ZERO,
             observed: snapshot.version(),
         }
     }
@@ -224,24 +229,28 @@ impl<'a> NodeMonitor<'a> {
         let snapshot = self.replica.snapshot();
         if self.may_have_changed_nodes(&snapshot) {
             self.liveness.correct_records(|node| {
-                !node_lifecycle::is_record_outdated(&snapshot, node, NodeHealth::Reachable)
+                !node_lifecycle::is_record_outdated(&snapshot, node, NodeHealth::Reachable, Duration::ZERO)
             });
         }
-        let mut due = self.liveness.due(self.now());
+        let now = self.now();
+        let mut due = self.liveness.due(now);
         for (node, standing) in &due {
             tracing::info!(node, ?standing, "the state of a node has changed");
         }
-        if snapshot.version() != self.swept {
+        if snapshot.version() != self.swept || now >= self.swept_at + SWEEP_INTERVAL_MAX {
             self.observe_nodes(&snapshot);
             let again: Vec<_> = self
                 .liveness
                 .unreachable_or_lost()
                 .filter(|(node, _)| !due.iter().any(|(other, _)| other == node))
-                .filter(|(node, standing)| node_lifecycle::is_record_outdated(&snapshot, node, *standing))
+                .filter(|(node, standing)| {
+                    let lost_for = self.lost_for(self.liveness.silence(node, now));
+                    node_lifecycle::is_record_outdated(&snapshot, node, *standing, lost_for)
+                })
                 .map(|(node, standing)| (node.to_owned(), standing))
                 .collect();
             due.extend(again);
-            self.swept = snapshot.version();
+            (self.swept, self.swept_at) = (snapshot.version(), now);
         }
         let monitor = &*self;
         let written: Vec<_> = stream::iter(due)
@@ -261,6 +270,12 @@ impl<'a> NodeMonitor<'a> {
         }
     }
 
+    /// How long a node with this silence has been lost by its own clock, which may be slower than the leader's.
+    fn lost_for(&self, silence: Duration) -> Duration {
+        silence.saturating_sub(self.timeouts.lost_after) * (100 - CLOCK_DRIFT_PERCENT)
+            / (100 + CLOCK_DRIFT_PERCENT)
+    }
+
     /// Records the state of a node. False if it has to be decided again.
     async fn write_node(&self, node: &str, standing: NodeHealth, contact: Instant) -> bool {
         // Other nodes were recorded before this one, and that took time.
@@ -268,12 +283,23 @@ impl<'a> NodeMonitor<'a> {
             return false;
         }
         let lost = standing == NodeHealth::Lost;
+        let silence = self.liveness.silence(node, self.now());
         let now = self.host.clock.instant();
-        if lost && !self.sessions.give_up(node, self.timeouts.lost_after, now) {
+        if lost
+            && !self
+                .sessions
+                .give_up(node, silence.max(self.timeouts.lost_after), now)
+        {
             return false;
         }
         let snapshot = self.replica.snapshot();
-        for plan in node_lifecycle::plans(&snapshot, node, standing, self.replica.now()) {
+        for plan in node_lifecycle::plans(
+            &snapshot,
+            node,
+            standing,
+            self.lost_for(silence),
+            self.replica.now(),
+        ) {
             let end = execute(
                 self.replica,
                 self.host,

@@ -1,11 +1,13 @@
 //! The assignments of a node, as its agent receives them: first the full set, then changes.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bosun_core::controllers::node_lifecycle::fail_pods_of_dead_nodes::awaits_report;
+use bosun_core::kinds::node::unknown_pods;
 use bosun_core::kinds::pod;
 use bosun_core::state::{Change, Snapshot};
-use bosun_proto::core_v1::{ContainerStatus, Pod};
+use bosun_proto::core_v1::{ContainerStatus, Node, Pod};
 use bosun_proto::node::{Assignments, FullSet};
 use bosun_proto::node_loss::NODE_LOST;
 use bosun_proto::{Object, Resource};
@@ -23,17 +25,23 @@ pub(super) fn full_set(snapshot: &Snapshot, node: &str) -> Vec<FullSet> {
     let (finished, others): (Vec<_>, Vec<_>) =
         pods.partition(|pod| pod::is_finished(pod) && has_ended_by_itself(pod));
     let finished_uids: Vec<String> = finished.iter().map(|pod| pod.metadata().uid.clone()).collect();
+    let stored = snapshot.find::<Node>("", node);
+    let empty_part = FullSet {
+        after_restore: stored.is_some_and(|node| unknown_pods::is_set(node)),
+        hold_fenced: snapshot.has_nodes_with_unknown_pods(),
+        ..FullSet::default()
+    };
     let mut parts: Vec<FullSet> = others
         .chunks(PODS_PER_MESSAGE_MAX)
         .map(|pods| FullSet {
             pods: pods.iter().map(|pod| pod.as_ref().clone()).collect(),
-            ..FullSet::default()
+            ..empty_part.clone()
         })
         .collect();
     parts.push(FullSet {
-        pods: Vec::new(),
         finished_uids,
         complete: true,
+        ..empty_part
     });
     parts
 }
@@ -50,25 +58,49 @@ pub(super) fn increments(snapshot: &Snapshot, node: &str, changes: Changes) -> V
         .chunks(PODS_PER_MESSAGE_MAX)
         .map(|pods| Assignments {
             pods: pods.iter().map(|pod| pod.as_ref().clone()).collect(),
-            removed_uids: Vec::new(),
+            ..Assignments::default()
         })
         .collect();
     if !changes.removed_uids.is_empty() {
         messages.push(Assignments {
             pods: Vec::new(),
             removed_uids: changes.removed_uids,
+            surplus_uids: changes.surplus_uids,
         });
     }
     messages
 }
 
+/// Which of an agent's paused pods will never go on. Each uid comes with a version of the state that has the pod, because a server
+/// that is behind that version lacks the pod for another reason.
+pub(super) fn replaced_pods(
+    snapshot: &Snapshot,
+    node: &str,
+    mut paused: BTreeMap<String, u64>,
+) -> Vec<String> {
+    if paused.is_empty() {
+        return Vec::new();
+    }
+    let mut replaced = Vec::new();
+    for pod in snapshot.pods_on(node) {
+        if let Some((uid, _)) = paused.remove_entry(&pod.metadata().uid)
+            && pod::is_finished(pod)
+        {
+            replaced.push(uid);
+        }
+    }
+    paused.retain(|_, version| snapshot.version() >= *version);
+    replaced.extend(paused.into_keys());
+    replaced
+}
+
 /// What a change of a pod means for the agent of its node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum AssignmentChange<'a> {
     /// The pod is new on the node, or the agent must know of the change.
     Changed,
-    /// The pod with this uid does not exist any more.
-    Removed(&'a str),
+    /// This pod does not exist any more.
+    Removed(&'a Pod),
 }
 
 /// The node whose agent must know of a change, if it is one of a pod. A pod never moves, so there is only one.
@@ -77,7 +109,7 @@ pub(super) fn assignment_change(change: &Change) -> Option<(&str, AssignmentChan
     let new = change.new.as_ref().and_then(assigned);
     match (old, new) {
         (None, None) => None,
-        (Some((node, old)), None) => Some((node, AssignmentChange::Removed(&old.metadata().uid))),
+        (Some((node, old)), None) => Some((node, AssignmentChange::Removed(old))),
         (None, Some((node, _))) => Some((node, AssignmentChange::Changed)),
         (Some((_, old)), Some((node, new))) => {
             concerns_agent(old, new).then_some((node, AssignmentChange::Changed))
@@ -111,7 +143,7 @@ fn concerns_agent(old: &Pod, new: &Pod) -> bool {
 
 /// False for a pod that was finished by somebody other than its agent, for example because its node seemed dead. Its
 /// containers may still run.
-fn has_ended_by_itself(pod: &Pod) -> bool {
+pub(super) fn has_ended_by_itself(pod: &Pod) -> bool {
     let has_ended = |status: &ContainerStatus| {
         let state = status.state.as_ref();
         state.is_some_and(|state| state.terminated.is_some())

@@ -7,13 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use bosun_core::kinds::persistent_volume;
+use bosun_core::kinds::{persistent_volume, pod};
 use bosun_core::state::{Change, Snapshot};
 use bosun_proto::core_v1::PersistentVolume;
 use bosun_proto::{Key, Kind, Resource};
 use tokio::sync::{Notify, watch};
 
-use super::assignments::{AssignmentChange, assignment_change};
+use super::assignments::{AssignmentChange, assignment_change, has_ended_by_itself};
 use crate::replica::{HistoryMark, SharedValue};
 
 /// The most changes of pods that wait for a session while its agent reads slowly. Beyond that, they are dropped and the
@@ -74,6 +74,8 @@ pub(super) struct Changes {
     pub(super) pods: BTreeSet<Key>,
     /// The uids of pods that do not exist any more.
     pub(super) removed_uids: Vec<String>,
+    /// Those of them whose pods the servers had finished without the agent.
+    pub(super) surplus_uids: Vec<String>,
     /// Whether an object that the session follows has changed, see [`Subscription::follow`].
     pub(super) has_followed: bool,
     /// Whether a directory of a volume has to be removed on the node.
@@ -155,6 +157,8 @@ struct Subscriptions {
     reached: u64,
     /// Says the same to the state machine. If that dropped later changes, all agents would get their full sets again.
     mark: HistoryMark,
+    /// Whether the full sets that agents have say `hold_fenced`.
+    holds_fenced: bool,
     latest_number: u64,
     inboxes: BTreeMap<u64, Inbox>,
     /// A node has two for a moment while a new session replaces the old one.
@@ -168,6 +172,7 @@ impl Subscriptions {
             snapshots,
             reached: 0,
             mark,
+            holds_fenced: false,
             latest_number: 0,
             inboxes: BTreeMap::new(),
             by_node: BTreeMap::new(),
@@ -197,6 +202,11 @@ impl Subscriptions {
             return snapshot;
         }
         self.mark.set(Some(self.reached));
+        // Only a full set tells an agent that it may start fenced pods again.
+        let holds_fenced = snapshot.has_nodes_with_unknown_pods();
+        if mem::replace(&mut self.holds_fenced, holds_fenced) != holds_fenced {
+            self.inboxes.values_mut().for_each(Inbox::start_again);
+        }
         match snapshot.history().since(reached) {
             Ok(changes) => changes.for_each(|change| self.distribute(change)),
             Err(_too_old) => {
@@ -221,7 +231,13 @@ impl Subscriptions {
                     AssignmentChange::Changed => {
                         changes.pods.insert(change.key.clone());
                     }
-                    AssignmentChange::Removed(uid) => changes.removed_uids.push(uid.to_owned()),
+                    AssignmentChange::Removed(removed) => {
+                        let uid = &removed.metadata().uid;
+                        changes.removed_uids.push(uid.clone());
+                        if pod::is_finished(removed) && !has_ended_by_itself(removed) {
+                            changes.surplus_uids.push(uid.clone());
+                        }
+                    }
                 });
             }
             Kind::ConfigMap

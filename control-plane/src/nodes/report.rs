@@ -53,6 +53,12 @@ pub(super) async fn process(
             events.await;
             Ok(())
         })?;
+    if request.surplus_stopped {
+        let decide =
+            |snapshot: &Snapshot| (Vec::from_iter(node_pressure::surplus_stopped(snapshot, node)), ());
+        let too_fast = || format!("node {node} changes too fast to update its conditions");
+        apply(replica, &check_session, decide, too_fast).await?;
+    }
     Ok(unknown.into_iter().flatten().collect())
 }
 

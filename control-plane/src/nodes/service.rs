@@ -3,9 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bosun_core::admission::node_join::has_other_directory;
 use bosun_core::refusal::Refusal;
 use bosun_host::Host;
 use bosun_proto::api::DialogueInput;
+use bosun_proto::core_v1::Node;
 use bosun_proto::node::node_agents_server::NodeAgents;
 use bosun_proto::node::{
     DialogueRelay, HeartbeatRequest, HeartbeatResponse, JoinRequest, JoinResponse, LastingSessionRequest,
@@ -21,6 +23,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::agent_caller::{AgentCaller, receive};
 use super::agent_requests::AgentRequests;
 use super::agent_timeouts::AgentTimeouts;
+use super::assignments::replaced_pods;
 use super::heartbeats::{Heartbeats, session_over};
 use super::lasting_streams::LastingStreams;
 use super::log_relay::LogRelays;
@@ -96,6 +99,21 @@ impl NodeAgentsService {
         {
             return Err(Status::already_exists(format!(
                 "another agent that is alive serves node \"{node}\": stop one of the two, or give this one another --node-name"
+            )));
+        }
+        Ok(())
+    }
+
+    /// Lets an agent on a copy of the node's data directory wait until the lease of the first agent has certainly expired. After a restart,
+    /// the leader has not heard that agent yet, although it runs the node's pods.
+    fn require_no_other_lease(&self, reported: &Node) -> Result<(), Status> {
+        let (snapshot, name) = (self.replica.snapshot(), &reported.metadata().name);
+        let stored = snapshot.find::<Node>("", name);
+        if stored.is_some_and(|stored| has_other_directory(stored, reported)) && !self.sessions.is_lost(name)
+        {
+            return Err(Status::unavailable(format!(
+                "the last agent of node \"{name}\" had another data directory or machine, and may still have a lease: waiting until \
+                 the node is lost"
             )));
         }
         Ok(())
@@ -183,6 +201,7 @@ impl NodeAgents for NodeAgentsService {
         let node = request.node.unwrap_or_default();
         let (name, boot_id) = (node.metadata().name.as_str(), request.boot_id.as_str());
         self.require_unserved(name, boot_id).await?;
+        self.require_no_other_lease(&node)?;
         let node_uid = match (invitation, &caller) {
             (Some((key, proof)), _) => self.registration.admit_node(key, &proof, &node).await?,
             (None, Caller::Node { .. }) => self.registration.update_known_node(&node).await?,
@@ -314,6 +333,7 @@ impl NodeAgents for NodeAgentsService {
             server_id: contact.node_id,
             leads: self.replica.leadership().borrow().elected,
             knows_no_leader: contact.knows_no_leader(Duration::from_millis(round_ms)),
+            replaced_uids: replaced_pods(&self.replica.snapshot(), &request.node_name, request.paused_pods),
             voters: Some(Voters {
                 term,
                 leader_id,

@@ -29,7 +29,9 @@ struct SessionTable {
     by_node: BTreeMap<String, Session>,
     /// Nodes that are being given up. Until that is written they get no session, and so no lease.
     given_up: BTreeSet<String>,
-    /// The term to which both belong.
+    /// Nodes that were given up, and have had no session since. No agent has a valid lease for them.
+    lost: BTreeSet<String>,
+    /// The term to which all three belong.
     term: u64,
     /// How many sessions have opened their stream since the node monitor last asked.
     begun: usize,
@@ -103,7 +105,7 @@ impl Sessions {
             return false;
         }
         let session = Session::new(session_id, term, boot_id, now);
-        table.by_node.insert(node.to_owned(), session);
+        table.insert(node, session);
         true
     }
 
@@ -141,7 +143,14 @@ impl Sessions {
 
     /// Allows new sessions, after it was recorded that the node is given up.
     pub(crate) fn finish_giving_up(&self, node: &str) {
-        self.lock().given_up.remove(node);
+        let mut table = self.lock();
+        table.given_up.remove(node);
+        table.lost.insert(node.to_owned());
+    }
+
+    /// Whether this leader has given the node up, and has granted no lease for it since.
+    pub(super) fn is_lost(&self, node: &str) -> bool {
+        self.lock().lost.contains(node)
     }
 
     /// This server leads from now on, in `term`. If that is a new term, it knows the outcome of everything that was
@@ -152,6 +161,7 @@ impl Sessions {
         table.by_node.retain(|_, session| session.term == term);
         if table.term != term {
             table.given_up.clear();
+            table.lost.clear();
         }
         table.term = term;
     }
@@ -195,7 +205,7 @@ impl Sessions {
                 && may_take_over(node, origin)
             {
                 let session = Session::new(&heartbeat.request.session_id, term, &origin.boot_id, now);
-                table.by_node.insert(node.clone(), session);
+                table.insert(node, session);
             }
             let Some(session) = table.note_heartbeat(heartbeat, term, now) else {
                 return false;
@@ -295,6 +305,11 @@ impl Session {
 }
 
 impl SessionTable {
+    fn insert(&mut self, node: &str, session: Session) {
+        self.lost.remove(node);
+        self.by_node.insert(node.to_owned(), session);
+    }
+
     fn is_vacant(&self, node: &str) -> bool {
         !self.by_node.contains_key(node) && !self.given_up.contains(node)
     }

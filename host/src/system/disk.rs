@@ -132,6 +132,14 @@ impl Disk for SystemDisk {
         taken
     }
 
+    fn fingerprint(&self, directory: &Path) -> Option<String> {
+        let metadata = fs::metadata(directory).ok()?;
+        // No program can set the time of birth. Some file systems have none, and others number their inodes anew at each mount.
+        let born = metadata.created().ok();
+        let born = born.and_then(|born| born.duration_since(std::time::UNIX_EPOCH).ok());
+        Some(born.map_or_else(|| metadata.ino().to_string(), |born| born.as_nanos().to_string()))
+    }
+
     fn space(&self, path: &Path) -> io::Result<Space> {
         let status = statvfs(path)?;
         Ok(Space {

@@ -24,10 +24,9 @@ impl<R: Runtime> Agent<R> {
             last_events.push(event);
         }
         for event in last_events {
-            let (RuntimeEvent::Started { id, .. } | RuntimeEvent::Ended { id, .. }) = &event;
-            if let Some(record) = self.pods.records.get_mut(&id.pod_uid) {
+            if let Some(record) = self.pods.records.get_mut(&event.id().pod_uid) {
                 // Nobody is left to report the note.
-                drop(record.observe(&event));
+                drop(record.observe(&event, self.host.clock.wall()));
                 self.log_uploads.take(record, &self.node.name);
             }
         }

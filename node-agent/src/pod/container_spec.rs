@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 
 use bosun_proto::core_v1::{Container, Pod};
-use bosun_proto::node_loss::is_fenced;
+use bosun_proto::node_loss::{self, OnNodeLoss};
 use rustix::process::Signal;
 
 use super::environment::{environment, expand};
@@ -88,7 +88,9 @@ pub(super) fn container_spec(
         hostname: hostname(&record.pod),
         limits: limits(spec, node),
         requested_cpu_milli: requested_cpu_milli(spec),
-        fenced: is_fenced(&record.pod),
+        fenced: OnNodeLoss::of(&record.pod).needs_lease(),
+        lease_delay: node_loss::delay(&record.pod),
+        pause_limit: node_loss::pause_limit(&record.pod),
         mounts: mounts(&record.pod, spec, &values, node)?,
         termination_message: termination_message(spec, node.has_images, &command, &values),
         stop_signal: stop_signal(spec, node.has_images)?,

@@ -2,7 +2,7 @@
 //! runtime does the work ([`crate::runtime::Preparation`]).
 
 use bosun_host::WallTime;
-use bosun_proto::core_v1::{Container, Pod, PodStatus};
+use bosun_proto::core_v1::{Container, Pod};
 use chrono::TimeDelta;
 
 use super::container_spec::hostname;
@@ -202,11 +202,8 @@ impl PodRecord {
             image_user,
             pulled_in,
         } = prepared;
-        if address.is_some() {
-            self.pod.status = address.map(|pod_ip| PodStatus {
-                pod_ip,
-                ..PodStatus::default()
-            });
+        if let Some(address) = address {
+            self.pod.status.get_or_insert_default().pod_ip = address;
         }
         let container = &mut self.containers[index];
         container.failed_pulls = 0;

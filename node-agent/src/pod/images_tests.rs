@@ -172,10 +172,13 @@ fn a_container_is_restarted_if_its_image_changes() {
         [Step::Start(_)]
     ));
     let id = second.id;
-    record.observe(&RuntimeEvent::Started {
-        id: id.clone(),
-        at: at(2),
-    });
+    record.observe(
+        &RuntimeEvent::Started {
+            id: id.clone(),
+            at: at(2),
+        },
+        at(0),
+    );
     change(&mut record, "i:3");
     let steps = advance(&mut record, &engine(), at(3)).steps;
     assert_eq!(steps, [Step::Signal(id.clone(), StopSignal::Terminate)]);
@@ -194,7 +197,7 @@ fn a_container_is_restarted_if_its_image_changes() {
         finished_at: at(4),
         silent: false,
     };
-    record.observe(&RuntimeEvent::Ended { id, ended });
+    record.observe(&RuntimeEvent::Ended { id, ended }, at(0));
     let third = preparation(&mut record, 4).unwrap();
     assert_eq!((third.image.as_str(), third.id.run), ("i:3", 1));
 }

@@ -7,7 +7,6 @@
 use bosun_host::WallTime;
 use chrono::TimeDelta;
 
-use super::images;
 use super::probes::ProbeState;
 use super::probes_and_hooks::{HookCall, run_hooks_and_probes};
 use super::restart::{Restart, decide};
@@ -16,9 +15,11 @@ use super::starting::{start, write_files};
 use super::termination::{
     StopOptions, begin_stop, check_deadline, check_deletion, grace, stop, stop_container, stopping_note,
 };
-pub use super::termination::{evict, fence, remove};
+pub use super::termination::{evict, fence, remove, remove_surplus};
 use super::volumes::VolumeFiles;
-use super::{Cause, ContainerRecord, ContainerState, NodeFacts, Phase, PodRecord, Role, RunProgress};
+use super::{
+    Cause, ContainerRecord, ContainerState, NodeFacts, Phase, PodRecord, Role, RunProgress, images, pause,
+};
 use crate::runtime::{ContainerId, ContainerSpec, Ended, Mount, Preparation, StopSignal};
 
 /// How long after its start a container is reported as running, even if it has ended, when it was created for a client.
@@ -38,6 +39,8 @@ pub enum Step {
     Files(Vec<VolumeFiles>),
     /// Signal a container.
     Signal(ContainerId, StopSignal),
+    /// Let a paused container go on.
+    Resume(ContainerId),
     /// Run this probe as long as its container runs.
     Probe(Box<ProbeState>),
     /// Run this hook once, and report its result.
@@ -94,14 +97,19 @@ pub fn advance(record: &mut PodRecord, node: &NodeFacts, now: WallTime) -> Advan
     if !record.stopped {
         check_deletion(record, now);
         check_deadline(record, now, &mut advance);
-        if record.ending.is_none() {
+        if record.is_paused() {
+            pause::advance(record, now, &mut advance);
+        } else if record.ending.is_none() {
             start_due_containers(record, node, now, &mut advance);
             if record.containers.iter().any(ContainerRecord::is_alive) {
                 // If something is missing, running containers keep their current files.
                 drop(write_files(record, node, &mut advance));
             }
         }
-        if record.ending.is_some() {
+        if record
+            .ending
+            .is_some_and(|ending| ending.at_once || !record.is_paused())
+        {
             stop(record, node, now, &mut advance);
         }
     }

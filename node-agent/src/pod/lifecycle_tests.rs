@@ -327,7 +327,8 @@ fn the_messages_of_a_pod_are_cut_to_what_they_may_hold_together() {
             ..ended(1, "Error")
         };
         let id = life.id(name);
-        life.record.observe(&RuntimeEvent::Ended { id, ended: long });
+        life.record
+            .observe(&RuntimeEvent::Ended { id, ended: long }, at(0));
     }
     for status in life.status().container_statuses {
         let message = status.state.unwrap().terminated.unwrap().message;
@@ -343,7 +344,7 @@ fn old_events_change_nothing() {
     life.started("a");
     life.ended("a", 1);
     life.record
-        .observe(&RuntimeEvent::Started { id: stale, at: at(9) });
+        .observe(&RuntimeEvent::Started { id: stale, at: at(9) }, at(0));
     assert_eq!(life.told("a"), "waiting CrashLoopBackOff x1 | 1");
     life.started("a");
     life.ended("a", 0);
@@ -419,7 +420,7 @@ fn a_pod_whose_lease_expired_is_killed_never_restarts_and_has_the_reason() {
         silent: false,
     };
     let id = life.id("a");
-    life.record.observe(&RuntimeEvent::Ended { id, ended });
+    life.record.observe(&RuntimeEvent::Ended { id, ended }, at(0));
     life.at(3).step();
     assert_eq!(life.phase(), (Phase::Failed, true));
     assert_eq!(

@@ -12,6 +12,7 @@ mod image_name;
 pub mod images;
 pub mod lifecycle;
 mod new_record;
+pub mod pause;
 pub mod probes;
 pub mod probes_and_hooks;
 mod pull_secrets;
@@ -46,9 +47,10 @@ use self::eviction::ScarceResource;
 use self::images::Image;
 pub use self::lifecycle::Note;
 pub use self::new_record::{forgotten_record, new_record};
+use self::pause::{AfterPause, Pause};
 pub use self::restart::BackOff;
 use self::settings::KnownSettings;
-use crate::runtime::{ContainerId, Ended, RuntimeEvent};
+use crate::runtime::{ContainerId, Ended, LEASE_EXPIRED, RuntimeEvent};
 
 /// The properties of the node that pods can see or depend on.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -78,6 +80,8 @@ pub struct NodeFacts {
     pub processes_max: Option<u64>,
     /// The ConfigMaps and Secrets that pods of the node refer to.
     pub settings: KnownSettings,
+    /// The servers have gone back to an earlier state, and some node may still run copies of fenced pods that they do not know.
+    pub holds_fenced: bool,
 }
 
 /// The phase of a pod. It only moves forward.
@@ -127,8 +131,7 @@ pub enum Cause {
     NodeLost,
     /// It has ended, and neither this agent nor the control plane knows how.
     Forgotten,
-    /// The control plane does not know it any more, or has marked it as finished. Its containers are killed at
-    /// once, and nothing is reported.
+    /// The control plane does not know it any more, or has marked it as finished. Nothing is reported.
     Removed,
 }
 
@@ -249,6 +252,8 @@ pub struct RunProgress {
     /// It has ended so soon that the client for whom it was created may still come. Until then it is reported as
     /// running.
     pub awaits_client: bool,
+    /// Since when it is paused.
+    pub paused_at: Option<WallTime>,
 }
 
 /// The state of a hook.
@@ -309,7 +314,7 @@ impl ContainerRecord {
 /// Everything the agent knows of a pod.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PodRecord {
-    /// The pod as it was assigned. Its status only has the pod's own address, if there is one.
+    /// The pod as it was assigned. Its status only has the pod's own address and `onNodeLoss`, if it has them.
     pub pod: Pod,
     /// Its uid.
     pub uid: Arc<str>,
@@ -331,6 +336,10 @@ pub struct PodRecord {
     pub deletion_grace: Option<i64>,
     /// None of its containers may start now: the pod is fenced, and no valid lease is known to cover it.
     pub held: bool,
+    /// What becomes of it if it is paused.
+    pub after_pause: AfterPause,
+    /// Its latest pause that is over.
+    pub last_pause: Option<Pause>,
     /// The content of its volumes may have changed since it was last written.
     pub files_due: bool,
 }
@@ -408,12 +417,26 @@ impl PodRecord {
 
     /// Updates the record with an event of the runtime. Returns what should be reported by an Event. Ignores events
     /// of earlier runs.
-    pub fn observe(&mut self, event: &RuntimeEvent) -> Option<Note> {
-        let (id, state) = match event {
-            RuntimeEvent::Started { id, at } => (id, ContainerState::Running { started_at: *at }),
-            RuntimeEvent::Ended { id, ended } => (id, ContainerState::Ended(ended.clone())),
+    pub fn observe(&mut self, event: &RuntimeEvent, now: WallTime) -> Option<Note> {
+        let index = self.current(event.id())?;
+        let state = match event {
+            RuntimeEvent::Started { .. } if self.containers[index].is_paused() => {
+                return self.resumed(index, now);
+            }
+            RuntimeEvent::Started { at, .. } => ContainerState::Running { started_at: *at },
+            RuntimeEvent::Paused { started_at, at, .. } => {
+                self.containers[index].paused(*at);
+                ContainerState::Running {
+                    started_at: *started_at,
+                }
+            }
+            RuntimeEvent::Ended { ended, .. } => {
+                if ended.reason == LEASE_EXPIRED && ended.started_at.is_some() {
+                    termination::fence(self, now);
+                }
+                ContainerState::Ended(ended.clone())
+            }
         };
-        let index = self.current(id)?;
         let container = &mut self.containers[index];
         match (&container.state, &state) {
             (ContainerState::Starting, _) | (ContainerState::Running { .. }, ContainerState::Ended(_)) => {}
@@ -432,7 +455,7 @@ impl PodRecord {
                 ),
             }),
             RuntimeEvent::Ended { .. } if !missed_start => None,
-            RuntimeEvent::Started { .. } | RuntimeEvent::Ended { .. } => {
+            RuntimeEvent::Started { .. } | RuntimeEvent::Paused { .. } | RuntimeEvent::Ended { .. } => {
                 self.update_health(index);
                 None
             }

@@ -9,6 +9,7 @@ use bosun_proto::core_v1::{
     PodStatus,
 };
 
+use super::pause::AfterPause;
 use super::status::OWN_CONDITIONS;
 use super::termination::begin_stop;
 use super::{
@@ -50,10 +51,16 @@ pub fn new_record(mut pod: Pod, found: &[(ContainerId, RunState)], now: WallTime
         }
     }
     if reported.pod_ip != reported.host_ip {
-        pod.status = Some(PodStatus {
-            pod_ip: reported.pod_ip.clone(),
-            ..PodStatus::default()
-        });
+        pod.status
+            .get_or_insert_default()
+            .pod_ip
+            .clone_from(&reported.pod_ip);
+    }
+    if reported.on_node_loss.is_some() {
+        pod.status
+            .get_or_insert_default()
+            .on_node_loss
+            .clone_from(&reported.on_node_loss);
     }
     let mut record = PodRecord {
         pod,
@@ -71,6 +78,8 @@ pub fn new_record(mut pod: Pod, found: &[(ContainerId, RunState)], now: WallTime
             .collect(),
         deletion_grace: None,
         held: false,
+        after_pause: AfterPause::Wait,
+        last_pause: None,
         files_due: true,
     };
     for index in 0..record.containers.len() {
@@ -198,11 +207,16 @@ fn apply_found(record: &mut ContainerRecord, run: u32, found: &RunState) {
     if run >= record.run {
         record.run = run;
         record.state = match found {
-            RunState::Running { started_at } => ContainerState::Running {
-                started_at: *started_at,
-            },
+            RunState::Running { started_at } | RunState::Paused { started_at, .. } => {
+                ContainerState::Running {
+                    started_at: *started_at,
+                }
+            }
             RunState::Ended(ended) => ContainerState::Ended(ended.clone()),
         };
+        if let RunState::Paused { at, .. } = found {
+            record.progress.paused_at = Some(*at);
+        }
         // It is unknown whether the hook has finished. It is not run twice.
         record.progress.post_start = HookState::Over;
         record.progress.start_reported = true;

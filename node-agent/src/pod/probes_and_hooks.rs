@@ -220,9 +220,11 @@ impl PodRecord {
         })
     }
 
-    /// The index of the container with this current run, if it runs.
+    /// The index of the container with this current run, if it runs and is not paused.
     fn running(&self, id: &ContainerId) -> Option<usize> {
-        let index = self.current(id)?;
+        let index = self
+            .current(id)
+            .filter(|index| !self.containers[*index].is_paused())?;
         matches!(self.containers[index].state, ContainerState::Running { .. }).then_some(index)
     }
 

@@ -239,7 +239,7 @@ fn a_start_is_reported_once_and_not_for_short_containers() {
         id: life.id("a"),
         at: at(5),
     };
-    assert_eq!(life.record.observe(&event), None);
+    assert_eq!(life.record.observe(&event, at(0)), None);
     assert_eq!((life.at(5).step().as_str(), life.requeue_at), ("", Some(6)));
     assert!(life.notes.is_empty());
     life.at(6).step();

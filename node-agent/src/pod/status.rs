@@ -9,6 +9,7 @@ use bosun_proto::core_v1::{
 use bosun_proto::node_loss::NODE_LOST;
 use bosun_proto::scalars::Time;
 
+use super::pause::Pause;
 use super::{Cause, ContainerRecord, ContainerState, NodeFacts, Phase, PodRecord, Role};
 use crate::runtime::{ContainerId, Ended, is_of_node};
 
@@ -29,6 +30,10 @@ const MESSAGES_BYTES_MAX: usize = 12 << 10;
 /// Why a fenced pod was stopped, for users.
 const STOPPED_BY_FENCING: &str = "its node had no contact with the control plane for so long that the pod may be replaced on another node, \
                                   so its agent stopped it";
+
+/// Why a fenced container does not start, for users.
+const HELD_AFTER_RESTORE: &str = "the cluster was restored, and a node that is NotReady may still run a copy of this pod: start that node, \
+                                  or say that its machine is off with `bosun declare-off NODE`";
 
 /// Why it is unknown how a pod has ended, for users.
 const FORGOTTEN: &str = "the pod has ended, but the control plane was restored from an earlier backup, and its node does not know any more how";
@@ -134,7 +139,13 @@ fn container_status(record: &PodRecord, container: &ContainerRecord, node: &Node
         | ContainerState::Blocked { .. }
         | ContainerState::Starting => container.run.checked_sub(1),
     };
-    let state = reported_state(record, container, &id);
+    let mut state = reported_state(record, container, &id);
+    if node.holds_fenced
+        && record.held
+        && let Some(waiting) = &mut state.waiting
+    {
+        HELD_AFTER_RESTORE.clone_into(&mut waiting.message);
+    }
     let waits_for_restart = state
         .waiting
         .as_ref()
@@ -329,6 +340,7 @@ fn conditions(record: &PodRecord, now: WallTime) -> Vec<PodCondition> {
             }
         })
         .collect();
+    conditions.extend(record.last_pause.map(Pause::condition));
     let cause = record
         .ending
         .filter(|_| record.stopped)

@@ -3,6 +3,7 @@
 
 use bosun_host::WallTime;
 use bosun_proto::core_v1::LifecycleHandler;
+use bosun_proto::node_loss::is_fenced;
 use chrono::TimeDelta;
 
 use super::action::of_hook;
@@ -23,7 +24,18 @@ const EVICTION_GRACE: TimeDelta = TimeDelta::seconds(1);
 /// The least time between SIGTERM and SIGKILL, if the preStop hook took all of the grace period.
 const AFTER_HOOK_MIN: TimeDelta = TimeDelta::seconds(2);
 
-/// Stops a pod that the control plane does not know any more.
+/// Stops a pod that the control plane has replaced, or does not know any more. A pod that may run twice gets its grace period.
+pub fn remove_surplus(record: &mut PodRecord, now: WallTime) {
+    if is_fenced(&record.pod) {
+        return remove(record, now);
+    }
+    begin_stop(record, Cause::Removed, now + TimeDelta::seconds(grace(record)));
+    if let Some(ending) = &mut record.ending {
+        ending.cause = Cause::Removed;
+    }
+}
+
+/// Kills a pod that the control plane does not know any more.
 pub fn remove(record: &mut PodRecord, now: WallTime) {
     record.ending = Some(PodTermination {
         cause: Cause::Removed,

@@ -34,6 +34,7 @@ pub(crate) fn node() -> NodeFacts {
         is_root: true,
         processes_max: Some(1_000),
         settings: KnownSettings::default(),
+        holds_fenced: false,
     }
 }
 
@@ -106,6 +107,7 @@ impl Life {
                 }
                 Step::Signal(id, StopSignal::Terminate) => format!("term {}", short(id)),
                 Step::Signal(id, StopSignal::Kill) => format!("kill {}", short(id)),
+                Step::Resume(id) => format!("resume {}", short(id)),
                 Step::Probe(probing) => format!("{:?} {}", probing.kind, short(&probing.id)),
                 Step::Hook(call) => format!("{:?} {}", call.hook, short(&call.id)),
             })
@@ -133,7 +135,7 @@ impl Life {
             id: self.id(name),
             at: at(self.now),
         };
-        assert_eq!(self.record.observe(&event), None);
+        assert_eq!(self.record.observe(&event, at(self.now)), None);
         // The event that follows a moment later has a test of its own.
         for container in &mut self.record.containers {
             container.progress.start_reported = true;
@@ -189,7 +191,7 @@ impl Life {
                 silent: false,
             },
         };
-        let note = self.record.observe(&event);
+        let note = self.record.observe(&event, at(self.now));
         self.notes
             .extend(note.map(|note| format!("{}: {}", note.reason, note.message)));
         self.step()
@@ -264,7 +266,12 @@ fn connects_to(step: &Step) -> Option<&String> {
     let action = match step {
         Step::Probe(probing) => &probing.action,
         Step::Hook(call) => &call.action,
-        Step::Prepare(_) | Step::CheckPaths(..) | Step::Start(_) | Step::Files(_) | Step::Signal(..) => {
+        Step::Prepare(_)
+        | Step::CheckPaths(..)
+        | Step::Start(_)
+        | Step::Files(_)
+        | Step::Signal(..)
+        | Step::Resume(_) => {
             return None;
         }
     };

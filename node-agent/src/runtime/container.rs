@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bosun_host::WallTime;
 
@@ -57,6 +58,10 @@ pub struct ContainerSpec {
     /// It must never run twice in the cluster, so it may run only while the lease does
     /// ([`super::Runtime::extend_lease`]).
     pub fenced: bool,
+    /// How long a fenced container runs on after the end of the lease.
+    pub lease_delay: Duration,
+    /// How long a fenced container may then stay paused before it is killed. With zero, it is killed instead of paused.
+    pub pause_limit: Duration,
     /// What is mounted into it. A mount inside another one comes after that.
     pub mounts: Vec<Mount>,
     /// Where its termination message comes from.
@@ -78,11 +83,20 @@ pub struct ContainerSpec {
 /// What a runtime reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RuntimeEvent {
-    /// The container runs.
+    /// The container runs: it has started, or goes on after a pause.
     Started {
         /// Which one.
         id: ContainerId,
-        /// Since when.
+        /// When it started.
+        at: WallTime,
+    },
+    /// The lease has expired, and none of the container's processes runs any more until [`super::Runtime::resume`].
+    Paused {
+        /// Which one.
+        id: ContainerId,
+        /// When it started.
+        started_at: WallTime,
+        /// Since when it is paused.
         at: WallTime,
     },
     /// The container has ended or could not be started. None of its processes is left.
@@ -92,6 +106,23 @@ pub enum RuntimeEvent {
         /// How.
         ended: Ended,
     },
+}
+
+impl RuntimeEvent {
+    /// Which container it is about.
+    pub fn id(&self) -> &ContainerId {
+        let (Self::Started { id, .. } | Self::Paused { id, .. } | Self::Ended { id, .. }) = self;
+        id
+    }
+
+    /// The state of the container afterwards.
+    pub fn state(&self) -> RunState {
+        match *self {
+            Self::Started { at, .. } => RunState::Running { started_at: at },
+            Self::Paused { started_at, at, .. } => RunState::Paused { started_at, at },
+            Self::Ended { ref ended, .. } => RunState::Ended(ended.clone()),
+        }
+    }
 }
 
 /// How to stop a container.
@@ -111,8 +142,22 @@ pub enum RunState {
         /// Since when.
         started_at: WallTime,
     },
+    /// See [`RuntimeEvent::Paused`].
+    Paused {
+        /// When it started.
+        started_at: WallTime,
+        /// Since when it is paused.
+        at: WallTime,
+    },
     /// It has ended.
     Ended(Ended),
+}
+
+impl RunState {
+    /// Whether the container has processes.
+    pub fn is_alive(&self) -> bool {
+        !matches!(self, Self::Ended(_))
+    }
 }
 
 /// What [`super::Runtime::recover`] finds.

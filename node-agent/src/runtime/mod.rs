@@ -81,7 +81,7 @@ pub enum Cleanup {
 /// | to | |
 /// |---|---|
 /// | run a container | [`recover`](Self::recover), [`prepare`](Self::prepare), [`check_host_path`](Self::check_host_path), [`start`](Self::start), [`signal`](Self::signal), [`clean_up`](Self::clean_up), [`stop_all`](Self::stop_all) |
-/// | never run one twice | [`extend_lease`](Self::extend_lease) |
+/// | never run one twice | [`extend_lease`](Self::extend_lease), [`resume`](Self::resume) |
 /// | let users see into it | [`logs`](Self::logs), [`connect`](Self::connect) |
 /// | say which pods may run here | [`isolates_pods`](Self::isolates_pods) |
 /// | notice that the node is in trouble | [`usage`](Self::usage), [`problem`](Self::problem) |
@@ -121,13 +121,19 @@ pub trait Runtime: Send + Sync + 'static {
     /// ended.
     fn signal(&self, id: &ContainerId, signal: StopSignal);
 
-    /// Lets fenced containers run until this time. The lease never gets shorter. When it expires, every fenced
-    /// container is killed, with the reason [`LEASE_EXPIRED`], whether or not the agent still runs. Without a valid
-    /// lease, a fenced container does not start; it ends with the same reason and without a start time.
+    /// Lets fenced containers run until this time. The lease never gets shorter. When it has been over for a container's
+    /// [`lease_delay`](ContainerSpec::lease_delay), the container is paused, whether or not the agent still runs. It is killed,
+    /// with the reason [`LEASE_EXPIRED`], if it cannot be paused for certain, or when its
+    /// [`pause_limit`](ContainerSpec::pause_limit) is over. An extension never ends a pause. Without a valid lease, a fenced
+    /// container does not start; it ends with the same reason and without a start time.
     ///
     /// The runtime enforces this and not the agent, since the agent may be dead or stopped when the lease expires.
     /// Runtimes without fenced containers ignore it.
     fn extend_lease(&self, _until: Instant) {}
+
+    /// Lets a paused container go on; `Started` follows. `lease_end` is the end of the lease under which the agent has found that the
+    /// pod was not replaced. Does nothing from then on, even if the runtime has a later lease: the request may have been delayed.
+    fn resume(&self, _id: &ContainerId, _lease_end: Instant) {}
 
     /// Removes what is not needed any more: volumes, output, sandboxes, images. If containers of a pod still run, its
     /// things are removed when those have ended.

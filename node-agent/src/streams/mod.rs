@@ -64,7 +64,9 @@ pub(crate) fn target(open: &OpenDialogue, record: Option<&PodRecord>) -> Result<
     if start.port != 0 {
         let port = u16::try_from(start.port).map_err(|_| format!("there is no port {}", start.port))?;
         let own = record.pod.status.as_ref();
-        let address = own.map(|status| status.pod_ip.clone());
+        let address = own
+            .map(|status| status.pod_ip.clone())
+            .filter(|address| !address.is_empty());
         return Ok(StreamTarget::Port { address, port });
     }
     let container = record

@@ -147,6 +147,11 @@ pub struct Bind {
     pub expected_version: u64,
     #[prost(string, tag = "4")]
     pub node: ::prost::alloc::string::String,
+    /// For the pod's status. Since format 6.
+    #[prost(message, optional, tag = "5")]
+    pub on_node_loss: ::core::option::Option<
+        super::super::super::k8s::io::api::core::v1::NodeLossPolicy,
+    >,
 }
 /// Adds a finished pod to its Job's counters; belongs in the transaction that finishes the pod. Does nothing when the Job is
 /// gone (a Job of the same name and another uid is another Job).
@@ -208,6 +213,9 @@ pub struct StateHeader {
     pub object_count: u64,
     #[prost(uint64, tag = "3")]
     pub request_count: u64,
+    /// The format of the last entry that was applied. 0 from programs that know only formats up to 5.
+    #[prost(uint32, tag = "4")]
+    pub entry_format: u32,
 }
 /// What a client's request did, to answer its repetitions.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -109,6 +109,14 @@ pub struct FullSet {
     /// True in the last part.
     #[prost(bool, tag = "3")]
     pub complete: bool,
+    /// The servers have gone back to an earlier state, which may not know that a pod of this node was replaced. The agent
+    /// kills its paused pods, and reports surplus_stopped.
+    #[prost(bool, tag = "4")]
+    pub after_restore: bool,
+    /// Since such a step back, some node has not reported surplus_stopped. The agent starts no fenced container until it
+    /// gets a full set without this.
+    #[prost(bool, tag = "5")]
+    pub hold_fenced: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Assignments {
@@ -118,6 +126,10 @@ pub struct Assignments {
     /// Pods that no longer exist: stop at once what still runs, remove what is left.
     #[prost(string, repeated, tag = "2")]
     pub removed_uids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Those of removed_uids that had finished, and were not deleted by force. If one of them still runs and is not fenced, it gets its
+    /// grace period.
+    #[prost(string, repeated, tag = "3")]
+    pub surplus_uids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// ConfigMaps and Secrets that pods of the node name: in env, envFrom and volumes, projected ones included. Only those.
 ///
@@ -394,11 +406,20 @@ pub struct RelayedRequestResponse {
     #[prost(bool, tag = "1")]
     pub is_connected: bool,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct LeaderContactRequest {
     /// How long the agent waits for answers to this round of questions; later ones do not count.
     #[prost(int64, tag = "1")]
     pub round_ms: i64,
+    /// The agent's paused pods: by uid, a version of the state that has the pod on this node.
+    #[prost(btree_map = "string, uint64", tag = "2")]
+    pub paused_pods: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        u64,
+    >,
+    /// Their node; empty without paused_pods.
+    #[prost(string, tag = "3")]
+    pub node_name: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct LeaderContactResponse {
@@ -414,6 +435,9 @@ pub struct LeaderContactResponse {
     /// This server is the leader. Agents keep their standby connection with another one if they can.
     #[prost(bool, tag = "4")]
     pub leads: bool,
+    /// Those of paused_pods that have finished or are gone, by the entries that this server has applied.
+    #[prost(string, repeated, tag = "5")]
+    pub replaced_uids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Voters {
@@ -458,6 +482,9 @@ pub struct ReportRequest {
     /// The latest version that the events of the session have named. The server that sent them may be ahead of the leader.
     #[prost(uint64, tag = "8")]
     pub state_version: u64,
+    /// The agent has had a full set with after_restore in this session, and no container of a surplus or paused pod is left.
+    #[prost(bool, tag = "9")]
+    pub surplus_stopped: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VolumeReport {

@@ -71,7 +71,7 @@ pub struct ContainerId {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FromAgent {
-    #[prost(oneof = "from_agent::Request", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9")]
+    #[prost(oneof = "from_agent::Request", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10")]
     pub request: ::core::option::Option<from_agent::Request>,
 }
 /// Nested message and enum types in `FromAgent`.
@@ -100,7 +100,18 @@ pub mod from_agent {
         StopAll(super::StopAll),
         #[prost(message, tag = "9")]
         FreeImages(super::FreeImages),
+        #[prost(message, tag = "10")]
+        Resume(super::ResumeContainer),
     }
+}
+/// Lets a paused container go on. Nothing happens if it is not paused, or if the request comes too late.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ResumeContainer {
+    #[prost(message, optional, tag = "1")]
+    pub id: ::core::option::Option<ContainerId>,
+    /// The end of the lease under which the agent has decided this, as lease_until.
+    #[prost(uint64, tag = "2")]
+    pub lease_until: u64,
 }
 /// Nothing happens if this run was begun before.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -164,6 +175,12 @@ pub struct StartContainer {
     /// 0 if it requests none. Supervisors from before this field say less than 7 as their abilities.
     #[prost(uint64, tag = "23")]
     pub requested_cpu_milli: u64,
+    /// For a fenced container: how long it runs on after the end of the lease, and how long it may then stay paused. Supervisors from before
+    /// these fields kill it at the end of the lease, which is safe.
+    #[prost(uint32, tag = "24")]
+    pub lease_delay_seconds: u32,
+    #[prost(uint32, tag = "25")]
+    pub pause_limit_seconds: u32,
 }
 /// What a container with an image may do.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -327,7 +344,7 @@ pub struct Inventory {
 pub struct ContainerState {
     #[prost(message, optional, tag = "1")]
     pub id: ::core::option::Option<ContainerId>,
-    #[prost(oneof = "container_state::State", tags = "2, 3")]
+    #[prost(oneof = "container_state::State", tags = "2, 3, 4")]
     pub state: ::core::option::Option<container_state::State>,
 }
 /// Nested message and enum types in `ContainerState`.
@@ -339,7 +356,17 @@ pub mod container_state {
         RunningSince(i64),
         #[prost(message, tag = "3")]
         Ended(super::Ended),
+        /// Only for containers with a pause_limit_seconds.
+        #[prost(message, tag = "4")]
+        Paused(super::Paused),
     }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Paused {
+    #[prost(int64, tag = "1")]
+    pub started_at: i64,
+    #[prost(int64, tag = "2")]
+    pub paused_at: i64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Ended {

@@ -3888,6 +3888,7 @@ match field {
 "resources" => self.resources = ReadJson::read(value, unknown)?,
 "nodeAllocatableResourceClaimStatuses" => self.node_allocatable_resource_claim_statuses = ReadJson::read(value, unknown)?,
 "volumeHealth" => self.volume_health = ReadJson::read(value, unknown)?,
+"onNodeLoss" => self.on_node_loss = ReadJson::read(value, unknown)?,
 _ => return Ok(Some(value)),
 }
 Ok(None)
@@ -3915,6 +3916,7 @@ crate::json::write_entry(map, "allocatedResources", &self.allocated_resources)?;
 crate::json::write_entry(map, "resources", &self.resources)?;
 crate::json::write_entry(map, "nodeAllocatableResourceClaimStatuses", &self.node_allocatable_resource_claim_statuses)?;
 crate::json::write_entry(map, "volumeHealth", &self.volume_health)?;
+crate::json::write_entry(map, "onNodeLoss", &self.on_node_loss)?;
 Ok(())
 }
 }
@@ -3945,6 +3947,24 @@ self.ephemeral_container_statuses.cut_times();
 self.volume_health.cut_times();
 }
 }
+impl crate::json::Message for crate::generated::k8s::io::api::core::v1::NodeLossPolicy {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"action" => self.action = ReadJson::read(value, unknown)?,
+"delaySeconds" => self.delay_seconds = ReadJson::read(value, unknown)?,
+"pauseLimitSeconds" => self.pause_limit_seconds = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "action", &self.action)?;
+crate::json::write_entry(map, "delaySeconds", &self.delay_seconds)?;
+crate::json::write_entry(map, "pauseLimitSeconds", &self.pause_limit_seconds)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::NodeLossPolicy);
 impl crate::json::Message for crate::generated::k8s::io::api::core::v1::PodTemplateSpec {
 fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
 match field {

@@ -2177,6 +2177,23 @@ pub struct PodStatus {
     >,
     #[prost(message, repeated, tag = "22")]
     pub volume_health: ::prost::alloc::vec::Vec<PodVolumeHealth>,
+    /// What happens to it when its node is cut off. Recorded when it gets its node, and never changed. Bosun's own, with a number that
+    /// Kubernetes will not need.
+    #[prost(message, optional, tag = "1000")]
+    pub on_node_loss: ::core::option::Option<NodeLossPolicy>,
+}
+/// What happens to a pod when its node is cut off from the servers. Bosun's own.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeLossPolicy {
+    /// wait, pause, stop or keep.
+    #[prost(string, tag = "1")]
+    pub action: ::prost::alloc::string::String,
+    /// How much later than other pods it is paused or stopped, and replaced.
+    #[prost(int32, tag = "2")]
+    pub delay_seconds: i32,
+    /// How long it may stay paused before it is killed.
+    #[prost(int32, tag = "3")]
+    pub pause_limit_seconds: i32,
 }
 /// The pods that are made from it.
 #[derive(Clone, PartialEq, ::prost::Message)]

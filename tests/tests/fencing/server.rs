@@ -118,6 +118,7 @@ impl Server {
             server_id: contact.node_id,
             knows_no_leader,
             leads: false,
+            replaced_uids: Vec::new(),
             voters: Some(Voters {
                 term: 1,
                 leader_id: 0,

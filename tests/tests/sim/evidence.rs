@@ -63,6 +63,8 @@ pub(crate) struct Notes {
     pub(crate) in_time_until: Duration,
     /// The calendar of a server was off by a year for a while.
     pub(crate) is_year_wrong: bool,
+    /// Nothing went wrong but that servers were away.
+    pub(crate) is_only_outage: bool,
     /// The clients whom the operator has let in.
     pub(crate) let_in: BTreeSet<String>,
     pub(crate) guest: Guest,

@@ -38,3 +38,14 @@ fn a_decision_about_a_node_that_takes_effect_late_is_made_good() {
         panic!("{broken}");
     }
 }
+
+/// Agents killed all fenced pods when their leases expired.
+#[test]
+fn servers_that_are_away_cost_no_work() {
+    for (seed, away) in [(1, 1..=3), (2, 1..=2)] {
+        check(
+            seed,
+            away.map(|number| (3_000, 8_000, Fault::PowerCut(format!("server-{number}")))),
+        );
+    }
+}

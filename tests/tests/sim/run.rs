@@ -83,6 +83,7 @@ pub(crate) fn run_with(seed: u64, plan: Plan) -> Result<Sum, String> {
     let mut sim = populate(seed, &world, &plan, &evidence);
 
     let (in_time_until, is_year_wrong) = (plan.in_time_until(&servers), plan.is_year_wrong(&servers));
+    evidence.notes().is_only_outage = plan.is_only_outage();
     let mut nemesis = Nemesis::new(plan);
     let mut checked = Duration::ZERO;
     loop {

@@ -172,6 +172,7 @@ impl AgentMessage for ReportRequest {
             volumes: _,
             lasting_since_term: _,
             state_version: _,
+            surplus_stopped: _,
         } = self;
         vec![MessageTopic::Node(node_name)]
     }
@@ -198,9 +199,14 @@ impl AgentMessage for EventReport {
 }
 
 impl AgentMessage for LeaderContactRequest {
+    /// Paused pods are looked for on that node only.
     fn topics(&self) -> Vec<MessageTopic<'_>> {
-        let Self { round_ms: _ } = self;
-        Vec::new()
+        let Self {
+            round_ms: _,
+            paused_pods: _,
+            node_name,
+        } = self;
+        Vec::from_iter((!node_name.is_empty()).then_some(MessageTopic::Node(node_name)))
     }
 }
 

@@ -6,6 +6,7 @@ use bosun_proto::{Key, Resource};
 use super::Admitted;
 use super::pod_security::{NEEDS_ISOLATION, needs_isolation};
 use crate::kinds::{node, pod};
+use crate::node_loss_policy;
 use crate::refusal::Refusal;
 use crate::stamp::Stamp;
 use crate::state::{Snapshot, Write, bound};
@@ -49,13 +50,16 @@ pub fn bind(
     if !is_isolating && needs_isolation(snapshot, &key.namespace) {
         return Err(Refusal::Forbidden(key.clone(), NEEDS_ISOLATION.into()));
     }
+    let volumes = PodVolumes::of(snapshot, stored, &TakenBytes::default());
+    let on_node_loss =
+        stored_node.and_then(|node| node_loss_policy::choose(snapshot, stored, &volumes, node));
     let mut writes = vec![Write::Bind {
         pod: key.clone(),
         expected_version: snapshot.version_of(key),
         node: node.to_owned(),
+        on_node_loss: on_node_loss.clone(),
     }];
     if let Some(node) = stored_node {
-        let volumes = PodVolumes::of(snapshot, stored, &TakenBytes::default());
         if let Some(problem) = volumes.problem() {
             return refuse(problem.to_owned());
         }
@@ -73,7 +77,7 @@ pub fn bind(
     }
     Ok(Admitted {
         writes,
-        object: bound(stored, node.to_owned(), stamp.now),
+        object: bound(stored, node.to_owned(), on_node_loss, stamp.now),
         warnings: Vec::new(),
     })
 }

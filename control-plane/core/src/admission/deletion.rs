@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bosun_proto::core_v1::Pod;
 use bosun_proto::meta_v1::DeleteOptions;
-use bosun_proto::node_loss::is_fenced;
+use bosun_proto::node_loss::{is_fenced, waits_for_its_node};
 use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Kind, Object, Resource};
 
@@ -72,6 +72,16 @@ pub fn delete(snapshot: &Snapshot, request: &DeleteRequest, now: Time) -> Result
         object,
         warnings: warning.into_iter().collect(),
     };
+    if options.grace_period_seconds == Some(0)
+        && let Object::Pod(pod) = &admitted.object
+        && pod::is_ending_unconfirmed(pod)
+    {
+        admitted.warnings.push(format!(
+            "the pod stays until its node has stopped it, because nothing else would: if the machine is off, say so with \
+             `bosun declare-off {}`",
+            pod::spec(pod).node_name
+        ));
+    }
     if matches!(key.kind, Kind::Node | Kind::Credential) {
         end_access(snapshot, stored, &mut admitted);
     }
@@ -115,7 +125,8 @@ fn why_node_stays(snapshot: &Snapshot, node: &Object, pod: &Key) -> String {
     });
     format!(
         "{pod} may still run there and must not run twice, so the node cannot be forgotten: drain the node first, or wait \
-         until it is lost and its pods are given up{}",
+         until it is lost and its pods are given up; if its machine is off, say so with `bosun declare-off {}`{}",
+        node.metadata().name,
         end_access.unwrap_or_default()
     )
 }
@@ -309,7 +320,9 @@ fn set_pod_deadline(pod: &mut Pod, grace_seconds: Option<i64>, now: Time) {
         .termination_grace_period_seconds
         .unwrap_or(pod::DEFAULT_GRACE_SECONDS);
     let asked = if needs_none { Some(0) } else { grace_seconds };
-    let seconds = |grace| if grace < 0 { 1 } else { grace };
+    // With 0, the pod would be removed at once.
+    let least = i64::from(!needs_none && waits_for_its_node(pod));
+    let seconds = |grace: i64| if grace < 0 { 1 } else { grace.max(least) };
     let metadata = pod.metadata.get_or_insert_default();
     let Some(deadline) = metadata.deletion_timestamp else {
         let grace = seconds(asked.unwrap_or(from_spec));

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bosun_proto::core_v1::{Node, NodeCondition};
+use bosun_proto::node_loss::{DATA_DIRECTORY_ANNOTATION, is_fenced, waits_for_its_node};
 use bosun_proto::scalars::Time;
 use bosun_proto::{Object, Resource, SharedTexts};
 
@@ -50,6 +51,13 @@ pub fn join(
 ) -> Result<(Vec<Write>, String), Refusal> {
     let stored = snapshot.find::<Node>("", &reported.metadata().name);
     let mut node = stored.map_or_else(|| new_node(reported, stamp), |stored| stored.as_ref().clone());
+    if let Some(stored) = stored.filter(|stored| has_other_directory(stored, reported)) {
+        refuse_while_in_use(snapshot, stored)?;
+    }
+    if let Some(directory) = data_directory(reported) {
+        let annotations = &mut node.metadata_mut().annotations;
+        annotations.insert(DATA_DIRECTORY_ANNOTATION.to_owned(), directory.clone());
+    }
     let labels = changed_labels(stored, reported);
     let mut wrong = match rights {
         LabelRights::All => Vec::new(),
@@ -66,6 +74,10 @@ pub fn join(
     let said: Vec<NodeCondition> = said.into_iter().filter(is_new).collect();
     node::note_pressure(&mut node, &said, stamp.now);
     node::make_ready(&mut node, stamp.now);
+    if !node::follows_node_loss_policies(&node) {
+        // This agent would never report that the condition is over.
+        node::unknown_pods::clear(&mut node);
+    }
     if stored.is_some_and(|stored| **stored == node) {
         return Ok((Vec::new(), node.metadata().uid.clone()));
     }
@@ -85,6 +97,35 @@ pub fn join(
         writes.push(ready_event(snapshot, stored, stamp.now));
     }
     Ok((writes, uid))
+}
+
+/// Whether the node's last agent had another data directory. If this agent has the node's key, its directory is a copy, and the
+/// other agent may still run.
+pub fn has_other_directory(stored: &Node, reported: &Node) -> bool {
+    let directories = data_directory(stored).zip(data_directory(reported));
+    directories.is_some_and(|(stored, reported)| stored != reported)
+}
+
+fn data_directory(node: &Node) -> Option<&String> {
+    node.metadata().annotations.get(DATA_DIRECTORY_ANNOTATION)
+}
+
+/// Keeps an agent with another data directory out while the earlier agent may run fenced pods: both would run them.
+fn refuse_while_in_use(snapshot: &Snapshot, stored: &Node) -> Result<(), Refusal> {
+    let name = &stored.metadata().name;
+    let mut pods = snapshot.pods_on(name);
+    let problem = match pods.find(|pod| is_fenced(pod) && !kinds::pod::is_finished(pod)) {
+        Some(pod) if waits_for_its_node(pod) => format!(
+            "it may still run {}: if it is off, say so with `bosun declare-off {name}`",
+            pod.key()
+        ),
+        Some(pod) => format!("it may still run {}: waiting until the node is lost", pod.key()),
+        None if node::is_ready(stored) => "it may still run: waiting until the node is lost".to_owned(),
+        None => return Ok(()),
+    };
+    Err(Refusal::Unavailable(format!(
+        "the last agent of node \"{name}\" had another data directory or machine, and {problem}"
+    )))
 }
 
 /// The Event that a node is ready again. It belongs to the transaction that makes the node ready: afterwards, the leader finds nothing

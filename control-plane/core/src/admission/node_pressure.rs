@@ -1,4 +1,4 @@
-//! Records which resources an agent reports as short on its machine.
+//! Records what an agent reports about its machine: which resources are short, and that no unknown pod is left.
 
 use bosun_proto::Object;
 use bosun_proto::core_v1::{Node, NodeCondition};
@@ -19,6 +19,16 @@ pub fn report(snapshot: &Snapshot, node: &str, said: &[NodeCondition], now: Time
     node::note_pressure(&mut noted, said, now);
     // The taints follow from the status, so it is enough to compare that.
     (noted.status != stored.status).then(|| Write::replace(&Object::from(stored.clone()), noted))
+}
+
+/// The write for an agent's report that it has stopped all pods that a restored state does not know; `None` when nothing changes.
+pub fn surplus_stopped(snapshot: &Snapshot, node: &str) -> Option<Write> {
+    let stored = snapshot
+        .find::<Node>("", node)
+        .filter(|node| node::unknown_pods::is_set(node))?;
+    let mut cleared = stored.as_ref().clone();
+    node::unknown_pods::clear(&mut cleared);
+    Some(Write::replace(&Object::from(stored.clone()), cleared))
 }
 
 #[cfg(test)]

@@ -110,6 +110,7 @@ fn merged(stored: &PodStatus, mut reported: PodStatus) -> PodStatus {
         reported.phase.clone_from(&stored.phase);
     }
     reported.qos_class.clone_from(&stored.qos_class);
+    reported.on_node_loss.clone_from(&stored.on_node_loss);
     reported
         .nominated_node_name
         .clone_from(&stored.nominated_node_name);

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use bosun_proto::core_v1::{Node, Pod, Taint, Toleration};
-use bosun_proto::node_loss::NODE_LOST;
+use bosun_proto::node_loss::{NODE_LOST, OUT_OF_SERVICE};
 use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Kind, Object, Resource, SharedList};
 
@@ -19,9 +19,6 @@ use crate::kinds::wrong_time::is_wrong;
 use crate::kinds::{node, pod, toleration};
 use crate::plan::{PLAN_OBJECTS_MAX, Plan};
 use crate::state::{Change, Snapshot};
-
-/// By this taint, a user confirms that a node is switched off, so none of its pods runs any more.
-const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
 
 /// Evicts pods from nodes with NoExecute taints. Its keys are Nodes.
 #[derive(Debug)]

@@ -9,6 +9,7 @@ use bosun_proto::{Kind, Object};
 
 use super::check::Check;
 use super::names;
+use super::pod::node_loss_times::{DELAY, PAUSE_LIMIT};
 use crate::refusal::{FieldError, FieldErrorKind};
 
 /// The most that the keys and values of all annotations of an object may hold together, in bytes.
@@ -118,6 +119,8 @@ fn check_annotations(check: &mut Check, annotations: &BTreeMap<String, String>) 
                 &ON_NODE_LOSS_VALUES,
             );
         }
+        DELAY.check(check, annotations);
+        PAUSE_LIMIT.check(check, annotations);
     });
 }
 

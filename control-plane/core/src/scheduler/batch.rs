@@ -20,6 +20,7 @@ use super::preemption_preview::PreemptionPreview;
 use super::siblings::Owners;
 use super::{pod_plans, scores};
 use crate::kinds::{self, pod};
+use crate::node_loss_policy;
 use crate::plan::Plan;
 use crate::state::{Snapshot, Write};
 use crate::volumes::TakenBytes;
@@ -88,7 +89,9 @@ impl<'a> Batch<'a> {
         };
         self.node_infos[best].take(&self.groups[group].requirements);
         self.note(pod, best);
-        let mut plan = pod_plans::bind(self.snapshot, pod, self.node_infos[best].name());
+        let (volumes, chosen) = (&self.groups[group].requirements.volumes, &self.node_infos[best]);
+        let on_node_loss = node_loss_policy::choose(self.snapshot, pod, volumes, chosen.node);
+        let mut plan = pod_plans::bind(self.snapshot, pod, chosen.name(), on_node_loss);
         plan.writes.extend(self.volumes_on(group, pod, best));
         plan
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bosun_proto::batch_v1::Job;
-use bosun_proto::core_v1::{Pod, PodCondition};
+use bosun_proto::core_v1::{NodeLossPolicy, Pod, PodCondition};
 use bosun_proto::scalars::Time;
 use bosun_proto::{Object, Resource};
 
@@ -24,7 +24,7 @@ const REASONS_MAX: usize = 20;
 const JOB_PODS_WITH_EVENTS_MAX: i32 = 100;
 
 /// Assigns the pod to a node.
-pub(super) fn bind(snapshot: &Snapshot, pod: &Pod, node: &str) -> Plan {
+pub(super) fn bind(snapshot: &Snapshot, pod: &Pod, node: &str, on_node_loss: Option<NodeLossPolicy>) -> Plan {
     let key = pod.key();
     let metadata = pod.metadata();
     let mut plan = Plan::default();
@@ -43,6 +43,7 @@ pub(super) fn bind(snapshot: &Snapshot, pod: &Pod, node: &str) -> Plan {
         pod: key,
         expected_version: metadata.resource_version.parse().unwrap_or(0),
         node: node.to_owned(),
+        on_node_loss,
     });
     plan
 }

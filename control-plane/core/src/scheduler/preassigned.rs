@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use bosun_proto::Resource;
-use bosun_proto::core_v1::{Pod, PodCondition};
+use bosun_proto::core_v1::{NodeLossPolicy, Pod, PodCondition};
 use bosun_proto::scalars::Time;
 
 use super::NAME;
@@ -16,6 +16,7 @@ use super::pod_requirements::{HostPort, PodRequirements, host_ports};
 use crate::admission::{pod_security, pod_status};
 use crate::event;
 use crate::kinds::pod;
+use crate::node_loss_policy;
 use crate::plan::Plan;
 use crate::state::{ResourceAmounts, Snapshot, Write};
 use crate::volumes::TakenBytes;
@@ -35,7 +36,8 @@ pub(super) fn admit(snapshot: &Snapshot, node_info: &mut NodeInfo<'_>, pod: &Arc
     let refusal = objection(node_info, &requirements, pod);
     node_info.decide(&requirements.requests, refusal.is_none());
     let Some((reason, message)) = refusal else {
-        let mut plan = taken(pod, now);
+        let on_node_loss = node_loss_policy::choose(snapshot, pod, &requirements.volumes, node_info.node);
+        let mut plan = taken(pod, on_node_loss, now);
         let of_volumes = requirements.volumes.writes(pod, node_info.node, now);
         plan.writes.extend(of_volumes);
         return plan;
@@ -98,7 +100,7 @@ fn objection(
         })
 }
 
-fn taken(pod: &Arc<Pod>, now: Time) -> Plan {
+fn taken(pod: &Arc<Pod>, on_node_loss: Option<NodeLossPolicy>, now: Time) -> Plan {
     let mut taken = pod.as_ref().clone();
     let condition = PodCondition {
         r#type: "PodScheduled".into(),
@@ -107,7 +109,9 @@ fn taken(pod: &Arc<Pod>, now: Time) -> Plan {
         observed_generation: pod.metadata().generation,
         ..PodCondition::default()
     };
-    pod::set_condition(taken.status.get_or_insert_default(), condition);
+    let status = taken.status.get_or_insert_default();
+    status.on_node_loss = on_node_loss;
+    pod::set_condition(status, condition);
     Plan {
         writes: vec![Write::replace(&pod.clone().into(), taken)],
         ..Plan::default()

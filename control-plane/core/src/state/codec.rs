@@ -22,7 +22,8 @@ use super::write::{Command, Write};
 /// and StorageClasses. The latest requests are remembered whatever their age. Writes leave out parts of pods, Jobs and
 /// CronJobs that others have as well. So a new field in one of these parts (see [`omitted_parts`]) must not be stored before all servers
 /// read the format that has it. An older program would drop it, and later writes would not bring it back.
-pub const ENTRY_FORMAT: u32 = 5;
+/// 6: a pod's status records what happens when its node is lost, and a bind writes that.
+pub const ENTRY_FORMAT: u32 = 6;
 
 /// From this format on, writes leave out parts of objects.
 const OMITTING_FORMAT: u32 = 5;
@@ -204,11 +205,13 @@ fn write_to_wire(write: Write, omitted: Option<OmittedParts>) -> log::write::Wri
             pod,
             expected_version,
             node,
+            on_node_loss,
         } => Wire::Bind(log::Bind {
             namespace: pod.namespace.to_string(),
             pod: pod.name.to_string(),
             expected_version,
             node,
+            on_node_loss,
         }),
         Write::Count(count) => Wire::Count(count),
         Write::Progress(progress) => Wire::Progress(progress),
@@ -237,6 +240,7 @@ fn write_from_wire(wire: log::Write, format: u32) -> Result<Write, UnreadableCom
                 pod: Key::new(Kind::Pod, &bind.namespace, &bind.pod),
                 expected_version: bind.expected_version,
                 node: bind.node,
+                on_node_loss: bind.on_node_loss,
             },
             // The leader always sets `active`, and servers that know only format 3 do not see it.
             Wire::Count(count) if format < 4 => Write::Count(log::Count { active: 0, ..count }),

@@ -93,6 +93,7 @@ fn a_command_comes_back_from_the_log_as_it_went_in() {
             pod: key("d"),
             expected_version: 6,
             node: "n1".into(),
+            on_node_loss: None,
         },
         Write::Count(Count {
             namespace: "default".into(),

@@ -18,6 +18,7 @@ use super::placement::PlacementIndex;
 use super::protected_pods::ProtectedPodsByBudget;
 use super::unassigned_pods::UnassignedPods;
 use crate::kinds::bindings::{RoleHolder, role_holders};
+use crate::kinds::node::unknown_pods;
 use crate::kinds::{self, job, pod};
 
 /// Which object, in the form of the indexes: 16 bytes in place of a text of 36 that stands elsewhere.
@@ -64,6 +65,8 @@ pub(super) struct Index {
     pub(super) claim_users: OrdSet<(Key, Key)>,
     /// What each node offers, by name.
     pub(super) node_offers: OrdMap<Name, NodeOffer>,
+    /// The nodes with the condition of [`unknown_pods`].
+    pub(super) with_unknown_pods: OrdSet<Name>,
     /// Pods and their requests by node.
     pub(super) occupancy: Occupancy,
     /// What the scheduler asks about other pods.
@@ -83,7 +86,13 @@ impl Index {
             self.update_order(key, old, new);
         }
         if key.kind == Kind::Node {
-            match new.and_then(Node::from_object) {
+            let node = new.and_then(Node::from_object);
+            if node.is_some_and(|node| unknown_pods::is_set(node)) {
+                self.with_unknown_pods.insert(key.name.clone());
+            } else {
+                self.with_unknown_pods.remove(&key.name);
+            }
+            match node {
                 Some(node) => drop(self.node_offers.insert(key.name.clone(), NodeOffer::new(node))),
                 None => drop(self.node_offers.remove(&key.name)),
             }

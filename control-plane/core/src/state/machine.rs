@@ -1,7 +1,7 @@
 //! Apply: commands in, outcomes out.
 
 use bosun_proto::batch_v1::Job;
-use bosun_proto::core_v1::{Pod, PodCondition};
+use bosun_proto::core_v1::{NodeLossPolicy, Pod, PodCondition};
 use bosun_proto::log::{Count, Progress};
 use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Kind, Object, log};
@@ -52,6 +52,7 @@ impl Machine {
             .into_iter()
             .map(|command| LoggedCommand::from_wire(command, format));
         let commands = commands.collect::<Result<Vec<_>, _>>()?;
+        self.state.set_entry_format(format);
         Ok(commands
             .into_iter()
             .map(|command| self.execute_as(command.complete(&self.state), format))
@@ -158,8 +159,15 @@ fn perform(draft: &mut Snapshot, write: Write, time: Time) -> u64 {
     match write {
         Write::Create(object) | Write::Replace { object, .. } => draft.put(object.key(), Some(object)),
         Write::Delete { key, .. } => draft.put(key, None),
-        Write::Bind { pod, node, .. } => {
-            let bound = draft.find_key::<Pod>(&pod).map(|pod| bound(pod, node, time));
+        Write::Bind {
+            pod,
+            node,
+            on_node_loss,
+            ..
+        } => {
+            let bound = draft
+                .find_key::<Pod>(&pod)
+                .map(|pod| bound(pod, node, on_node_loss, time));
             draft.put(pod, bound)
         }
         Write::Count(count) => count_finished_pod(draft, &count),
@@ -169,10 +177,11 @@ fn perform(draft: &mut Snapshot, write: Write, time: Time) -> u64 {
 }
 
 /// The pod with its node. Changing what this writes needs a new entry format, see [`ENTRY_FORMAT`].
-pub fn bound(pod: &Pod, node: String, time: Time) -> Object {
+pub fn bound(pod: &Pod, node: String, on_node_loss: Option<NodeLossPolicy>, time: Time) -> Object {
     let mut pod = pod.clone();
     pod.spec.get_or_insert_default().node_name = node;
     let status = pod.status.get_or_insert_default();
+    status.on_node_loss = on_node_loss;
     pod::set_condition(
         status,
         PodCondition {

@@ -225,6 +225,7 @@ fn a_node_is_never_given_more_than_it_has_and_gets_it_back_when_a_pod_finishes()
             pod: key(name),
             expected_version,
             node: "n1".into(),
+            on_node_loss: None,
         }]
     };
     for name in ["a", "b"] {

@@ -3,6 +3,7 @@
 //! The history is not part of it: a server that starts from a snapshot answers older watches with "too old".
 
 use std::io::{self, Read, Write};
+use std::sync::Arc;
 
 use bosun_proto::{Kind, Object, api, log};
 use prost::Message;
@@ -11,6 +12,7 @@ use super::codec::UnreadableCommand;
 use super::requests::CompletedRequest;
 use super::snapshot::{Snapshot, at_version};
 use super::write::version_of;
+use crate::kinds::node::unknown_pods;
 
 /// The longest possible message. A larger length is damaged.
 const MESSAGE_BYTES_MAX: usize = 256 << 20;
@@ -48,6 +50,7 @@ pub fn encode_snapshot(state: &Snapshot, out: &mut dyn Write) -> io::Result<()> 
         version: state.version(),
         object_count,
         request_count: state.requests().len() as u64,
+        entry_format: state.entry_format(),
     };
     write_message(&header, out)?;
     for object in Kind::ALL.iter().flat_map(|kind| state.list(*kind, None)) {
@@ -67,7 +70,7 @@ impl Snapshot {
 
     /// The same for a cluster that begins with these bytes as its backup. All versions are higher than any that the lost cluster
     /// has given out. So its clients list again, and take no object for an older one. Attempt numbers keep growing, and no uid
-    /// that follows from a version is used again.
+    /// that follows from a version is used again. Nodes get the condition of [`unknown_pods`].
     pub fn decode_backup(bytes: &mut dyn Read) -> Result<Self, DamagedSnapshot> {
         Self::decode_skipping(bytes, VERSIONS_SKIPPED)
     }
@@ -81,12 +84,16 @@ impl Snapshot {
     fn decode_skipping(bytes: &mut dyn Read, skipped: u64) -> Result<Self, DamagedSnapshot> {
         let header: log::StateHeader = read_message(bytes)?;
         let mut state = Self::empty_at(header.version.saturating_add(skipped));
+        state.set_entry_format(header.entry_format);
         for _ in 0..header.object_count {
             let wire: api::Object = read_message(bytes)?;
             let mut object = Object::from_wire(wire).ok_or(DamagedSnapshot::UnknownKind)?;
             if skipped > 0 {
                 let version = version_of(&object).saturating_add(skipped);
                 object = at_version(object, version);
+                if let Object::Node(node) = &mut object {
+                    unknown_pods::set(Arc::make_mut(node));
+                }
             }
             state.restore(object);
         }

@@ -35,6 +35,7 @@ pub(super) fn check(state: &Snapshot, write: &Write) -> Result<(), Reason> {
             pod,
             expected_version,
             node,
+            on_node_loss: _,
         } => may_bind(state, pod, *expected_version, node),
         // If the Job was deleted, the write does nothing.
         Write::Count(_) => Ok(()),

@@ -10,6 +10,7 @@ use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Kind, Name, Object, Resource};
 use imbl::OrdSet;
 
+use super::codec::ENTRY_FORMAT;
 use super::history::{Change, History};
 use super::index::{Index, Uid};
 use super::node_offer::NodeOffer;
@@ -28,6 +29,7 @@ use crate::kinds::bindings::RoleHolder;
 #[derive(Clone, Debug)]
 pub struct Snapshot {
     version: u64,
+    entry_format: u32,
     key_owners_version: u64,
     objects: [ObjectMap<Object>; Kind::ALL.len()],
     index: Index,
@@ -46,6 +48,7 @@ impl Snapshot {
     pub(super) fn empty_at(version: u64) -> Self {
         Self {
             version,
+            entry_format: ENTRY_FORMAT,
             key_owners_version: version,
             objects: Default::default(),
             index: Index::default(),
@@ -72,10 +75,25 @@ impl Snapshot {
         self.version
     }
 
+    /// The format of the last entry that was applied, so one that every server reads. A decision checks it before it writes
+    /// something that older servers would drop or misread.
+    pub fn entry_format(&self) -> u32 {
+        self.entry_format
+    }
+
+    pub(super) fn set_entry_format(&mut self, format: u32) {
+        self.entry_format = format;
+    }
+
     /// While this number stays the same, each key that has an owner keeps it; other keys may get one. It is the version
     /// of the latest change that may matter for that, or of the restored state. So it differs between servers.
     pub fn key_owners_version(&self) -> u64 {
         self.key_owners_version
+    }
+
+    /// Whether some node may run fenced pods that this state does not know: see [`kinds::node::unknown_pods`].
+    pub fn has_nodes_with_unknown_pods(&self) -> bool {
+        !self.index.with_unknown_pods.is_empty()
     }
 
     /// The recent changes.

@@ -1,5 +1,6 @@
 //! The writes of a command, and its possible outcomes.
 
+use bosun_proto::core_v1::NodeLossPolicy;
 use bosun_proto::log::{Count, Progress};
 use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Kind, Object};
@@ -49,6 +50,8 @@ pub enum Write {
         expected_version: u64,
         /// The node's name.
         node: String,
+        /// For the pod's status.
+        on_node_loss: Option<NodeLossPolicy>,
     },
     /// Adds a finished pod to its Job's counters, and takes it off the active pods. Exact, because it is part of the
     /// transaction that finishes the pod.

@@ -83,6 +83,7 @@ mod tests {
             expected_version: fixture.snapshot().version_of(&key),
             pod: key,
             node: "n1".into(),
+            on_node_loss: None,
         };
         fixture.execute(vec![bind]).expect("there is room");
         is_allowed(&fixture.snapshot(), &fixture.get::<Pod>("new"))

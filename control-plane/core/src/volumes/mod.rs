@@ -20,7 +20,7 @@ pub(crate) use binding::{bind, set_phase, with_volume};
 pub use classes::bootstrap;
 pub(crate) use classes::{choose_class, class_of};
 pub(crate) use matching::{best_volume, gets_volume_with_pod, why_unbound};
-pub(crate) use pod_volumes::PodVolumes;
+pub(crate) use pod_volumes::{ClaimOnNode, PodVolumes};
 pub use removal::{removal, removals};
 
 /// The resource by which a node says how much its disk holds.

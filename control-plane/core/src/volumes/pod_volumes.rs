@@ -45,6 +45,13 @@ struct OpenClaim {
     class: Option<Arc<StorageClass>>,
 }
 
+/// A claim of a pod, and the volume that it has if the pod gets a certain node.
+pub(crate) struct ClaimOnNode<'a> {
+    pub(crate) name: &'a str,
+    /// `None` for a directory that is created on the node.
+    pub(crate) volume: Option<&'a PersistentVolume>,
+}
+
 /// How an open claim gets its volume on a certain node.
 enum Supply<'a> {
     Existing(&'a Arc<PersistentVolume>),
@@ -90,6 +97,13 @@ impl PodVolumes {
         {
             return Err(format!(
                 "persistentvolumeclaim {name:?} is for one pod at a time (ReadWriteOncePod), and pod {other:?} uses it"
+            ));
+        }
+        let mut users = snapshot.pods_with_claim(key);
+        if let Some(other) = users.find(|user| pod::is_ending_unconfirmed(user)) {
+            return Err(format!(
+                "persistentvolumeclaim {name:?} is used by pod {:?}, which is being deleted and may still run",
+                other.metadata().name
             ));
         }
         if persistent_volume_claim::is_bound(claim) {
@@ -168,6 +182,21 @@ impl PodVolumes {
             supplies.push(Supply::New(class));
         }
         Ok(supplies)
+    }
+
+    /// The claims with their volumes, if the pod runs on this node.
+    pub(crate) fn on(&self, node: &Node) -> Vec<ClaimOnNode<'_>> {
+        let bound = self.bound.iter().map(|(claim, volume)| (claim, Some(volume)));
+        let supplies = self.supplies(node).unwrap_or_default();
+        let open = self.open.iter().zip(supplies).map(|(open, supply)| match supply {
+            Supply::Existing(volume) => (&open.claim, Some(volume)),
+            Supply::New(_) => (&open.claim, None),
+        });
+        let claims = bound.chain(open).map(|(claim, volume)| ClaimOnNode {
+            name: &claim.metadata().name,
+            volume: volume.map(AsRef::as_ref),
+        });
+        claims.collect()
     }
 
     /// The bytes of the volumes that are created if the pod runs on this node.

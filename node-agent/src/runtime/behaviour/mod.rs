@@ -181,7 +181,7 @@ impl Rig {
     async fn ended(&mut self) -> Ended {
         match self.next().await {
             RuntimeEvent::Ended { ended, .. } => ended,
-            event @ RuntimeEvent::Started { .. } => panic!("{event:?}"),
+            event @ (RuntimeEvent::Started { .. } | RuntimeEvent::Paused { .. }) => panic!("{event:?}"),
         }
     }
 

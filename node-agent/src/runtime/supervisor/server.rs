@@ -235,6 +235,9 @@ impl<R: Backend> Supervisor<R> {
                 };
                 runtime.signal(&messages::decode_id(signal.id), how);
             }
+            Request::Resume(_) => {
+                tracing::warn!("ignored a request to resume a container: this supervisor pauses none")
+            }
             // An empty uid would stand for the directory of all pods.
             Request::Finish(pod_uid) | Request::Remove(pod_uid) if pod_uid.is_empty() => {
                 tracing::warn!("ignored a request without the uid of a pod");

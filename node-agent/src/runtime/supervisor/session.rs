@@ -285,6 +285,7 @@ async fn report(shared: &Shared, events: &mpsc::Sender<RuntimeEvent>, id: Contai
             }
             RuntimeEvent::Started { id, at }
         }
+        RunState::Paused { started_at, at } => RuntimeEvent::Paused { id, started_at, at },
         RunState::Ended(ended) => {
             shared.requested().remove(&id);
             RuntimeEvent::Ended { id, ended }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bosun_host::Entropy;
 use bosun_host_testing::SeededEntropy;
 
-use crate::settings::{SAFETY, SETTLED};
+use crate::settings::{SAFETY, SETTLED, node_times};
 
 /// How many faults one run has, at least and at most.
 const FAULTS: (u64, u64) = (3, 8);
@@ -97,16 +97,28 @@ impl Plan {
         };
         let (least, most) = FAULTS;
         let count = least + draw.below(most - least + 1);
-        let mut planned: Vec<Planned> = (0..count).map(|_| draw.planned()).collect();
-        planned.sort_by_key(|planned| planned.from);
-        Self {
-            faults: planned,
+        let mut plan = Self {
+            faults: (0..count).map(|_| draw.planned()).collect(),
             change: draw.change(),
             jump: (draw.below(2) == 0).then(|| draw.jump()),
             rotation: (draw.below(2) == 0).then(|| draw.task_time()),
             farewell: draw.task_time(),
             unheard: (draw.below(3) == 0).then(|| draw.one_of(nodes)),
+        };
+        if draw.below(4) == 0 {
+            plan.faults.extend(draw.outage());
         }
+        if draw.below(4) == 0 {
+            plan.faults.push(draw.long(Fault::Isolate(draw.one_of(nodes))));
+        }
+        plan.faults.sort_by_key(|planned| planned.from);
+        plan
+    }
+
+    /// Whether nothing happens but that servers are away.
+    pub(crate) fn is_only_outage(&self) -> bool {
+        let is_outage = |fault: &Fault| matches!(fault, Fault::Kill(name) | Fault::PowerCut(name) if name.starts_with("server"));
+        self.jump.is_none() && self.faults.iter().all(|planned| is_outage(&planned.fault))
     }
 
     /// When the calendar of one of these machines is put wrong first; without end if none is.
@@ -197,6 +209,29 @@ impl Draw<'_> {
             from: self.time(),
             lasts: Duration::from_millis(50 + self.below(4_000)),
         }
+    }
+
+    /// A fault that outlasts a lease, and mostly the time after which a node is lost.
+    fn long(&self, fault: Fault) -> Planned {
+        let from = SETTLED + Duration::from_millis(self.below(3_000));
+        let to = (from + node_times().lease + Duration::from_millis(self.below(4_000))).min(SAFETY);
+        Planned { from, to, fault }
+    }
+
+    /// Two or all servers are away together.
+    fn outage(&self) -> Vec<Planned> {
+        let spared = (self.below(2) == 0).then(|| self.one_of(self.servers));
+        let Planned { from, to, .. } = self.long(Fault::Kill(String::new()));
+        let away = self
+            .servers
+            .iter()
+            .filter(|server| Some(*server) != spared.as_ref());
+        away.map(|server| Planned {
+            from,
+            to,
+            fault: Fault::PowerCut(server.clone()),
+        })
+        .collect()
     }
 
     fn planned(&self) -> Planned {

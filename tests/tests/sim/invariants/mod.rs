@@ -11,6 +11,7 @@ mod firings;
 mod linearizable;
 mod once;
 mod one_node;
+mod outages;
 mod replicas;
 mod unknown_keys;
 mod versions;
@@ -23,7 +24,7 @@ use crate::evidence::{Evidence, Notes};
 type Check = fn(&Evidence, &Notes) -> Result<(), String>;
 
 /// Each with its name. Those that are worse when broken come first.
-pub(crate) const ALL: [(&str, Check); 17] = [
+pub(crate) const ALL: &[(&str, Check)] = &[
     ("no fenced pod in two copies", copies::check),
     ("data goes only after its claim", volume_data::check),
     ("a volume is on one node", volume_nodes::check),
@@ -33,6 +34,7 @@ pub(crate) const ALL: [(&str, Check); 17] = [
     ("nobody is served without a key", unknown_keys::check),
     ("a deleted person is not served", ended_access::check),
     ("what clients write is encrypted", encrypted::check),
+    ("an outage of servers costs no work", outages::check),
     ("a pod has one node", one_node::check),
     ("everything converges", convergence::check),
     ("a deleted volume leaves no data", volume_removal::check),

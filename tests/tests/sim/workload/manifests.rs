@@ -167,6 +167,14 @@ pub(super) fn retaining_class() -> Object {
 pub(super) fn job(name: &str, submitted: &Submitted, milliseconds: u64, has_claim: bool) -> Object {
     let command = json!(["work", milliseconds.to_string(), "0"]);
     let mut template = template(name, "Never", &command, &json!([{"name": JOB, "value": name}]));
+    template["metadata"]["annotations"] = match milliseconds % 8 {
+        0 => json!({"bosun.dev/on-node-loss": "stop"}),
+        1 => json!({"bosun.dev/on-node-loss": "wait"}),
+        2 => json!({"bosun.dev/on-node-loss": "pause", "bosun.dev/pause-limit": "1s"}),
+        3 => json!({"bosun.dev/on-node-loss": "pause", "bosun.dev/node-loss-delay": "1s"}),
+        4 => json!({"bosun.dev/on-node-loss": "stop", "bosun.dev/node-loss-delay": "2s"}),
+        _ => json!({}),
+    };
     if has_claim {
         mount_data(&mut template);
         let volume = json!({"name": DATA, "persistentVolumeClaim": {"claimName": DATA}});

@@ -1,6 +1,6 @@
 //! The containers of one machine, played: they run for as long as their command says. Owned by the machine and not by the
 //! agent, as a supervisor that outlives the agent would: they go on when the agent is killed, they end when the power
-//! is cut, and fenced ones end when their lease does, agent or not.
+//! is cut, and fenced ones are paused or end when their lease does, agent or not.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -47,13 +47,33 @@ struct State {
 
 struct Container {
     fenced: bool,
+    /// Both in true time.
+    lease_delay: Duration,
+    pause_limit: Duration,
+    /// Since when it is paused. Meanwhile `due` does not come.
+    paused: Option<Duration>,
     /// Absent when it could not be started.
     began: Option<(Duration, usize)>,
     /// The end that is coming, unless something ends it sooner.
     due: Option<End>,
     end: Option<End>,
-    start_told: bool,
+    /// Whether the agent has heard that it runs, or that it is paused.
+    state_told: bool,
     end_told: bool,
+}
+
+impl Container {
+    /// When the lease pauses or kills it next.
+    fn expiry(&self, lease: Option<Duration>) -> Option<Duration> {
+        match self.paused {
+            Some(since) => Some(since + self.pause_limit),
+            None => lease.filter(|_| self.fenced).map(|end| end + self.lease_delay),
+        }
+    }
+
+    fn due(&self) -> Option<&End> {
+        self.due.as_ref().filter(|_| self.paused.is_none())
+    }
 }
 
 #[derive(Clone)]
@@ -120,7 +140,9 @@ impl Containers {
 
     fn end(&self, id: &ContainerId, container: &mut Container, end: End) {
         if let Some((_, life)) = container.began {
-            self.lives.ended(life, end.at, end.exit_code);
+            // A pause counts as part of its life only if the container goes on afterwards.
+            self.lives
+                .ended(life, container.paused.unwrap_or(end.at), end.exit_code);
         }
         let text = format!("{} {}", end.reason, end.exit_code);
         self.trace
@@ -132,20 +154,21 @@ impl Containers {
     fn settle(&self, state: &mut State, now: Duration) {
         let lease = state.lease;
         for (id, container) in &mut state.containers {
-            if container.end.is_some() {
-                continue;
-            }
-            let expiry = lease
-                .filter(|_| container.fenced)
-                .map(|at| End::killed(at, LEASE_EXPIRED));
-            let first = container
-                .due
-                .clone()
-                .into_iter()
-                .chain(expiry)
-                .min_by_key(|end| end.at);
-            if let Some(end) = first.filter(|end| end.at <= now) {
-                self.end(id, container, end);
+            while container.end.is_none() {
+                let expiry = container.expiry(lease).filter(|at| *at <= now);
+                let due = container
+                    .due()
+                    .filter(|end| end.at <= expiry.unwrap_or(now))
+                    .cloned();
+                match (due, expiry) {
+                    (Some(end), _) => self.end(id, container, end),
+                    (None, Some(at)) if container.paused.is_none() && !container.pause_limit.is_zero() => {
+                        self.trace.note(&self.node, &format!("pauses {id}"), &[]);
+                        (container.paused, container.state_told) = (Some(at), false);
+                    }
+                    (None, Some(at)) => self.end(id, container, End::killed(at, LEASE_EXPIRED)),
+                    (None, None) => break,
+                }
             }
         }
     }
@@ -158,8 +181,8 @@ impl Containers {
             .filter(|container| container.end.is_none());
         running
             .filter_map(|container| {
-                let expiry = state.lease.filter(|_| container.fenced);
-                container.due.iter().map(|end| end.at).chain(expiry).min()
+                let due = container.due().map(|end| end.at);
+                due.into_iter().chain(container.expiry(state.lease)).min()
             })
             .min()
     }
@@ -210,11 +233,16 @@ impl PlayedRuntime {
         let mut news = Vec::new();
         let next = Containers::next(&state);
         for (id, container) in &mut state.containers {
-            if let Some((at, _)) = container.began.filter(|_| !container.start_told) {
-                container.start_told = true;
-                news.push(RuntimeEvent::Started {
-                    id: id.clone(),
-                    at: self.wall(at),
+            if let Some((began, _)) = container.began.filter(|_| !container.state_told) {
+                container.state_told = true;
+                let (id, started_at) = (id.clone(), self.wall(began));
+                news.push(match container.paused {
+                    Some(at) => RuntimeEvent::Paused {
+                        id,
+                        started_at,
+                        at: self.wall(at),
+                    },
+                    None => RuntimeEvent::Started { id, at: started_at },
                 });
             }
             if let Some(end) = container.end.clone().filter(|_| !container.end_told) {
@@ -282,10 +310,16 @@ impl Runtime for PlayedRuntime {
             let mut state = self.containers.lock();
             self.containers.settle(&mut state, elapsed());
             let found = state.containers.iter_mut().map(|(id, container)| {
-                (container.start_told, container.end_told) = (true, container.end.is_some());
+                (container.state_told, container.end_told) = (true, container.end.is_some());
                 let found = match (&container.end, container.began) {
-                    (None, Some((at, _))) => RunState::Running {
-                        started_at: self.wall(at),
+                    (None, Some((began, _))) => match container.paused {
+                        Some(at) => RunState::Paused {
+                            started_at: self.wall(began),
+                            at: self.wall(at),
+                        },
+                        None => RunState::Running {
+                            started_at: self.wall(began),
+                        },
                     },
                     (Some(end), _) => RunState::Ended(self.ended(container, end)),
                     (None, None) => unreachable!("what did not begin has ended"),
@@ -318,6 +352,8 @@ impl Runtime for PlayedRuntime {
             command,
             environment,
             fenced,
+            lease_delay,
+            pause_limit,
             mounts,
             ..
         } = spec;
@@ -333,10 +369,13 @@ impl Runtime for PlayedRuntime {
         };
         let mut container = Container {
             fenced,
+            lease_delay: self.containers.pace.truth(lease_delay),
+            pause_limit: self.containers.pace.truth(pause_limit),
+            paused: None,
             began: None,
             due: None,
             end: None,
-            start_told: false,
+            state_told: false,
             end_told: false,
         };
         match (refused, script) {
@@ -372,6 +411,26 @@ impl Runtime for PlayedRuntime {
         self.containers.changed.notify_one();
     }
 
+    fn resume(&self, id: &ContainerId, lease_end: Instant) {
+        let now = elapsed();
+        let mut state = self.containers.lock();
+        self.containers.settle(&mut state, now);
+        let is_leased = Instant::now() < lease_end && state.lease.is_some_and(|until| until > now);
+        if let Some(container) = state.containers.get_mut(id)
+            && is_leased
+            && container.end.is_none()
+            && let Some(since) = container.paused.take()
+        {
+            let Containers { trace, node, .. } = &self.containers;
+            trace.note(node, &format!("resumes {id}"), &[]);
+            if let Some(due) = &mut container.due {
+                due.at += now.saturating_sub(since);
+            }
+            container.state_told = false;
+            self.containers.changed.notify_one();
+        }
+    }
+
     fn signal(&self, id: &ContainerId, signal: StopSignal) {
         let now = elapsed();
         let mut state = self.containers.lock();
@@ -392,7 +451,9 @@ impl Runtime for PlayedRuntime {
             },
             StopSignal::Kill => End::killed(now, "Error"),
         };
-        if container.due.as_ref().is_none_or(|due| due.at > end.at) {
+        if signal == StopSignal::Kill {
+            self.containers.end(id, container, end);
+        } else if container.due.as_ref().is_none_or(|due| due.at > end.at) {
             container.due = Some(end);
         }
         self.containers.changed.notify_one();

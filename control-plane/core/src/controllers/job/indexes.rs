@@ -10,7 +10,7 @@ use super::backoff;
 use super::context::JobContext;
 use crate::kinds::job::failure_policy::{self, Action};
 use crate::kinds::job::pods::{completion_index, failures_of_index, ignored_failures_of_index};
-use crate::kinds::job::{Indexes, replaces_ending_pods};
+use crate::kinds::job::Indexes;
 
 /// How often pods of an index have failed so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -71,9 +71,7 @@ fn free(context: &JobContext<'_>) -> impl Iterator<Item = i32> + use<> {
         .iter()
         .filter_map(|pod| completion_index(pod))
         .collect();
-    if !replaces_ending_pods(context.job) {
-        taken.extend(context.terminating.iter().filter_map(|pod| completion_index(pod)));
-    }
+    taken.extend(context.not_yet_replaced().filter_map(completion_index));
     let unfinished = completed.others_below(context.spec.completions.unwrap_or(0));
     unfinished
         .into_ascending()

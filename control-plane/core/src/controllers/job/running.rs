@@ -101,11 +101,7 @@ fn wanted(context: &JobContext<'_>) -> usize {
 }
 
 fn add(context: &JobContext<'_>, draft: &mut Draft) {
-    let waits = if job::replaces_ending_pods(context.job) {
-        0
-    } else {
-        context.terminating.len()
-    };
+    let waits = context.not_yet_replaced().count();
     let missing = wanted(context)
         .saturating_sub(context.active.len() + waits)
         .min(PODS_PER_PLAN)

@@ -2,15 +2,16 @@
 //! makes a new pod for each one that has failed.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use bosun_proto::core_v1::{Pod, PodCondition};
-use bosun_proto::node_loss::{NODE_LOST, OnNodeLoss};
+use bosun_proto::core_v1::{Node, Pod, PodCondition};
+use bosun_proto::node_loss::{NODE_LOST, OnNodeLoss, delay, waits_for_its_node};
 use bosun_proto::scalars::Time;
 use bosun_proto::{Object, Resource};
 
 use crate::admission::disruption::reason;
 use crate::admission::pod_status;
-use crate::kinds::pod;
+use crate::kinds::{node, pod};
 use crate::state::{Snapshot, Write};
 
 /// Why a pod is not ready while its node sends no heartbeats. Its agent never gives this reason.
@@ -27,20 +28,27 @@ pub fn awaits_report(pod: &Pod) -> bool {
 pub(super) fn writes_for_unreachable_node(snapshot: &Snapshot, node: &str, now: Time) -> Vec<Vec<Write>> {
     unfinished(snapshot, node)
         .map(|pod| match OnNodeLoss::of(pod) {
-            OnNodeLoss::ReplaceAtOnce => fail_for_replacement(snapshot, pod, now),
-            OnNodeLoss::StopThenReplace | OnNodeLoss::WaitForNode => {
-                not_ready(pod, now).into_iter().collect()
-            }
+            OnNodeLoss::Keep if delay(pod).is_zero() => fail_for_replacement(snapshot, pod, now),
+            OnNodeLoss::Wait
+            | OnNodeLoss::Pause
+            | OnNodeLoss::Stop
+            | OnNodeLoss::Keep
+            | OnNodeLoss::KeepOnNode => not_ready(pod, now).into_iter().collect(),
         })
         .filter(|writes| !writes.is_empty())
         .collect()
 }
 
-/// When the node is lost: its pods fail, except for those that belong to it. One element per pod.
-pub(super) fn writes_for_lost_node(snapshot: &Snapshot, node: &str, now: Time) -> Vec<Vec<Write>> {
-    given_up(snapshot, node)
+/// When the node has been lost for this long: its pods fail, except for those that stay. One element per pod.
+pub(super) fn writes_for_lost_node(
+    snapshot: &Snapshot,
+    node: &Node,
+    lost_for: Duration,
+    now: Time,
+) -> Vec<Vec<Write>> {
+    given_up(snapshot, node, lost_for)
         .map(|pod| {
-            if stays(pod) {
+            if stays(pod, node, lost_for) {
                 not_ready(pod, now).into_iter().collect()
             } else {
                 fail_for_replacement(snapshot, pod, now)
@@ -50,13 +58,25 @@ pub(super) fn writes_for_lost_node(snapshot: &Snapshot, node: &str, now: Time) -
 }
 
 /// The pods of a lost node that the state still shows as if the node were alive.
-pub(super) fn given_up<'a>(snapshot: &'a Snapshot, node: &'a str) -> impl Iterator<Item = &'a Arc<Pod>> {
-    unfinished(snapshot, node).filter(|pod| !stays(pod) || pod::is_ready(pod))
+pub(super) fn given_up<'a>(
+    snapshot: &'a Snapshot,
+    node: &'a Node,
+    lost_for: Duration,
+) -> impl Iterator<Item = &'a Arc<Pod>> {
+    unfinished(snapshot, &node.metadata().name)
+        .filter(move |pod| !stays(pod, node, lost_for) || pod::is_ready(pod))
 }
 
-/// True for a pod that waits for its node to come back. The end of one that is being deleted can be confirmed by no agent.
-fn stays(pod: &Pod) -> bool {
-    OnNodeLoss::of(pod) == OnNodeLoss::WaitForNode && !pod::is_terminating(pod)
+/// True for a pod that is not replaced yet, although its node is lost.
+fn stays(pod: &Pod, node: &Node, lost_for: Duration) -> bool {
+    match OnNodeLoss::of(pod) {
+        // It may run twice, so its deletion need not wait for the agent.
+        OnNodeLoss::KeepOnNode => !pod::is_terminating(pod),
+        OnNodeLoss::Wait => !node::is_declared_off(node),
+        OnNodeLoss::Pause | OnNodeLoss::Stop | OnNodeLoss::Keep => {
+            lost_for < delay(pod) && !node::is_declared_off(node)
+        }
+    }
 }
 
 /// The pods of the node that have not finished.
@@ -76,14 +96,17 @@ fn not_ready(pod: &Arc<Pod>, now: Time) -> Option<Write> {
     if !pod::is_ready(pod) {
         return None;
     }
+    let message = if waits_for_its_node(pod) {
+        format!(
+            "its node stopped sending heartbeats, but may still run it; the pod is not replaced until the node is back, or \
+             `bosun declare-off {}` says that the machine is off",
+            pod::spec(pod).node_name
+        )
+    } else {
+        "its node stopped sending heartbeats".to_owned()
+    };
     let mut changed = pod.as_ref().clone();
-    set_condition(
-        &mut changed,
-        "Ready",
-        "False",
-        (NODE_NOT_READY, "its node stopped sending heartbeats"),
-        now,
-    );
+    set_condition(&mut changed, "Ready", "False", (NODE_NOT_READY, &message), now);
     Some(Write::replace(&Object::from(pod.clone()), changed))
 }
 

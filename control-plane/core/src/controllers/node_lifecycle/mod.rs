@@ -8,6 +8,7 @@
 pub mod fail_pods_of_dead_nodes;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bosun_proto::core_v1::Node;
 use bosun_proto::scalars::Time;
@@ -72,8 +73,14 @@ pub fn recorded_health(node: &Node) -> NodeHealth {
 }
 
 /// Whether the state contradicts the node's health, because something was written later: the node joined, which makes
-/// it ready, and then sent no heartbeat, or a lost node got a pod.
-pub fn is_record_outdated(snapshot: &Snapshot, node_name: &str, health: NodeHealth) -> bool {
+/// it ready, and then sent no heartbeat, or a lost node got a pod or was declared off. Also true when the delay of a pod is over:
+/// see [`plans`] for `lost_for`.
+pub fn is_record_outdated(
+    snapshot: &Snapshot,
+    node_name: &str,
+    health: NodeHealth,
+    lost_for: Duration,
+) -> bool {
     let Some(node) = snapshot.find::<Node>("", node_name) else {
         return false;
     };
@@ -82,7 +89,8 @@ pub fn is_record_outdated(snapshot: &Snapshot, node_name: &str, health: NodeHeal
         NodeHealth::Unreachable => node::is_ready(node),
         NodeHealth::Lost => {
             node::is_ready(node)
-                || fail_pods_of_dead_nodes::given_up(snapshot, node_name)
+                || (node::is_declared_off(node) && node::unknown_pods::is_set(node))
+                || fail_pods_of_dead_nodes::given_up(snapshot, node, lost_for)
                     .next()
                     .is_some()
         }
@@ -93,7 +101,15 @@ pub fn is_record_outdated(snapshot: &Snapshot, node_name: &str, health: NodeHeal
 ///
 /// Each plan is a transaction. The first has the node with its conditions and taints, and as many of its pods as fit.
 /// The others have the remaining pods.
-pub fn plans(snapshot: &Snapshot, node_name: &str, health: NodeHealth, now: Time) -> Vec<Plan> {
+///
+/// `lost_for` is how long the node has certainly been lost, even by the slowest clock. It decides about pods with a delay.
+pub fn plans(
+    snapshot: &Snapshot,
+    node_name: &str,
+    health: NodeHealth,
+    lost_for: Duration,
+    now: Time,
+) -> Vec<Plan> {
     let Some(stored) = snapshot.find::<Node>("", node_name) else {
         return Vec::new();
     };
@@ -104,7 +120,7 @@ pub fn plans(snapshot: &Snapshot, node_name: &str, health: NodeHealth, now: Time
         NodeHealth::Unreachable => {
             fail_pods_of_dead_nodes::writes_for_unreachable_node(snapshot, node_name, now)
         }
-        NodeHealth::Lost => fail_pods_of_dead_nodes::writes_for_lost_node(snapshot, node_name, now),
+        NodeHealth::Lost => fail_pods_of_dead_nodes::writes_for_lost_node(snapshot, stored, lost_for, now),
     };
     // The writes for one pod (itself and its Job's count) stay together.
     for writes in pod_writes {
@@ -121,8 +137,11 @@ pub fn plans(snapshot: &Snapshot, node_name: &str, health: NodeHealth, now: Time
 fn node_plan(stored: &Arc<Node>, health: NodeHealth, now: Time) -> Plan {
     let mut changed = stored.as_ref().clone();
     match health {
-        NodeHealth::Reachable => node::conditions::set_ready(&mut changed, now),
+        NodeHealth::Reachable => node::make_ready(&mut changed, now),
         NodeHealth::Unreachable | NodeHealth::Lost => node::conditions::set_unreachable(&mut changed, now),
+    }
+    if health == NodeHealth::Lost && node::is_declared_off(stored) {
+        node::unknown_pods::clear(&mut changed);
     }
     node::taints::follow_conditions(&mut changed, now);
     let mut plan = Plan::default();

@@ -51,7 +51,7 @@ fn cluster() -> Fixture {
 }
 
 fn turn(fixture: &mut Fixture, health: NodeHealth) -> usize {
-    let plans = plans(&fixture.snapshot(), "n1", health, fixture.now());
+    let plans = plans(&fixture.snapshot(), "n1", health, Duration::ZERO, fixture.now());
     let count = plans.len();
     for plan in plans {
         assert!(fixture.execute(plan.writes).is_ok());
@@ -185,7 +185,8 @@ fn a_node_that_comes_back_is_ready_and_keeps_the_taints_of_others() {
 #[test]
 fn what_is_written_about_an_unheard_node_later_is_noticed() {
     let mut fixture = cluster();
-    let again = |fixture: &Fixture, health| is_record_outdated(&fixture.snapshot(), "n1", health);
+    let again =
+        |fixture: &Fixture, health| is_record_outdated(&fixture.snapshot(), "n1", health, Duration::ZERO);
     assert!(again(&fixture, NodeHealth::Unreachable) && again(&fixture, NodeHealth::Lost));
     turn(&mut fixture, NodeHealth::Unreachable);
     assert!(!again(&fixture, NodeHealth::Unreachable) && again(&fixture, NodeHealth::Lost));
@@ -219,7 +220,13 @@ fn many_pods_are_given_up_in_transactions_of_limited_size() {
         ));
     }
     fixture.settle();
-    let plans = plans(&fixture.snapshot(), "n1", NodeHealth::Lost, fixture.now());
+    let plans = plans(
+        &fixture.snapshot(),
+        "n1",
+        NodeHealth::Lost,
+        Duration::ZERO,
+        fixture.now(),
+    );
     let sizes: Vec<usize> = plans.iter().map(|plan| plan.writes.len()).collect();
     assert_eq!(sizes, [200, 200, 51]);
     assert_eq!(

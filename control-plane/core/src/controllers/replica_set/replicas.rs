@@ -40,6 +40,8 @@ struct ReplicaSetDecision<'a> {
     finished: Vec<&'a Arc<Pod>>,
     /// Pods that it controls and that no longer match.
     unmatched: Vec<&'a Arc<Pod>>,
+    /// How many pods keep their place although they are being deleted: see [`pod::is_ending_unconfirmed`].
+    unconfirmed: usize,
     created: Vec<String>,
     deleted: Vec<String>,
     plan: Plan,
@@ -54,6 +56,7 @@ impl<'a> ReplicaSetDecision<'a> {
             obstacle: None,
         };
         let (mut finished, mut unmatched) = (Vec::new(), Vec::new());
+        let mut unconfirmed = 0;
         let selector = adoption::selector(set);
         for pod in snapshot.controlled_by::<Pod>(&set.metadata().uid) {
             if !adoption::matches(selector.as_ref(), pod) {
@@ -64,6 +67,7 @@ impl<'a> ReplicaSetDecision<'a> {
                 finished.push(pod);
             } else {
                 counts.terminating += 1;
+                unconfirmed += usize::from(pod::is_ending_unconfirmed(pod));
             }
         }
         Self {
@@ -73,6 +77,7 @@ impl<'a> ReplicaSetDecision<'a> {
             counts,
             finished,
             unmatched,
+            unconfirmed,
             created: Vec::new(),
             deleted: Vec::new(),
             plan: Plan::default(),
@@ -96,7 +101,7 @@ impl<'a> ReplicaSetDecision<'a> {
         }
         let present = self.counts.active.len();
         if present < wanted {
-            let held = self.early_failures().min(wanted - present);
+            let held = (self.early_failures() + self.unconfirmed).min(wanted - present);
             self.create(wanted - present - held);
         } else if present > wanted {
             self.delete(present - wanted);

@@ -3,11 +3,13 @@
 pub mod conditions;
 pub(crate) mod selector_terms;
 pub mod taints;
+pub mod unknown_pods;
 
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use bosun_proto::core_v1::{Node, NodeCondition, NodeSpec, NodeStatus, Taint};
+use bosun_proto::node_loss::{DECLARED_OFF, NODE_LOSS_POLICIES, OUT_OF_SERVICE};
 use bosun_proto::scalars::Time;
 use bosun_proto::volumes::CLAIMED_VOLUMES;
 use bosun_proto::{POD_ISOLATION, Resource};
@@ -169,8 +171,11 @@ pub fn condition<'a>(node: &'a Node, condition_type: &str) -> Option<&'a NodeCon
         .find(|condition| condition.r#type == condition_type)
 }
 
-/// Makes a node ready, because its agent has just joined, and updates the taints.
+/// Makes a node ready, because its agent has joined or is heard again, and updates the taints.
 pub fn make_ready(node: &mut Node, now: Time) {
+    // Otherwise the declaration would also apply to the node's next silence.
+    let taints = &mut node.spec.get_or_insert_default().taints;
+    taints.retain(|taint| taint.key != OUT_OF_SERVICE || taint.value != DECLARED_OFF);
     conditions::set_ready(node, now);
     taints::follow_conditions(node, now);
 }
@@ -191,6 +196,16 @@ pub fn is_ready(node: &Node) -> bool {
 pub fn runs_processes(node: &Node) -> bool {
     let info = node.status.as_ref().and_then(|status| status.node_info.as_ref());
     info.is_none_or(|info| info.container_runtime_version.starts_with("process://"))
+}
+
+/// Whether the node's agent follows `status.onNodeLoss` of pods. Agents of older versions do not.
+pub fn follows_node_loss_policies(node: &Node) -> bool {
+    declares(node, NODE_LOSS_POLICIES)
+}
+
+/// Whether an operator has said that the machine of this node is off, and no agent contradicts that.
+pub fn is_declared_off(node: &Node) -> bool {
+    !is_ready(node) && spec(node).taints.iter().any(|taint| taint.key == OUT_OF_SERVICE)
 }
 
 /// Whether the node isolates pods: a container engine enforces their securityContext, and each pod has a network of its own.

@@ -6,6 +6,7 @@ use bosun_proto::Resource;
 use bosun_proto::core_v1::{Container, NodeSelectorRequirement, Pod, PodSpec, Toleration};
 use bosun_proto::node_loss::ON_NODE_LOSS_ANNOTATION;
 
+use super::node_loss_times::{DELAY, PAUSE_LIMIT};
 use super::{is_finished, phase, spec, status};
 use crate::kinds::check::Check;
 use crate::kinds::difference::first_difference;
@@ -31,12 +32,13 @@ pub(super) fn check_update(check: &mut Check, old: &Pod, new: &Pod) {
 
 /// An agent that is cut off would not get the change, but control plane and agent must follow the same rule.
 fn check_node_loss(check: &mut Check, old: &Pod, new: &Pod) {
-    let choice = |pod: &Pod| pod.metadata().annotations.get(ON_NODE_LOSS_ANNOTATION).cloned();
-    if choice(old) != choice(new) {
-        check.forbidden(
-            &format!("metadata.annotations[{ON_NODE_LOSS_ANNOTATION}]"),
-            "may not be changed once the pod exists: delete the pod and recreate it",
-        );
+    for name in [ON_NODE_LOSS_ANNOTATION, DELAY.name, PAUSE_LIMIT.name] {
+        if old.metadata().annotations.get(name) != new.metadata().annotations.get(name) {
+            check.forbidden(
+                &format!("metadata.annotations[{name}]"),
+                "may not be changed once the pod exists: delete the pod and recreate it",
+            );
+        }
     }
 }
 

@@ -4,6 +4,7 @@
 mod changes;
 mod columns;
 pub(super) mod defaults;
+pub mod node_loss_times;
 mod obstacle;
 mod output;
 mod settings;
@@ -58,6 +59,17 @@ impl Rules for Pod {
         spec.priority = spec.priority.or(kept.priority);
         if spec.preemption_policy.is_none() {
             spec.preemption_policy.clone_from(&kept.preemption_policy);
+        }
+    }
+
+    /// An agent that is cut off would not learn of a change. Clients of Kubernetes also drop the field, which they do not know.
+    fn keep_stored(&mut self, stored: &Self) {
+        let recorded = &status(stored).on_node_loss;
+        if status(self).on_node_loss != *recorded {
+            self.status
+                .get_or_insert_default()
+                .on_node_loss
+                .clone_from(recorded);
         }
     }
 
@@ -196,6 +208,12 @@ pub fn needs_node(pod: &Pod) -> bool {
     let spec = spec(pod);
     let is_ours = spec.scheduler_name.is_empty() || spec.scheduler_name == DEFAULT_SCHEDULER;
     is_ours && spec.node_name.is_empty() && spec.scheduling_gates.is_empty() && is_active(pod)
+}
+
+/// True for a `wait` pod that is being deleted. No lease limits how long it may still run, so it keeps its place and its claims
+/// until its agent reports the end, or an operator declares the machine off.
+pub fn is_ending_unconfirmed(pod: &Pod) -> bool {
+    is_terminating(pod) && !is_finished(pod) && bosun_proto::node_loss::waits_for_its_node(pod)
 }
 
 /// True for a pod that was created with `spec.nodeName`, until the scheduler has accepted it on that node.

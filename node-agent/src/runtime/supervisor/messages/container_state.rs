@@ -12,9 +12,17 @@ use crate::runtime::{ContainerId, Ended, Inventory, RunState, RuntimeEvent};
 const PART_MAX: usize = 1000;
 
 pub(in crate::runtime::supervisor) fn encode_event(event: &RuntimeEvent) -> wire::ContainerState {
-    let (container, state) = match event {
-        RuntimeEvent::Started { id, at } => (id, State::RunningSince(nanoseconds(*at))),
-        RuntimeEvent::Ended { id, ended } => (id, State::Ended(encode_ended(ended))),
+    encode_state(event.id(), &event.state())
+}
+
+fn encode_state(container: &ContainerId, state: &RunState) -> wire::ContainerState {
+    let state = match state {
+        RunState::Running { started_at } => State::RunningSince(nanoseconds(*started_at)),
+        RunState::Paused { started_at, at } => State::Paused(wire::Paused {
+            started_at: nanoseconds(*started_at),
+            paused_at: nanoseconds(*at),
+        }),
+        RunState::Ended(ended) => State::Ended(encode_ended(ended)),
     };
     wire::ContainerState {
         id: Some(encode_id(container)),
@@ -28,6 +36,10 @@ pub(in crate::runtime::supervisor) fn decode_state(
 ) -> Option<(ContainerId, RunState)> {
     let run_state = match state.state? {
         State::RunningSince(at) => RunState::Running { started_at: wall(at) },
+        State::Paused(paused) => RunState::Paused {
+            started_at: wall(paused.started_at),
+            at: wall(paused.paused_at),
+        },
         State::Ended(ended) => RunState::Ended(decode_ended(ended)),
     };
     Some((decode_id(state.id), run_state))
@@ -37,16 +49,10 @@ pub(in crate::runtime::supervisor) fn decode_state(
 pub(in crate::runtime::supervisor) fn encode_inventory(inventory: Inventory) -> Vec<wire::Inventory> {
     let mut parts = vec![wire::Inventory::default()];
     let mut room = PART_MAX;
-    let states = inventory.containers.into_iter().map(|(container, state)| {
-        let state = match state {
-            RunState::Running { started_at } => State::RunningSince(nanoseconds(started_at)),
-            RunState::Ended(ended) => State::Ended(encode_ended(&ended)),
-        };
-        wire::ContainerState {
-            id: Some(encode_id(&container)),
-            state: Some(state),
-        }
-    });
+    let states = inventory
+        .containers
+        .iter()
+        .map(|(container, state)| encode_state(container, state));
     for state in states {
         part(&mut parts, &mut room).containers.push(state);
     }

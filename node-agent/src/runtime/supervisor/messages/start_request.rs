@@ -1,6 +1,7 @@
 //! Start requests: the spec of a container as a message.
 
 use std::ffi::OsString;
+use std::time::Duration;
 
 use bosun_proto::supervisor as wire;
 
@@ -26,6 +27,8 @@ pub(in crate::runtime::supervisor) fn encode_start(spec: &ContainerSpec) -> wire
         processes_max: spec.limits.processes,
         requested_cpu_milli: spec.requested_cpu_milli,
         fenced: spec.fenced,
+        lease_delay_seconds: u32::try_from(spec.lease_delay.as_secs()).unwrap_or(0),
+        pause_limit_seconds: u32::try_from(spec.pause_limit.as_secs()).unwrap_or(u32::MAX),
         mounts: spec.mounts.iter().map(encode_mount).collect(),
         termination_message_path: spec.termination_message.path.clone(),
         termination_message_or_output: spec.termination_message.or_output,
@@ -60,6 +63,8 @@ pub(in crate::runtime::supervisor) fn decode_start(start: wire::StartContainer) 
         },
         requested_cpu_milli: start.requested_cpu_milli,
         fenced: start.fenced,
+        lease_delay: Duration::from_secs(start.lease_delay_seconds.into()),
+        pause_limit: Duration::from_secs(start.pause_limit_seconds.into()),
         mounts: start.mounts.into_iter().filter_map(decode_mount).collect(),
         termination_message: TerminationMessage {
             path: start.termination_message_path,
@@ -183,6 +188,8 @@ mod tests {
             },
             requested_cpu_milli: 6,
             fenced: true,
+            lease_delay: Duration::from_secs(4),
+            pause_limit: Duration::from_secs(60),
             mounts: vec![
                 Mount {
                     path: "/a".to_owned(),

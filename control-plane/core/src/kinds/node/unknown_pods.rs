@@ -1,0 +1,38 @@
+//! The condition of a node that may run fenced pods which the state does not know, because the cluster has gone back to an earlier
+//! state. No agent starts a fenced container while any node has it. docs/fencing.md, "After a restore", has the reasons.
+
+use bosun_proto::core_v1::{Node, NodeCondition};
+
+use crate::kinds::node;
+
+const CONDITION: &str = "bosun.dev/UnknownPods";
+
+/// Whether the node has the condition.
+pub fn is_set(node: &Node) -> bool {
+    node::condition(node, CONDITION).is_some()
+}
+
+/// Gives the condition to a node of a restored state. The nodes of older agents need none: all their fenced pods end with the lease.
+pub fn set(node: &mut Node) {
+    if is_set(node) || !node::follows_node_loss_policies(node) {
+        return;
+    }
+    node.status.get_or_insert_default().conditions.push(NodeCondition {
+        r#type: CONDITION.into(),
+        status: "True".into(),
+        reason: "Restored".into(),
+        message: "the node may run pods that the restored cluster does not know; no fenced pod starts until the node is back, or \
+                  `bosun declare-off` says that its machine is off"
+            .into(),
+        ..NodeCondition::default()
+    });
+}
+
+/// Removes the condition: nothing runs on the node that the state does not know.
+pub fn clear(node: &mut Node) {
+    if let Some(status) = &mut node.status {
+        status
+            .conditions
+            .retain(|condition| condition.r#type != CONDITION);
+    }
+}

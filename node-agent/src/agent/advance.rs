@@ -1,0 +1,120 @@
+//! Carries out the steps that the lifecycle of one pod asks for, and reports the pod's status.
+
+use std::sync::Arc;
+
+use bosun_host::WallTime;
+use bosun_proto::Resource as _;
+use bosun_proto::node::PodReport;
+
+use super::{Agent, report_event};
+use crate::pod::claimed_volumes::exports_for;
+use crate::pod::lifecycle::{self, Step};
+use crate::pod::pause::AfterPause;
+use crate::pod::status::status;
+use crate::pod::{NodeFacts, PodRecord};
+use crate::runtime::{Cleanup, Runtime};
+use crate::sync::{ToCleanUp, is_removed};
+
+impl<R: Runtime> Agent<R> {
+    /// Advances one pod as far as possible, and reports its status.
+    pub(super) fn advance(&mut self, uid: &Arc<str>, now: WallTime) {
+        let resume_until = self.resume_until();
+        let is_held = self
+            .pods
+            .records
+            .get(uid)
+            .is_some_and(|record| self.holds(&record.pod));
+        let Some(record) = self.pods.records.get_mut(uid) else {
+            return;
+        };
+        self.log_uploads.take(record, &self.node.name);
+        record.held = is_held;
+        record.after_pause = match resume_until {
+            _ if self.after_restore.kills_paused => AfterPause::Kill,
+            Some(_) => AfterPause::Resume,
+            None => AfterPause::Wait,
+        };
+        let mut advance = lifecycle::advance(record, &self.node, now);
+        if record.waits_for_something() {
+            let exports = exports_for(&record.pod, &self.node.settings);
+            self.claimed_volumes.mount(exports, &mut self.request_tasks);
+        }
+        let mut written = Ok(());
+        for step in std::mem::take(&mut advance.steps) {
+            match step {
+                Step::Prepare(preparation) => self.container_tasks.prepare(*preparation),
+                Step::Files(volumes) => written = self.volumes.write(uid, &volumes),
+                Step::CheckPaths(id, mounts) => match &written {
+                    Ok(()) => self.container_tasks.check_paths(id, mounts),
+                    Err(problem) => advance.postpone(record, &id, problem, now),
+                },
+                Step::Start(spec) => match &written {
+                    Ok(()) => self.runtime.start(*spec),
+                    Err(problem) => advance.postpone(record, &spec.id, problem, now),
+                },
+                Step::Signal(id, signal) => self.runtime.signal(&id, signal),
+                Step::Resume(id) => {
+                    if let Some(lease_end) = resume_until {
+                        self.runtime.resume(&id, lease_end);
+                    }
+                }
+                Step::Probe(probing) => self.container_tasks.probe(*probing),
+                Step::Hook(call) => self.container_tasks.hook(*call),
+            }
+        }
+        self.requeue.set(uid, advance.requeue_at);
+        if record.stopped {
+            // An image may still be pulled for it.
+            for container in &record.containers {
+                self.container_tasks.abort(&record.container_id(container));
+            }
+        }
+        if is_removed(record) {
+            self.outbox.forget(uid);
+            match self.pods.drop_if_removed(uid) {
+                ToCleanUp::Nothing => {}
+                ToCleanUp::AllButOutput => self.runtime.clean_up(Cleanup::AllButOutput(Arc::clone(uid))),
+                ToCleanUp::Everything => self.log_uploads.remove(uid),
+            }
+            return;
+        }
+        for note in advance.notes {
+            report_event(&self.outbox, record, note, now);
+        }
+        self.report_status(uid, now);
+    }
+
+    fn report_status(&mut self, uid: &Arc<str>, now: WallTime) {
+        let Some(record) = self.pods.records.get_mut(uid) else {
+            return;
+        };
+        let report = pod_report(record, &self.node, now);
+        let (outbox, uid) = (Arc::clone(&self.outbox), Arc::clone(uid));
+        let is_deleted = record.pod.metadata().deletion_timestamp.is_some();
+        // The servers remove a deleted pod as soon as they know that it has ended. From then on, clients get its output
+        // only from the servers, so the report waits a moment until they have it.
+        if report.stopped
+            && is_deleted
+            && let Some(sending) = self.log_uploads.sending(&uid)
+        {
+            bosun_host::spawn_in(&mut self.request_tasks, async move {
+                sending.await;
+                outbox.put(uid, report);
+            });
+        } else {
+            outbox.put(uid, report);
+        }
+    }
+}
+
+fn pod_report(record: &mut PodRecord, node: &NodeFacts, now: WallTime) -> PodReport {
+    let status = status(record, node, now);
+    let metadata = record.pod.metadata();
+    PodReport {
+        namespace: metadata.namespace.clone(),
+        name: metadata.name.clone(),
+        uid: record.uid.to_string(),
+        status: Some(status),
+        stopped: record.stopped,
+    }
+}

@@ -1,0 +1,26 @@
+//! Servers that are away cost no work: if nothing else goes wrong, no pod that waits or may be paused for long is lost.
+
+use std::time::Duration;
+
+use bosun_proto::Resource;
+use bosun_proto::core_v1::Pod;
+use bosun_proto::node_loss::{NODE_LOST, pause_limit, waits_for_its_node};
+
+use crate::evidence::{Evidence, Notes};
+
+pub(super) fn check(_: &Evidence, notes: &Notes) -> Result<(), String> {
+    let pods = notes
+        .seen
+        .iter()
+        .filter_map(|seen| Pod::from_object(&seen.object));
+    let mut protected =
+        pods.filter(|pod| waits_for_its_node(pod) || pause_limit(pod) > Duration::from_mins(1));
+    match protected.find(|pod| {
+        pod.status
+            .as_ref()
+            .is_some_and(|status| status.reason == NODE_LOST)
+    }) {
+        Some(pod) if notes.is_only_outage => Err(format!("{} was lost", pod.key())),
+        Some(_) | None => Ok(()),
+    }
+}

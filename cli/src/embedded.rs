@@ -1,16 +1,18 @@
 //! Owns the embedded cluster: one server and one agent in this process, the same code as `bosun server` and `bosun agent`,
 //! joined by real connections on loopback.
 
+use crate::agent_shutdown::{ShutdownLimit, stop_pods};
 use crate::output::terminal::Terminal;
 use crate::runtime::{self, RuntimeOption};
+use crate::signals::Stop;
 use crate::verbs::version::VERSION;
 use anyhow::{Context as _, Result, anyhow, bail};
 use bosun_client::{Client, Follow, Query, RetryTimeout};
 use bosun_control_plane::{Keys, LocalUsers, Server, TraceSettings, WebhookClient};
 use bosun_core::kinds;
 use bosun_host::Host;
-use bosun_node_agent::AgentError;
 use bosun_node_agent::runtime::supervisor::{Lifetime, SupervisedRuntime, own_program};
+use bosun_node_agent::{AgentError, Shutdown};
 use bosun_proto::Kind;
 use bosun_proto::Resource as _;
 use bosun_proto::core_v1::Node;
@@ -19,7 +21,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinHandle;
-use tokio_util::sync::CancellationToken;
 
 /// The name of the one node.
 const NODE_NAME: &str = "node-1";
@@ -30,8 +31,6 @@ const NOTICE_AFTER: Duration = Duration::from_secs(20);
 const READY_TIMEOUT: Duration = Duration::from_mins(3);
 /// The pause between two looks whether the server leads.
 const LEADER_PAUSE: Duration = Duration::from_millis(5);
-/// How long the agent may take to end its containers before the program ends anyway.
-const STOP_TIMEOUT: Duration = Duration::from_secs(40);
 
 /// Where and how an embedded cluster runs.
 #[derive(Clone, Debug)]
@@ -60,7 +59,7 @@ pub(crate) struct Settings {
 pub(crate) struct Embedded {
     server: Server,
     agent: JoinHandle<Result<(), AgentError>>,
-    shutdown: CancellationToken,
+    shutdown: Shutdown,
 }
 
 impl Embedded {
@@ -87,12 +86,13 @@ impl Embedded {
         };
         let server = Server::start(config, host.clone()).await?;
         wait_for_leader(host, &server).await?;
-        let shutdown = CancellationToken::new();
+        let shutdown = Shutdown::default();
         let agent_directory = directory.join("agent");
         let servers = vec![reachable(server.address()).to_string()];
         let agent = bosun_node_agent::Config {
             // Without a server on loopback, the agent uses the address for other machines.
             insecure_plaintext: settings.insecure_plaintext,
+            is_embedded: true,
             shutdown: shutdown.clone(),
             ..bosun_node_agent::Config::new(NODE_NAME, servers, agent_directory.clone())
         };
@@ -169,20 +169,17 @@ impl Embedded {
         }
     }
 
-    /// Ends the containers, then agent and server.
-    pub(crate) async fn stop(self) -> Result<()> {
-        self.shutdown.cancel();
+    /// Stops the pods, then agent and server.
+    pub(crate) async fn stop(self, limit: ShutdownLimit, stop: &Stop, terminal: Terminal) -> Result<()> {
         let ended = if self.agent.is_finished() {
             Ok(())
         } else {
-            match tokio::time::timeout(STOP_TIMEOUT, self.agent).await {
-                Ok(Ok(Ok(()))) => Ok(()),
-                Ok(Ok(Err(error))) => Err(error.into()),
-                Ok(Err(panic)) => Err(anyhow!("the agent ended by a defect: {panic}")),
-                Err(_) => Err(anyhow!(
-                    "the agent did not end within {} s",
-                    STOP_TIMEOUT.as_secs()
-                )),
+            tokio::select! {
+                ended = self.agent => match ended {
+                    Ok(ended) => ended.map_err(anyhow::Error::from),
+                    Err(panic) => Err(anyhow!("the agent ended by a defect: {panic}")),
+                },
+                error = stop_pods(&self.shutdown, limit, stop, |line| terminal.note(line)) => Err(error),
             }
         };
         self.server.stop().await;

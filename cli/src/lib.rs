@@ -6,6 +6,7 @@
 //! It is a library beside a `main.rs` of a few lines, because cargo compiles a library while those below it are still being
 //! compiled. A program has to wait for them.
 
+mod agent_shutdown;
 mod archive;
 mod args;
 mod aws_profile;

@@ -5,183 +5,45 @@ mod advance;
 mod after_restore;
 mod claimed_volumes;
 mod eviction;
-mod last_outputs;
 mod lease_check;
 mod server_requests;
+mod start;
+mod stopping;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bosun_host::{DataDirectory, Host, WallTime};
+use bosun_host::{Host, WallTime};
 use bosun_proto::Resource as _;
 use bosun_proto::node::EventReport;
-use futures::FutureExt;
-use futures::future::BoxFuture;
+use bosun_proto::node_loss::STOPPING_PODS;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use self::after_restore::AfterRestore;
 use self::claimed_volumes::{ClaimedVolumes, DirectoryResult};
-use self::lease_check::shared_lease;
-use crate::api_forwarder::ApiForwarder;
+pub use self::start::{run, run_supervised};
+use self::stopping::Stopping;
 use crate::container_tasks::{ContainerTasks, TaskResult};
-use crate::heartbeat::HeartbeatSender;
-use crate::join_attempts::JoinAttempts;
-use crate::known_servers::KnownServers;
-use crate::leaderless::LeaderQuestions;
 use crate::lease::{FencingState, Lease};
-use crate::log_requests::LOG_READERS_MAX;
 use crate::log_uploads::LogUploads;
-use crate::meter::meter;
-use crate::node_object::{MachineInfo, facts, node_object};
 use crate::outbox::Outbox;
-use crate::own_address::OwnAddress;
-use crate::paused_pods::PausedPods;
 use crate::pod::{NodeFacts, PodRecord, lifecycle};
-use crate::pod_network::host_for_pods;
 use crate::pressure::Shortage;
-use crate::report::{Acknowledged, report};
+use crate::report::Acknowledged;
 use crate::requeue::RequeueTimes;
-use crate::runtime::supervisor::SupervisedRuntime;
-use crate::runtime::{Cleanup, EVENTS_MAX, Runtime, RuntimeEvent, StopSignal};
-use crate::server_clients::ServerClients;
-use crate::server_user::host_for_servers;
+use crate::runtime::{Cleanup, Runtime, RuntimeEvent, StopSignal};
 use crate::session::{ServerMessage, Sessions};
-use crate::session_client::SessionClient;
-use crate::streams::STREAMS_MAX;
 use crate::sync::{Changes, Pods};
 use crate::volume_files::VolumeWriter;
-use crate::{AgentError, Config, pressure};
 
-/// How many messages of the control plane may wait for the agent.
-const INBOX_MAX: usize = 256;
-/// How many acknowledgements may wait for the agent.
-const ACKNOWLEDGED_MAX: usize = 16;
 /// How many messages and events are handled at most before pods are advanced. A higher limit would delay the first of
 /// these pods.
 const INPUTS_PER_TURN_MAX: usize = 256;
 /// If nothing is due, check the time again after this long.
 const IDLE: Duration = Duration::from_hours(1);
-
-/// Runs the agent until it is shut down ([`Config::shutdown`]) or fails.
-///
-/// # Errors
-///
-/// A wrong setting, a data directory or runtime that cannot be used, or a control plane that refuses the node.
-pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(), AgentError> {
-    config.check()?;
-    let directory = DataDirectory::claim(&*host.disk, &config.data_directory).await?;
-    let (host, server_user) = host_for_servers(host, directory.path());
-    let (events_sender, mut events) = mpsc::channel(EVENTS_MAX);
-    let recovery = runtime.recover(events_sender).await?;
-    let machine = MachineInfo::inspect(&*host.disk, directory.path());
-    let (sessions_sender, sessions) = watch::channel(None);
-    let (inbox_sender, inbox) = mpsc::channel(INBOX_MAX);
-    let (acknowledged_sender, acknowledged) = mpsc::channel(ACKNOWLEDGED_MAX);
-    let (isolates_pods, runtime) = (runtime.isolates_pods().await, Arc::new(runtime));
-    // The tasks are aborted when this function returns.
-    let (mut tasks, clients) = (JoinSet::new(), ServerClients::new(&host));
-    let lease = shared_lease(&mut tasks, &host, &runtime);
-    let servers = KnownServers::new(config.servers.clone(), config.may_leave_machine());
-    let outbox = Arc::new(Outbox::default());
-    let session_client = SessionClient {
-        host: host.clone(),
-        servers: Arc::clone(&servers),
-        server_user,
-        lease: Arc::clone(&lease),
-        node: node_object(&config, &machine, &recovery.version, isolates_pods),
-        address: OwnAddress::new(config.address),
-        boot_id: host.entropy.uuid().to_string(),
-        invitation: config.invitation.clone(),
-        sessions: sessions_sender,
-        inbox: inbox_sender.clone(),
-    };
-    let (container_tasks, task_results) =
-        container_tasks(&host, directory.path(), &servers, &sessions, &runtime).await;
-    let (log_uploads, uploading) = LogUploads::new(&host, directory.path(), &runtime, &sessions);
-    let measured = meter(&mut tasks, host.clone(), Arc::clone(&runtime));
-    let (shortages, watching) = pressure::watch(&host, directory.path(), &runtime, (&outbox, &sessions));
-    let mut agent = Agent {
-        node: facts(&config, &machine, &recovery, container_tasks.api_port()),
-        host: host.clone(),
-        runtime,
-        container_tasks,
-        log_uploads,
-        volumes: VolumeWriter::new(host.clone(), directory.path()),
-        claimed_volumes: ClaimedVolumes::new(&host, directory.path(), &mut tasks),
-        pods: Pods::recovered(recovery.inventory, host.clock.wall()),
-        freeing_disk_since: None,
-        old_outputs_removed_at: host.clock.wall(),
-        outbox: Arc::clone(&outbox),
-        sessions: sessions.clone(),
-        requeue: RequeueTimes::default(),
-        log_readers: Arc::new(Semaphore::new(LOG_READERS_MAX)),
-        open_streams: Arc::new(Semaphore::new(STREAMS_MAX)),
-        request_tasks: JoinSet::new(),
-        lease: lease.subscribe(),
-        is_lease_needed: lease.needed_flag(),
-        fencing: FencingState::default(),
-        paused_pods: watch::Sender::default(),
-        after_restore: AfterRestore::default(),
-        session: 0,
-    };
-    let (name, attempts) = (config.node_name, JoinAttempts::at_start(&agent.pods));
-    let questions = LeaderQuestions::new(&host, &servers, &sessions, &clients);
-    let paused = PausedPods::new(&name, agent.paused_pods.subscribe(), inbox_sender);
-    bosun_host::spawn_in(&mut tasks, questions.keep_extending(Arc::clone(&lease), paused));
-    let heartbeats = HeartbeatSender::new(name.clone(), lease, servers, measured);
-    bosun_host::spawn_in(&mut tasks, heartbeats.run(sessions.clone()));
-    bosun_host::spawn_in(&mut tasks, watching);
-    bosun_host::spawn_in(&mut tasks, uploading);
-    bosun_host::spawn_in(&mut tasks, report(name, outbox, sessions, acknowledged_sender));
-    let result = tokio::select! {
-        refused = session_client.run_as_task(attempts, clients) => refused.map_or(Ok(()), Err),
-        () = agent.run(inbox, &mut events, task_results, acknowledged, shortages) => Ok(()),
-        () = config.shutdown.cancelled() => Ok(()),
-    };
-    stop(&mut agent, &mut events, config.keep_pods && result.is_ok()).await;
-    result
-}
-
-/// Runs the agent with the runtime of the program `bosun`. The future is boxed, so that the agent is compiled with this
-/// crate and not again with the program.
-///
-/// # Errors
-///
-/// See [`run`].
-pub fn run_supervised(
-    config: Config,
-    host: Host,
-    runtime: SupervisedRuntime,
-) -> BoxFuture<'static, Result<(), AgentError>> {
-    run(config, host, runtime).boxed()
-}
-
-/// Stops all pods, or leaves them to the next agent.
-async fn stop<R: Runtime>(agent: &mut Agent<R>, events: &mut mpsc::Receiver<RuntimeEvent>, pods_stay: bool) {
-    agent.log_uploads.finish().await;
-    if pods_stay {
-        tracing::info!("the pods are left running for the next agent");
-    } else {
-        agent.stop_pods(events).await;
-    }
-}
-
-/// The tasks of containers, which connect on behalf of pods.
-async fn container_tasks<R: Runtime>(
-    host: &Host,
-    directory: &Path,
-    servers: &KnownServers,
-    sessions: &Sessions,
-    runtime: &Arc<R>,
-) -> (ContainerTasks<R>, mpsc::Receiver<TaskResult>) {
-    let host = host_for_pods(host, servers);
-    let api = ApiForwarder::start(host.clone(), directory, servers.subscribe(), sessions.clone()).await;
-    ContainerTasks::new(host, Arc::clone(runtime), api)
-}
 
 /// The state of the main loop.
 struct Agent<R> {
@@ -211,8 +73,18 @@ struct Agent<R> {
     /// See [`Pods::paused`]. Up to date only while there is no lease.
     paused_pods: watch::Sender<BTreeMap<String, u64>>,
     after_restore: AfterRestore,
+    stopping: Stopping,
     /// The number of the current session.
     session: u64,
+}
+
+/// What the main loop receives.
+struct Inputs {
+    inbox: mpsc::Receiver<ServerMessage>,
+    events: mpsc::Receiver<RuntimeEvent>,
+    task_results: mpsc::Receiver<TaskResult>,
+    acknowledged: mpsc::Receiver<Acknowledged>,
+    shortages: mpsc::Receiver<Shortage>,
 }
 
 /// Something for the main loop to handle.
@@ -225,18 +97,20 @@ enum Input {
     Directory(DirectoryResult),
     Timer,
     Lease,
+    Shutdown,
 }
 
 impl<R: Runtime> Agent<R> {
-    async fn run(
-        &mut self,
-        mut inbox: mpsc::Receiver<ServerMessage>,
-        events: &mut mpsc::Receiver<RuntimeEvent>,
-        mut task_results: mpsc::Receiver<TaskResult>,
-        mut acknowledged: mpsc::Receiver<Acknowledged>,
-        mut shortages: mpsc::Receiver<Shortage>,
-    ) {
-        loop {
+    /// Runs until the agent shuts down, and has no pod to wait for.
+    async fn run(&mut self, inputs: &mut Inputs) {
+        let Inputs {
+            inbox,
+            events,
+            task_results,
+            acknowledged,
+            shortages,
+        } = inputs;
+        while !self.may_end() {
             self.publish_paused_pods();
             let wait = self.requeue.next().map_or(IDLE, |time| {
                 let left = time - self.host.clock.wall();
@@ -256,6 +130,7 @@ impl<R: Runtime> Agent<R> {
                     }
                     Input::Lease
                 }
+                Ok(()) = self.stopping.requests.changed() => Input::Shutdown,
                 () = sleep(wait) => Input::Timer,
             };
             let now = self.host.clock.wall();
@@ -302,6 +177,9 @@ impl<R: Runtime> Agent<R> {
                 self.node.settings.session_opened();
                 self.claimed_volumes.session_opened();
                 self.pods.session_opened();
+                if self.stops_pods() {
+                    self.report_shutdown(STOPPING_PODS);
+                }
                 return BTreeSet::new();
             }
             Input::Server(ServerMessage::OpenLogs(open)) => {
@@ -343,6 +221,7 @@ impl<R: Runtime> Agent<R> {
             }
             Input::Shortage(shortage) => return self.handle_shortage(&shortage, now),
             Input::Directory(result) => return self.handle_directory_result(result),
+            Input::Shutdown => return self.handle_shutdown(now),
             Input::Timer | Input::Lease => return BTreeSet::new(),
         };
         self.apply(changes)

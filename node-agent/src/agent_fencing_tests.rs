@@ -22,6 +22,7 @@ use tokio_stream::{Stream, StreamExt};
 use tonic::{Request, Response, Status, Streaming};
 
 use super::*;
+use crate::Config;
 use crate::pod::testing::pod;
 use crate::runtime::{
     ContainerId, ContainerSpec, Ended, LogRequest, LogStream, Recovery, RuntimeError, StopSignal,
@@ -335,8 +336,14 @@ impl Runtime for Instantly {
     }
 
     fn signal(&self, id: &ContainerId, signal: StopSignal) {
-        assert_eq!(signal, StopSignal::Kill, "without grace");
-        self.asked("kill", id);
+        self.asked(
+            if signal == StopSignal::Kill {
+                "kill"
+            } else {
+                "term"
+            },
+            id,
+        );
         let ended = Ended {
             exit_code: 137,
             signal: 9,
@@ -554,7 +561,7 @@ async fn a_pod_assigned_during_a_disconnection_starts_after_it() {
     after.sort();
     assert_eq!(
         after,
-        ["kill kept", "start fenced-2"],
+        ["start fenced-2", "term kept"],
         "what is surplus is stopped"
     );
 }

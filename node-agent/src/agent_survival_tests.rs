@@ -67,15 +67,30 @@ async fn containers_survive_the_agent_and_the_next_one_gets_missed_events() {
 }
 
 #[tokio::test]
-async fn output_of_pods_that_the_agent_stops_waits_for_the_next_one() {
+async fn output_of_pods_that_the_agent_stops_without_a_server_waits_for_the_next_one() {
     let mut rig = Rig::new().await;
     rig.full_set(vec![make("a", "echo here; exec sleep 30")], &[])
         .await;
     rig.until("a", "Running").await;
     while rig.logs(open("a")).await.is_empty() {}
+    rig.server_stop.cancel();
     rig.stop_agent().await;
     let waiting = std::fs::read_dir(rig.directory.path().join("undelivered")).unwrap();
     assert_eq!(waiting.count(), 1);
+
+    // The next agent also learns that the container has not failed by itself.
+    let mut inventory = rig
+        .supervisor
+        .runtime(Lifetime::TheirOwn)
+        .recover(mpsc::channel(1).0)
+        .await
+        .unwrap()
+        .inventory;
+    crate::agent::stopping::mark_stopped(&*Host::system().disk, rig.directory.path(), &mut inventory);
+    let [(_, crate::runtime::RunState::Ended(ended))] = &inventory.containers[..] else {
+        panic!("{inventory:?}");
+    };
+    assert_eq!(ended.reason, crate::runtime::NODE_SHUTDOWN);
 }
 
 #[tokio::test]

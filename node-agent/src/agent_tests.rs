@@ -29,6 +29,7 @@ use crate::pod::testing::pod;
 use crate::runtime::RuntimeKind;
 use crate::runtime::supervisor::Lifetime;
 use crate::runtime::supervisor::testing::InProcess;
+use crate::{AgentError, Config, Shutdown, ShutdownMode};
 
 #[path = "agent_session_tests.rs"]
 mod sessions;
@@ -164,7 +165,9 @@ pub(super) struct Rig {
     pub(super) directory: Arc<TempDir>,
     supervisor: InProcess,
     agent: Option<tokio::task::JoinHandle<Result<(), AgentError>>>,
-    shutdown: CancellationToken,
+    shutdown: Shutdown,
+    /// After it, the server takes no new calls.
+    server_stop: CancellationToken,
     events: Option<mpsc::Sender<Result<SessionEvent, Status>>>,
     sequence: u64,
 }
@@ -191,9 +194,13 @@ impl Rig {
             heartbeats: Arc::clone(&heartbeats),
             sessions: Mutex::new(0),
         };
+        let server_stop = CancellationToken::new();
         let server = tonic::transport::Server::builder()
             .add_service(NodeAgentsServer::new(script))
-            .serve_with_incoming(TcpListenerStream::new(listener));
+            .serve_with_incoming_shutdown(
+                TcpListenerStream::new(listener),
+                server_stop.clone().cancelled_owned(),
+            );
         tokio::spawn(server);
         let directory = Arc::new(tempfile::tempdir().unwrap());
         let mut rig = Self {
@@ -203,7 +210,8 @@ impl Rig {
             supervisor: InProcess::of(Host::system(), Arc::clone(&directory), kind),
             directory,
             agent: None,
-            shutdown: CancellationToken::new(),
+            shutdown: Shutdown::default(),
+            server_stop,
             events: None,
             sequence: 0,
         };
@@ -215,7 +223,7 @@ impl Rig {
     fn start_agent(&mut self, name: &str) {
         let host = Host::system();
         let mut config = Config::new(name, vec![self.address.clone()], self.directory.path());
-        self.shutdown = CancellationToken::new();
+        self.shutdown = Shutdown::default();
         config.shutdown = self.shutdown.clone();
         let runtime = self.supervisor.runtime(Lifetime::TheirOwn);
         self.agent = Some(tokio::spawn(run(config, host, runtime)));
@@ -223,7 +231,7 @@ impl Rig {
 
     /// Shuts the agent down.
     pub(super) async fn stop_agent(&mut self) {
-        self.shutdown.cancel();
+        self.shutdown.request(ShutdownMode::StopPods);
         self.agent.take().unwrap().await.unwrap().unwrap();
     }
 

@@ -8,9 +8,8 @@ use bosun_client::endpoint::{is_loopback, parse_addresses};
 use bosun_proto::api::InvitationProof;
 use bosun_proto::core_v1::Taint;
 use bosun_proto::scalars::Amount;
-use tokio_util::sync::CancellationToken;
 
-use crate::AgentError;
+use crate::{AgentError, Shutdown};
 
 /// How many pods a node runs by default. Source: Kubernetes.
 pub const PODS_DEFAULT: u32 = 110;
@@ -45,10 +44,11 @@ pub struct Config {
     /// How many processes and threads each container may have at once. By default, containers in an engine may have
     /// half of what the machine can have, and containers that are processes of the node have no limit.
     pub pids_limit: Option<u64>,
-    /// Keep the containers running when the agent is shut down, for the next agent on this data directory.
-    pub keep_pods: bool,
-    /// Cancel it to stop the agent. Then the agent stops its containers, unless `keep_pods` is set.
-    pub shutdown: CancellationToken,
+    /// The servers shut down together with this agent, so no other node could take its pods over. Pods that may be restarted stay on the
+    /// node then, for the next agent.
+    pub is_embedded: bool,
+    /// Ends the agent.
+    pub shutdown: Shutdown,
 }
 
 impl Config {
@@ -71,8 +71,8 @@ impl Config {
             capacity: BTreeMap::new(),
             pods_max: PODS_DEFAULT,
             pids_limit: None,
-            keep_pods: false,
-            shutdown: CancellationToken::new(),
+            is_embedded: false,
+            shutdown: Shutdown::default(),
         }
     }
 

@@ -140,6 +140,7 @@ pub(crate) fn facts(
         processes_max: config.pids_limit.or(by_default.filter(|_| has_images)),
         settings: KnownSettings::default(),
         holds_fenced: false,
+        is_embedded: config.is_embedded,
     }
 }
 
@@ -242,7 +243,7 @@ mod tests {
             let node = node_object(&config, &machine, "docker://9", isolates_pods);
             node.status.unwrap().declared_features
         };
-        assert_eq!((features(true).len(), features(false).len()), (2, 1));
+        assert_eq!((features(true).len(), features(false).len()), (3, 2));
         let mut node = node_object(&config, &machine, "process://9", false);
         set_address(&mut node, "10.0.0.9".parse().unwrap());
         let labels = node.metadata.unwrap().labels;

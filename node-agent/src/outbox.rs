@@ -4,7 +4,7 @@
 //! that is about to be outdated, and collects the ends of pods while the node has enough others to start.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::mem::take;
+use std::mem::{replace, take};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -42,6 +42,7 @@ const BUSY_WAIT_MAX: Duration = Duration::from_millis(50);
 pub(crate) struct Outbox {
     waiting: Mutex<Waiting>,
     changed: Notify,
+    sent: Notify,
 }
 
 /// The content of one report.
@@ -88,11 +89,12 @@ impl Outbox {
         });
     }
 
-    /// Adds the latest conditions of the node.
+    /// Adds the latest state of these conditions of the node.
     pub(crate) fn put_conditions(&self, conditions: Vec<NodeCondition>) {
         self.change(|waiting| {
             waiting.since.get_or_insert_with(Instant::now);
-            waiting.conditions = conditions;
+            let older = replace(&mut waiting.conditions, conditions);
+            waiting.keep_older(older);
         });
     }
 
@@ -126,7 +128,24 @@ impl Outbox {
 
     /// Takes the content of the next report.
     pub(crate) fn take(&self) -> Batch {
-        self.waiting().take(Instant::now())
+        let mut waiting = self.waiting();
+        let batch = waiting.take(Instant::now());
+        waiting.is_sending = !batch.is_empty();
+        batch
+    }
+
+    /// Notes that the servers have what was taken last.
+    pub(crate) fn sent(&self) {
+        self.waiting().is_sending = false;
+        self.sent.notify_one();
+    }
+
+    /// Waits until the servers have everything.
+    pub(crate) async fn wait_until_sent(&self) {
+        let is_busy = |waiting: &Waiting| waiting.is_sending || waiting.due(None, Instant::now()).is_some();
+        while is_busy(&self.waiting()) {
+            self.sent.notified().await;
+        }
     }
 
     /// Returns what could not be sent, unless there is something newer.
@@ -153,6 +172,8 @@ struct Waiting {
     /// What has become of the directories of volumes, by name.
     volumes: BTreeMap<String, VolumeReport>,
     surplus_stopped: bool,
+    /// A report is on its way.
+    is_sending: bool,
     /// Since when events or conditions wait.
     since: Option<Instant>,
 }
@@ -244,15 +265,20 @@ impl Waiting {
         }
     }
 
+    /// Adds those of these conditions of which nothing newer waits.
+    fn keep_older(&mut self, mut older: Vec<NodeCondition>) {
+        older.retain(|older| self.conditions.iter().all(|newer| newer.r#type != older.r#type));
+        self.conditions.append(&mut older);
+    }
+
     fn put_back(&mut self, batch: Batch, now: Instant) {
         for (uid, report) in batch.pods {
             if !self.pods.contains_key(&uid) {
                 self.put(uid, report, now);
             }
         }
-        if self.conditions.is_empty() {
-            self.conditions = batch.conditions;
-        }
+        self.is_sending = false;
+        self.keep_older(batch.conditions);
         self.surplus_stopped |= batch.surplus_stopped;
         for (name, report) in batch.volumes {
             self.volumes.entry(name).or_insert(report);

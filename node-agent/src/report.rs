@@ -64,6 +64,7 @@ pub(crate) async fn report(
         let failure = tokio::select! {
             answer = timeout(ANSWER_MAX, client.report(request)) => match answer {
                 Ok(Ok(answer)) => {
+                    outbox.sent();
                     pause = PAUSE_FIRST;
                     last = Some(LastAnswer { took: sent_at.elapsed(), at: Instant::now() });
                     let done = acknowledgement(&batch, answer.into_inner().unknown_uids);

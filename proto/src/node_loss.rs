@@ -30,6 +30,12 @@ pub const DATA_DIRECTORY_ANNOTATION: &str = "bosun.dev/data-directory";
 pub const OUT_OF_SERVICE: &str = "node.kubernetes.io/out-of-service";
 /// The value of an [`OUT_OF_SERVICE`] taint that the servers remove when the node is back.
 pub const DECLARED_OFF: &str = "declared-off";
+/// The condition that an agent reports while it shuts down, first with the reason [`STOPPING_PODS`], then with [`SIGNED_OFF`].
+pub const SHUTTING_DOWN: &str = "bosun.dev/ShuttingDown";
+/// The node takes no more pods.
+pub const STOPPING_PODS: &str = "StoppingPods";
+/// No container is left on the node, and none starts before an agent has joined again.
+pub const SIGNED_OFF: &str = "SignedOff";
 
 /// What happens to a pod when its node is cut off from the control plane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,5 +1,6 @@
 //! Owns `bosun agent`: the agent of one node, with the containers of that machine.
 
+use crate::agent_shutdown::{ShutdownLimit, stop_pods};
 use crate::args::{ParsedInvitation, invitation_parser};
 use crate::command_context::CommandContext;
 use crate::contexts::with_tls;
@@ -11,7 +12,7 @@ use crate::runtime::{self, RuntimeOption};
 use crate::signals::Stop;
 use anyhow::{Context as _, Result};
 use bosun_node_agent::runtime::supervisor::{Lifetime, SupervisedRuntime, own_program};
-use bosun_node_agent::{Config, PODS_DEFAULT};
+use bosun_node_agent::{Config, PODS_DEFAULT, ShutdownMode};
 use bosun_proto::core_v1::Taint;
 use clap::Args as ClapArgs;
 use std::net::IpAddr;
@@ -19,6 +20,8 @@ use std::path::PathBuf;
 
 /// More than this the kernel takes for a mistake.
 const PIDS_LIMIT_MAX: u64 = 4 << 20;
+/// How long systemd may take to say whether the machine shuts down.
+const SYSTEMD_ANSWER_MAX: std::time::Duration = std::time::Duration::from_secs(10);
 
 /// The arguments of `agent`. The servers are those of --server.
 #[derive(Debug, ClapArgs)]
@@ -57,9 +60,12 @@ pub(crate) struct Args {
     #[arg(long, value_name = "PROCESSES", value_parser = clap::value_parser!(u64).range(1..=PIDS_LIMIT_MAX))]
     pids_limit: Option<u64>,
     /// Leave the pods running when the agent is stopped, as for an upgrade: the next agent with this data directory goes on
-    /// with them. Without it SIGTERM and Ctrl-C stop the pods too. An agent that dies in another way always leaves them
+    /// with them. They are still stopped when systemd shuts the machine down. Without it SIGTERM and Ctrl-C stop the pods too. An agent
+    /// that dies in another way always leaves them
     #[arg(long)]
     keep_pods: bool,
+    #[command(flatten)]
+    limit: ShutdownLimit,
 }
 
 /// Runs the agent until SIGINT or SIGTERM.
@@ -97,7 +103,6 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     config.taints = args.taint;
     config.pods_max = args.max_pods;
     config.pids_limit = args.pids_limit;
-    config.keep_pods = args.keep_pods;
     let shutdown = config.shutdown.clone();
     let kind = runtime::resolve(&context.host, &data_directory, args.runtime).await?;
     let supervisor = own_program(context.host.clone(), &data_directory, &kind);
@@ -109,15 +114,30 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
         Lifetime::TheirOwn,
     );
     let stop = Stop::listen();
-    let mut agent = bosun_node_agent::run_supervised(config, host, runtime);
-    let ended = tokio::select! {
-        ended = &mut agent => ended,
-        () = stop.requested() => {
-            shutdown.cancel();
-            agent.await
+    let agent = bosun_node_agent::run_supervised(config, host, runtime);
+    let stopping = async {
+        stop.requested().await;
+        if args.keep_pods && !machine_shuts_down().await {
+            shutdown.request(ShutdownMode::KeepPods);
+            return std::future::pending().await;
         }
+        stop_pods(&shutdown, args.limit, &stop, |progress| {
+            tracing::info!(progress, "stopping pods");
+        })
+        .await
     };
-    Ok(ended?)
+    tokio::select! {
+        ended = agent => Ok(ended?),
+        error = stopping => Err(error),
+    }
+}
+
+/// Whether systemd is shutting the machine down, and not only this service. False on a machine without systemd.
+async fn machine_shuts_down() -> bool {
+    let mut systemctl = tokio::process::Command::new("systemctl");
+    let asking = systemctl.arg("is-system-running").kill_on_drop(true).output();
+    let answer = tokio::time::timeout(SYSTEMD_ANSWER_MAX, asking).await;
+    matches!(answer, Ok(Ok(answer)) if answer.stdout.trim_ascii() == b"stopping")
 }
 
 fn hostname() -> Result<String> {

@@ -2,8 +2,9 @@
 
 use anyhow::{Result, bail};
 use bosun_client::PatchKind;
-use bosun_proto::core_v1::{Node, Taint};
-use bosun_proto::node_loss::{DECLARED_OFF, OUT_OF_SERVICE};
+use bosun_core::kinds::node::{self, taints};
+use bosun_proto::core_v1::Node;
+use bosun_proto::node_loss::OUT_OF_SERVICE;
 use bosun_proto::{Key, Kind, Resource};
 use clap::Args as ClapArgs;
 use serde_json::json;
@@ -25,19 +26,14 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     let client = context.client()?;
     for name in args.nodes.iter().map(|word| node_name(word)) {
         let node = client.get_as::<Node>("", name).await?;
-        if bosun_core::kinds::node::is_ready(&node) {
+        if node::is_ready(&node) {
             bail!(
                 "node/{name} cannot be declared off, because its agent sends heartbeats: use `bosun drain {name}` to move its pods"
             );
         }
-        let mut taints = bosun_core::kinds::node::spec(&node).taints.clone();
+        let mut taints = node::spec(&node).taints.clone();
         if !taints.iter().any(|taint| taint.key == OUT_OF_SERVICE) {
-            taints.push(Taint {
-                key: OUT_OF_SERVICE.to_owned(),
-                value: DECLARED_OFF.to_owned(),
-                effect: "NoSchedule".to_owned(),
-                time_added: None,
-            });
+            taints.push(taints::declared_off());
             // With the version, the patch fails if the node has come back meanwhile.
             let patch = json!({"metadata": {"resourceVersion": node.metadata().resource_version}, "spec": {"taints": taints}});
             let key = Key::new(Kind::Node, "", name);

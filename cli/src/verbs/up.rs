@@ -1,6 +1,7 @@
 //! Owns `bosun up`: the embedded cluster, kept running until it is told to stop. What it holds is there again at the next
 //! start.
 
+use crate::agent_shutdown::ShutdownLimit;
 use crate::command_context::{CommandContext, DEFAULT_SERVER};
 use crate::embedded::{self, Embedded, Settings};
 use crate::host_names::{self, parse_host_name};
@@ -40,6 +41,8 @@ pub(crate) struct Args {
     local_users: LocalUsersOption,
     #[command(flatten)]
     webhooks: WebhooksOption,
+    #[command(flatten)]
+    limit: ShutdownLimit,
 }
 
 /// Runs the cluster until SIGINT or SIGTERM.
@@ -66,11 +69,11 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     let client = context.client_of(std::slice::from_ref(&address))?;
     let result = tokio::select! {
         ready = cluster.ready(&client, context.terminal) => ready,
-        () = stop.requested() => return cluster.stop().await,
+        () = stop.requested() => return cluster.stop(args.limit, &stop, context.terminal).await,
     };
     if let Err(error) = result {
         // Why it is not ready matters more than how it ends.
-        drop(cluster.stop().await);
+        drop(cluster.stop(args.limit, &stop, context.terminal).await);
         return Err(error);
     }
     print_line(&format!(
@@ -95,12 +98,12 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     ))?;
     tokio::select! {
         why = cluster.failed() => {
-            drop(cluster.stop().await);
+            drop(cluster.stop(args.limit, &stop, context.terminal).await);
             Err(why)
         }
         () = stop.requested() => {
             context.terminal.note("Stopping. What is stored is there again at the next start.");
-            cluster.stop().await
+            cluster.stop(args.limit, &stop, context.terminal).await
         }
     }
 }

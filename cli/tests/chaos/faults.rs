@@ -22,6 +22,8 @@ pub(crate) enum Fault {
     KillServer,
     /// kill -9 of all servers at once.
     KillAllServers,
+    /// The same for longer than a lease, and than a node may be silent.
+    LongOutage,
     /// kill -9 of servers again and again while they come up.
     RestartStorm,
     /// kill -9 of an agent; its containers run on.
@@ -59,10 +61,11 @@ pub(crate) enum Fault {
 }
 
 impl Fault {
-    const ALL: [Self; 20] = [
+    const ALL: [Self; 21] = [
         Self::KillLeader,
         Self::KillServer,
         Self::KillAllServers,
+        Self::LongOutage,
         Self::RestartStorm,
         Self::KillAgent,
         Self::KillNode,
@@ -97,6 +100,7 @@ impl Fault {
             Self::KillLeader
             | Self::KillServer
             | Self::KillAllServers
+            | Self::LongOutage
             | Self::RestartStorm
             | Self::KillNode
             | Self::KillLeaderAndNode
@@ -110,6 +114,7 @@ impl Fault {
         match self {
             Self::KillLeader | Self::KillServer | Self::KillAllServers => (0, 5),
             Self::RestartStorm | Self::SlowServer | Self::FullDisk | Self::MisdateLeader => (4, 8),
+            Self::LongOutage => (11, 20),
             Self::KillAgent | Self::ReplaceServer => (0, 3),
             Self::PauseLeader
             | Self::CutOffLeader
@@ -196,7 +201,7 @@ impl Faults {
     ) -> Result<()> {
         match fault {
             Fault::KillLeader | Fault::KillServer => cluster.servers[server].kill(),
-            Fault::KillAllServers => {
+            Fault::KillAllServers | Fault::LongOutage => {
                 for server in &mut cluster.servers {
                     server.begin_kill();
                 }
@@ -313,6 +318,7 @@ async fn end(fault: Fault, cluster: &mut Cluster, server: usize, node: usize) ->
         Fault::KillLeader
         | Fault::KillServer
         | Fault::KillAllServers
+        | Fault::LongOutage
         | Fault::RestartStorm
         | Fault::KillAgent
         | Fault::KillNode

@@ -100,7 +100,7 @@ fn somebody_runs(command: &str) -> bool {
 }
 
 /// Whether this machine lets containers have processes of their own.
-fn can_separate_processes() -> bool {
+pub(crate) fn can_separate_processes() -> bool {
     let tried = Command::new("unshare")
         .args(["--mount", "--pid", "--fork", "--mount-proc", "true"])
         .output();

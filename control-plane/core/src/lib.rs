@@ -19,7 +19,6 @@ pub mod kinds;
 pub mod liveness;
 pub mod managed_fields;
 pub mod metrics;
-mod node_loss_policy;
 pub mod notifications;
 pub mod plan;
 pub mod refusal;

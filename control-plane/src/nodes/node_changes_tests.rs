@@ -305,3 +305,45 @@ async fn sessions_end_with_the_server() {
     drop(world.published);
     assert!(session.next().await.is_none());
 }
+
+#[tokio::test]
+async fn all_agents_get_a_full_set_when_no_node_has_unknown_pods_any_more() {
+    let mut world = World::new();
+    let node = |conditions: Value| json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "silent"}, "status": {"conditions": conditions}});
+    world.store(node(json!([{"type": "bosun.dev/UnknownPods", "status": "True"}])));
+    world.publish();
+    let mut session = world.session("n");
+    let mut holds_fenced = |world: &World| {
+        world.publish();
+        lock(&world.changes.0).catch_up();
+        match session.next().now_or_never()??.pop()?.event? {
+            Event::FullSet(set) => Some(set.hold_fenced),
+            _ => None,
+        }
+    };
+    assert_eq!(holds_fenced(&world), Some(true));
+    world.store(node(json!([])));
+    assert_eq!(holds_fenced(&world), Some(false));
+    assert_eq!(holds_fenced(&world), None);
+}
+
+#[tokio::test]
+async fn a_server_that_is_behind_does_not_call_a_paused_pod_replaced() {
+    let mut world = World::new();
+    world.store(pod("runs", "runs", "n"));
+    let mut failed = pod("failed", "failed", "n");
+    failed["status"]["phase"] = json!("Failed");
+    world.store(failed);
+    let snapshot = world.machine.snapshot();
+    let paused = [
+        ("runs", 1),
+        ("failed", u64::MAX),
+        ("gone", 1),
+        ("newer", snapshot.version() + 1),
+    ];
+    let paused = paused.map(|(uid, version)| (uid.to_owned(), version));
+    assert_eq!(
+        crate::nodes::assignments::replaced_pods(&snapshot, "n", paused.into()),
+        ["failed", "gone"]
+    );
+}

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bosun_core::admission::node_join::has_other_directory;
+use bosun_core::admission::node_join::may_have_other_agent;
 use bosun_core::refusal::Refusal;
 use bosun_host::Host;
 use bosun_proto::api::DialogueInput;
@@ -109,7 +109,7 @@ impl NodeAgentsService {
     fn require_no_other_lease(&self, reported: &Node) -> Result<(), Status> {
         let (snapshot, name) = (self.replica.snapshot(), &reported.metadata().name);
         let stored = snapshot.find::<Node>("", name);
-        if stored.is_some_and(|stored| has_other_directory(stored, reported)) && !self.sessions.is_lost(name)
+        if stored.is_some_and(|stored| may_have_other_agent(stored, reported)) && !self.sessions.is_lost(name)
         {
             return Err(Status::unavailable(format!(
                 "the last agent of node \"{name}\" had another data directory or machine, and may still have a lease: waiting until \

@@ -18,6 +18,7 @@ use crate::sync::{ToCleanUp, is_removed};
 impl<R: Runtime> Agent<R> {
     /// Advances one pod as far as possible, and reports its status.
     pub(super) fn advance(&mut self, uid: &Arc<str>, now: WallTime) {
+        self.stop_for_shutdown(uid, now);
         let resume_until = self.resume_until();
         let is_held = self
             .pods

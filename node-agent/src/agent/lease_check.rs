@@ -105,7 +105,7 @@ impl<R: Runtime> Agent<R> {
     /// Whether none of the pod's containers may start now.
     pub(super) fn holds(&self, pod: &Pod) -> bool {
         let lacks_lease = OnNodeLoss::of(pod).needs_lease() && !self.fencing.may_start();
-        lacks_lease || (self.node.holds_fenced && is_fenced(pod))
+        lacks_lease || self.stops_pods() || (self.node.holds_fenced && is_fenced(pod))
     }
 
     /// Without a lease, servers are asked whether the paused pods were replaced.

@@ -302,12 +302,13 @@ fn restart_all(record: &mut PodRecord, node: &NodeFacts, now: WallTime, advance:
     false
 }
 
+fn restart_policy(record: &PodRecord) -> &str {
+    let spec = record.pod.spec.as_ref();
+    spec.map_or("Always", |spec| spec.restart_policy.as_str())
+}
+
 fn restart(record: &PodRecord, container: &ContainerRecord, ended: &Ended) -> Restart {
-    let policy = record
-        .pod
-        .spec
-        .as_ref()
-        .map_or("Always", |spec| spec.restart_policy.as_str());
+    let policy = restart_policy(record);
     let Some(spec) = record.spec_of(container) else {
         return Restart::No;
     };
@@ -353,7 +354,13 @@ fn settle_phase(record: &mut PodRecord) {
             {
                 Phase::Succeeded
             }
+            // A service that exits with 0 when it is asked to has not completed anything.
+            Cause::Shutdown if apps().all(succeeded) && restart_policy(record) != "Always" => {
+                Phase::Succeeded
+            }
+            Cause::ShutdownUntilNextAgent => record.phase,
             Cause::Completed
+            | Cause::Shutdown
             | Cause::Deleted
             | Cause::Removed
             | Cause::InitFailed

@@ -19,6 +19,7 @@ mod pull_secrets;
 mod restart;
 mod security_context;
 pub mod settings;
+pub mod shutdown;
 mod starting;
 pub mod status;
 mod termination;
@@ -82,6 +83,8 @@ pub struct NodeFacts {
     pub settings: KnownSettings,
     /// The servers have gone back to an earlier state, and some node may still run copies of fenced pods that they do not know.
     pub holds_fenced: bool,
+    /// See [`crate::Config::is_embedded`].
+    pub is_embedded: bool,
 }
 
 /// The phase of a pod. It only moves forward.
@@ -129,6 +132,10 @@ pub enum Cause {
     Evicted(ScarceResource),
     /// The lease on fenced pods has expired, so the pod may be replaced on another node.
     NodeLost,
+    /// The agent shuts down, and the pod ends for good.
+    Shutdown,
+    /// The agent shuts down, and the next one restarts the pod's containers. Its phase stays.
+    ShutdownUntilNextAgent,
     /// It has ended, and neither this agent nor the control plane knows how.
     Forgotten,
     /// The control plane does not know it any more, or has marked it as finished. Nothing is reported.
@@ -434,7 +441,13 @@ impl PodRecord {
                 if ended.reason == LEASE_EXPIRED && ended.started_at.is_some() {
                     termination::fence(self, now);
                 }
-                ContainerState::Ended(ended.clone())
+                let mut ended = ended.clone();
+                if let Some(Cause::Shutdown | Cause::ShutdownUntilNextAgent) =
+                    self.ending.map(|ending| ending.cause)
+                {
+                    ended.by_shutdown();
+                }
+                ContainerState::Ended(ended)
             }
         };
         let container = &mut self.containers[index];

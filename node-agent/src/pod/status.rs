@@ -31,6 +31,9 @@ const MESSAGES_BYTES_MAX: usize = 12 << 10;
 const STOPPED_BY_FENCING: &str = "its node had no contact with the control plane for so long that the pod may be replaced on another node, \
                                   so its agent stopped it";
 
+/// Why a pod was stopped when its agent shut down, for users.
+const STOPPED_BY_SHUTDOWN: &str = "the pod was stopped because its node shut down";
+
 /// Why a fenced container does not start, for users.
 const HELD_AFTER_RESTORE: &str = "the cluster was restored, and a node that is NotReady may still run a copy of this pod: start that node, \
                                   or say that its machine is off with `bosun declare-off NODE`";
@@ -51,6 +54,10 @@ pub fn status(record: &mut PodRecord, node: &NodeFacts, now: WallTime) -> PodSta
             "the pod was active for longer than its activeDeadlineSeconds".to_owned(),
         ),
         Some(Cause::NodeLost) => (NODE_LOST, STOPPED_BY_FENCING.to_owned()),
+        // Source of the reason: the kubelet.
+        Some(Cause::Shutdown) if record.phase == Phase::Failed => {
+            ("Terminated", STOPPED_BY_SHUTDOWN.to_owned())
+        }
         Some(Cause::Forgotten) => ("ContainerStatusUnknown", FORGOTTEN.to_owned()),
         Some(Cause::Evicted(scarce)) => ("Evicted", scarce.message()),
         _ => ("", String::new()),
@@ -352,6 +359,7 @@ fn conditions(record: &PodRecord, now: WallTime) -> Vec<PodCondition> {
         );
     let why = match cause {
         Some(Cause::NodeLost) => Some(STOPPED_BY_FENCING.to_owned()),
+        Some(Cause::Shutdown) if record.phase == Phase::Failed => Some(STOPPED_BY_SHUTDOWN.to_owned()),
         Some(Cause::Forgotten) => Some(FORGOTTEN.to_owned()),
         Some(Cause::Evicted(scarce)) => Some(scarce.message()),
         _ => stopped_by_node.then(|| "its node was stopped, or lost its lease on the pod".to_owned()),

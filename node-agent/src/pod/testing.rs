@@ -35,6 +35,7 @@ pub(crate) fn node() -> NodeFacts {
         processes_max: Some(1_000),
         settings: KnownSettings::default(),
         holds_fenced: false,
+        is_embedded: false,
     }
 }
 

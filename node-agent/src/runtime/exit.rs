@@ -56,8 +56,8 @@ impl Ended {
             .clone_into(&mut self.message);
     }
 
-    /// Sets the reason of a container that ended while its runtime was stopping all of them.
-    pub(super) fn by_shutdown(&mut self) {
+    /// Sets the reason of a container that ended while its node was stopping all of them.
+    pub(crate) fn by_shutdown(&mut self) {
         if self.exit_code != 0 {
             NODE_SHUTDOWN.clone_into(&mut self.reason);
         }

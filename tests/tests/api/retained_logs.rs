@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bosun_client::{ApiError, Client, LogOptions, Query, Step};
 use bosun_node_agent::runtime::process::ProcessRuntime;
+use bosun_node_agent::{Shutdown, ShutdownMode};
 use bosun_proto::api::tails_client::TailsClient;
 use bosun_proto::api::{FindTailsResponse, KeepTailsRequest, Tail};
 use bosun_proto::core_v1::Pod;
@@ -12,7 +13,6 @@ use bosun_proto::{Key, Kind, Resource as _};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::task::JoinHandle;
-use tokio_util::sync::CancellationToken;
 use tonic::Code;
 
 use crate::cluster::Cluster;
@@ -20,7 +20,7 @@ use crate::server::{TestServer, object, soon};
 
 /// An agent with processes.
 struct Node {
-    shutdown: CancellationToken,
+    shutdown: Shutdown,
     agent: JoinHandle<()>,
     _directory: TempDir,
 }
@@ -28,7 +28,7 @@ struct Node {
 impl Node {
     fn start(cluster: &Cluster) -> Self {
         let directory = tempfile::tempdir().expect("a temporary directory");
-        let shutdown = CancellationToken::new();
+        let shutdown = Shutdown::default();
         let config = bosun_node_agent::Config {
             insecure_plaintext: true,
             shutdown: shutdown.clone(),
@@ -49,7 +49,7 @@ impl Node {
     }
 
     async fn stop(self) {
-        self.shutdown.cancel();
+        self.shutdown.request(ShutdownMode::StopPods);
         soon(self.agent).await.expect("it ends");
     }
 }

@@ -12,6 +12,7 @@ mod progress;
 mod runner;
 mod summary;
 
+use crate::agent_shutdown::ShutdownLimit;
 use crate::command_context::CommandContext;
 use crate::embedded::{Embedded, Settings};
 use crate::failure::AlreadyReported;
@@ -156,7 +157,11 @@ async fn in_directory(
     let address = cluster.address().to_string();
     let client = context.client_of(&[address])?.with_retry_timeout(RETRY_TIMEOUT);
     let result = in_cluster(context, args, manifests, &mut cluster, client, stop).await;
-    result.and(cluster.stop().await)
+    // The pods have had their time, unless the run has failed.
+    let limit = ShutdownLimit {
+        shutdown_timeout: Some(std::time::Duration::from_secs(5)),
+    };
+    result.and(cluster.stop(limit, stop, context.terminal).await)
 }
 
 async fn in_cluster(

@@ -4,9 +4,9 @@ use bosun_proto::core_v1::{Node, Pod};
 use bosun_proto::{Key, Resource};
 
 use super::Admitted;
+use super::node_loss_policy;
 use super::pod_security::{NEEDS_ISOLATION, needs_isolation};
 use crate::kinds::{node, pod};
-use crate::node_loss_policy;
 use crate::refusal::Refusal;
 use crate::stamp::Stamp;
 use crate::state::{Snapshot, Write, bound};

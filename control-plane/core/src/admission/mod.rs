@@ -15,6 +15,7 @@ mod missing_image;
 mod missing_role;
 pub mod node_join;
 mod node_labels;
+pub(crate) mod node_loss_policy;
 pub mod node_pressure;
 mod patch;
 pub mod pod_security;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bosun_proto::core_v1::{Node, NodeCondition};
-use bosun_proto::node_loss::{DATA_DIRECTORY_ANNOTATION, is_fenced, waits_for_its_node};
+use bosun_proto::node_loss::{DATA_DIRECTORY_ANNOTATION, SHUTTING_DOWN, is_fenced, waits_for_its_node};
 use bosun_proto::scalars::Time;
 use bosun_proto::{Object, Resource, SharedTexts};
 
@@ -51,7 +51,7 @@ pub fn join(
 ) -> Result<(Vec<Write>, String), Refusal> {
     let stored = snapshot.find::<Node>("", &reported.metadata().name);
     let mut node = stored.map_or_else(|| new_node(reported, stamp), |stored| stored.as_ref().clone());
-    if let Some(stored) = stored.filter(|stored| has_other_directory(stored, reported)) {
+    if let Some(stored) = stored.filter(|stored| may_have_other_agent(stored, reported)) {
         refuse_while_in_use(snapshot, stored)?;
     }
     if let Some(directory) = data_directory(reported) {
@@ -73,6 +73,7 @@ pub fn join(
     let is_new = |said: &NodeCondition| node::condition(&node, &said.r#type).is_none();
     let said: Vec<NodeCondition> = said.into_iter().filter(is_new).collect();
     node::note_pressure(&mut node, &said, stamp.now);
+    node::conditions::remove(&mut node, SHUTTING_DOWN);
     node::make_ready(&mut node, stamp.now);
     if !node::follows_node_loss_policies(&node) {
         // This agent would never report that the condition is over.
@@ -99,11 +100,11 @@ pub fn join(
     Ok((writes, uid))
 }
 
-/// Whether the node's last agent had another data directory. If this agent has the node's key, its directory is a copy, and the
-/// other agent may still run.
-pub fn has_other_directory(stored: &Node, reported: &Node) -> bool {
+/// Whether the node's last agent had another data directory, and has not signed off. If this agent has the node's key, its directory
+/// is a copy, and the other agent may still run.
+pub fn may_have_other_agent(stored: &Node, reported: &Node) -> bool {
     let directories = data_directory(stored).zip(data_directory(reported));
-    directories.is_some_and(|(stored, reported)| stored != reported)
+    directories.is_some_and(|(stored, reported)| stored != reported) && !node::is_signed_off(stored)
 }
 
 fn data_directory(node: &Node) -> Option<&String> {

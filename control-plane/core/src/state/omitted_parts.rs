@@ -196,9 +196,12 @@ mod tests {
     }
 
     fn encoded(machine: &Machine) -> Vec<u8> {
-        let mut state = Vec::new();
-        encode_snapshot(&machine.snapshot(), &mut state).unwrap();
-        state
+        let mut bytes = Vec::new();
+        let mut state = machine.snapshot();
+        // The one difference that is meant.
+        state.set_entry_format(0);
+        encode_snapshot(&state, &mut bytes).unwrap();
+        bytes
     }
 
     fn new_pod(name: &str, hostname: &str) -> Write {

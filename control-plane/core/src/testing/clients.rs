@@ -148,6 +148,18 @@ impl Fixture {
         self.must(admitted.writes);
     }
 
+    /// Does what `bosun declare-off` does.
+    pub(crate) fn declare_off(&mut self, node: &str) {
+        let stored = self.get::<Node>(node);
+        let mut changed = stored.clone();
+        changed
+            .spec
+            .get_or_insert_default()
+            .taints
+            .push(crate::kinds::node::taints::declared_off());
+        self.must(vec![Write::replace(&stored.into(), changed)]);
+    }
+
     /// Evicts a pod as a client does.
     pub(crate) fn try_evict(&mut self, name: &str) -> Result<(), Refusal> {
         let request = DeleteRequest {

@@ -23,6 +23,8 @@ use crate::state::{Snapshot, Write};
 const USED_BY: &str = "bosun.dev/used-by";
 /// What a user can do if the node with the data may never come back.
 const WITHOUT_DATA: &str = "To go on without the data, delete the claim and create it again.";
+const WITHOUT_NODE: &str = "To go on without the data, make sure that the machine is off, say so with `bosun declare-off`, and then \
+                            delete the claim and create it again.";
 
 /// The claims of a pod, and the volumes that they have or can get.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -248,7 +250,7 @@ impl PodVolumes {
             let name = persistent_volume::only_node(volume)?;
             let (state, advice) = match snapshot.find::<Node>("", name) {
                 None => ("does not exist", WITHOUT_DATA),
-                Some(node) if !node::is_ready(node) => ("is not ready", WITHOUT_DATA),
+                Some(node) if !node::is_ready(node) => ("is not ready", WITHOUT_NODE),
                 Some(node) if node::spec(node).unschedulable => {
                     ("is cordoned", "The pod starts when the node is uncordoned.")
                 }

@@ -236,7 +236,7 @@ impl<R: Backend> Supervisor<R> {
                 runtime.signal(&messages::decode_id(signal.id), how);
             }
             Request::Resume(_) => {
-                tracing::warn!("ignored a request to resume a container: this supervisor pauses none")
+                tracing::warn!("ignored a request to resume a container: this supervisor pauses none");
             }
             // An empty uid would stand for the directory of all pods.
             Request::Finish(pod_uid) | Request::Remove(pod_uid) if pod_uid.is_empty() => {

@@ -8,9 +8,9 @@ use bosun_proto::scalars::Time;
 
 use super::backoff;
 use super::context::JobContext;
+use crate::kinds::job::Indexes;
 use crate::kinds::job::failure_policy::{self, Action};
 use crate::kinds::job::pods::{completion_index, failures_of_index, ignored_failures_of_index};
-use crate::kinds::job::Indexes;
 
 /// How often pods of an index have failed so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

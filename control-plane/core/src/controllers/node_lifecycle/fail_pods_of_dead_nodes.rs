@@ -72,6 +72,7 @@ fn stays(pod: &Pod, node: &Node, lost_for: Duration) -> bool {
     match OnNodeLoss::of(pod) {
         // It may run twice, so its deletion need not wait for the agent.
         OnNodeLoss::KeepOnNode => !pod::is_terminating(pod),
+        OnNodeLoss::Wait if node::is_signed_off(node) && pod::is_terminating(pod) => false,
         OnNodeLoss::Wait => !node::is_declared_off(node),
         OnNodeLoss::Pause | OnNodeLoss::Stop | OnNodeLoss::Keep => {
             lost_for < delay(pod) && !node::is_declared_off(node)

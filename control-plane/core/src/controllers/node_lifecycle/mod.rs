@@ -85,7 +85,7 @@ pub fn is_record_outdated(
         return false;
     };
     match health {
-        NodeHealth::Reachable => !node::is_ready(node),
+        NodeHealth::Reachable => !node::is_ready(node) && !node::is_signed_off(node),
         NodeHealth::Unreachable => node::is_ready(node),
         NodeHealth::Lost => {
             node::is_ready(node)
@@ -137,6 +137,8 @@ pub fn plans(
 fn node_plan(stored: &Arc<Node>, health: NodeHealth, now: Time) -> Plan {
     let mut changed = stored.as_ref().clone();
     match health {
+        // Only a join ends that. These are the last heartbeats of the agent.
+        NodeHealth::Reachable if node::is_signed_off(stored) => {}
         NodeHealth::Reachable => node::make_ready(&mut changed, now),
         NodeHealth::Unreachable | NodeHealth::Lost => node::conditions::set_unreachable(&mut changed, now),
     }

@@ -126,6 +126,9 @@ fn a_pod_says_which_lost_node_it_waits_for_and_goes_on_with_a_new_claim() {
         message.contains(&format!("waits for node {node}, which is not ready")),
         "{message}"
     );
+    assert!(message.contains("bosun declare-off"), "{message}");
+    fixture.declare_off(&node);
+    fixture.set_node_health(&node, NodeHealth::Lost);
     let old = volume_of(&fixture, "data");
     fixture.delete(&Key::new(Kind::PersistentVolumeClaim, "default", "data"), None);
     fixture.settle();

@@ -1,6 +1,7 @@
 //! The conditions of a node that depend on its agent's heartbeats and reports.
 
 use bosun_proto::core_v1::{Node, NodeCondition};
+use bosun_proto::node_loss::{SHUTTING_DOWN, SIGNED_OFF, STOPPING_PODS};
 use bosun_proto::scalars::Time;
 
 use crate::kinds::node;
@@ -46,6 +47,41 @@ pub fn set_pressure(node: &mut Node, said: &[NodeCondition], now: Time) {
     for condition in said.iter().filter(|said| is_pressure(&said.r#type)) {
         let told = (condition.reason.as_str(), condition.message.as_str());
         set(node, &condition.r#type, &condition.status, told, now);
+    }
+}
+
+/// Sets what an agent reports while it shuts down. After its sign-off, the node counts as one that sends no heartbeats.
+pub fn set_shutting_down(node: &mut Node, reason: &str, now: Time) {
+    set(
+        node,
+        SHUTTING_DOWN,
+        "True",
+        (STOPPING_PODS, "the node's agent shuts down"),
+        now,
+    );
+    if reason == SIGNED_OFF {
+        remove(node, SHUTTING_DOWN);
+        // Otherwise the reason would stay if the node had been silent just before.
+        remove(node, "Ready");
+        set(
+            node,
+            "Ready",
+            "Unknown",
+            (
+                SIGNED_OFF,
+                "the node's agent has stopped all pods, and has shut down",
+            ),
+            now,
+        );
+    }
+}
+
+/// Removes a condition.
+pub fn remove(node: &mut Node, condition_type: &str) {
+    if let Some(status) = &mut node.status {
+        status
+            .conditions
+            .retain(|condition| condition.r#type != condition_type);
     }
 }
 

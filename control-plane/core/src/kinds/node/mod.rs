@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use bosun_proto::core_v1::{Node, NodeCondition, NodeSpec, NodeStatus, Taint};
-use bosun_proto::node_loss::{DECLARED_OFF, NODE_LOSS_POLICIES, OUT_OF_SERVICE};
+use bosun_proto::node_loss::{DECLARED_OFF, NODE_LOSS_POLICIES, OUT_OF_SERVICE, SIGNED_OFF};
 use bosun_proto::scalars::Time;
 use bosun_proto::volumes::CLAIMED_VOLUMES;
 use bosun_proto::{POD_ISOLATION, Resource};
@@ -206,6 +206,11 @@ pub fn follows_node_loss_policies(node: &Node) -> bool {
 /// Whether an operator has said that the machine of this node is off, and no agent contradicts that.
 pub fn is_declared_off(node: &Node) -> bool {
     !is_ready(node) && spec(node).taints.iter().any(|taint| taint.key == OUT_OF_SERVICE)
+}
+
+/// Whether the node's last agent has stopped all containers before it ended. A restored state cannot know whether it was the last.
+pub fn is_signed_off(node: &Node) -> bool {
+    condition(node, "Ready").is_some_and(|ready| ready.reason == SIGNED_OFF) && !unknown_pods::is_set(node)
 }
 
 /// Whether the node isolates pods: a container engine enforces their securityContext, and each pod has a network of its own.

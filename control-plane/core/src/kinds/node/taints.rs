@@ -1,6 +1,7 @@
 //! The taints that follow from a node's conditions and spec. Source: Kubernetes' taints by condition.
 
 use bosun_proto::core_v1::{Node, Taint};
+use bosun_proto::node_loss::{DECLARED_OFF, OUT_OF_SERVICE, SHUTTING_DOWN};
 use bosun_proto::scalars::Time;
 
 use crate::kinds::node;
@@ -11,13 +12,14 @@ pub const UNREACHABLE: &str = "node.kubernetes.io/unreachable";
 /// The taint of a cordoned node.
 pub const UNSCHEDULABLE: &str = "node.kubernetes.io/unschedulable";
 /// The conditions that keep new pods away while they are True, and their taints.
-const BY_CONDITION: [(&str, &str); 5] = [
+const BY_CONDITION: [(&str, &str); 6] = [
     ("MemoryPressure", "node.kubernetes.io/memory-pressure"),
     ("DiskPressure", "node.kubernetes.io/disk-pressure"),
     ("PIDPressure", "node.kubernetes.io/pid-pressure"),
     ("NetworkUnavailable", "node.kubernetes.io/network-unavailable"),
     // Running pods may continue: containers do not need their engine.
     ("ContainerRuntimeUnhealthy", NOT_READY),
+    (SHUTTING_DOWN, NOT_READY),
 ];
 
 /// Adds and removes these taints. In other NoExecute taints, only a missing `timeAdded` is filled in.
@@ -42,6 +44,16 @@ pub fn follow_conditions(node: &mut Node, now: Time) {
                 time_added,
             });
         }
+    }
+}
+
+/// The taint by which an operator says that the machine is off, until the node is back.
+pub fn declared_off() -> Taint {
+    Taint {
+        key: OUT_OF_SERVICE.into(),
+        value: DECLARED_OFF.into(),
+        effect: "NoSchedule".into(),
+        time_added: None,
     }
 }
 

@@ -30,9 +30,5 @@ pub fn set(node: &mut Node) {
 
 /// Removes the condition: nothing runs on the node that the state does not know.
 pub fn clear(node: &mut Node) {
-    if let Some(status) = &mut node.status {
-        status
-            .conditions
-            .retain(|condition| condition.r#type != CONDITION);
-    }
+    node::conditions::remove(node, CONDITION);
 }

@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
-use bosun_proto::node_loss::{DECLARED_OFF, OUT_OF_SERVICE};
+use bosun_proto::core_v1::NodeCondition;
+use bosun_proto::node_loss::{DATA_DIRECTORY_ANNOTATION, SHUTTING_DOWN, SIGNED_OFF, STOPPING_PODS};
 use bosun_proto::{Key, Kind, Object};
 
 use super::*;
+use crate::admission::node_join::{LabelRights, join};
 use crate::admission::{self, DeleteRequest, node_pressure};
 use crate::controllers::node_lifecycle;
 use crate::kinds::storage_class;
@@ -110,18 +112,6 @@ fn change_node(fixture: &mut Fixture, change: impl FnOnce(&mut Node)) {
     fixture
         .execute(vec![Write::replace(&stored.into(), changed)])
         .unwrap();
-}
-
-fn declare_off(node: &mut Node) {
-    node.spec
-        .get_or_insert_default()
-        .taints
-        .push(bosun_proto::core_v1::Taint {
-            key: OUT_OF_SERVICE.into(),
-            value: DECLARED_OFF.into(),
-            effect: "NoSchedule".into(),
-            time_added: None,
-        });
 }
 
 fn has_ended(fixture: &Fixture, name: &str) -> bool {
@@ -247,7 +237,7 @@ fn no_deletion_frees_the_place_of_a_wait_pod_before_its_machine_is_declared_off(
         lose(&mut fixture, 1_000_000);
         assert_eq!(fixture.pod_names(), [name.as_str()], "{manifest}");
 
-        change_node(&mut fixture, declare_off);
+        fixture.declare_off("n1");
         lose(&mut fixture, 0);
         fixture.advance(1_000);
         assert!(has_ended(&fixture, &name));
@@ -298,7 +288,7 @@ fn a_restored_state_distrusts_each_node_until_it_reports_or_is_declared_off() {
     change_node(&mut fixture, node::unknown_pods::set);
     lose(&mut fixture, 1_000_000);
     assert!(fixture.snapshot().has_nodes_with_unknown_pods());
-    change_node(&mut fixture, declare_off);
+    fixture.declare_off("n1");
     assert!(node_lifecycle::is_record_outdated(
         &fixture.snapshot(),
         "n1",
@@ -311,10 +301,6 @@ fn a_restored_state_distrusts_each_node_until_it_reports_or_is_declared_off() {
 
 #[test]
 fn an_agent_on_a_copy_of_the_data_directory_joins_only_when_no_fenced_pod_is_left() {
-    use bosun_proto::node_loss::DATA_DIRECTORY_ANNOTATION;
-
-    use crate::admission::node_join::{LabelRights, join};
-
     let (mut fixture, _) = running(&bare(&template(WAITS, &[], "")));
     let join_with = |fixture: &mut Fixture, directory: &str| {
         let (snapshot, mut reported) = (fixture.snapshot(), fixture.get::<Node>("n1"));
@@ -335,7 +321,7 @@ fn an_agent_on_a_copy_of_the_data_directory_joins_only_when_no_fenced_pod_is_lef
             .unwrap_err()
             .contains("bosun declare-off n1")
     );
-    change_node(&mut fixture, declare_off);
+    fixture.declare_off("n1");
     lose(&mut fixture, 0);
     assert_eq!(join_with(&mut fixture, "copy"), Ok(()));
     assert!(
@@ -343,4 +329,43 @@ fn an_agent_on_a_copy_of_the_data_directory_joins_only_when_no_fenced_pod_is_lef
             .unwrap_err()
             .contains("until the node is lost")
     );
+}
+
+#[test]
+fn a_node_that_shuts_down_gets_no_pods_and_its_sign_off_confirms_the_end_of_all() {
+    let (mut fixture, name) = running(&bare(&template(WAITS, &[], "")));
+    let report = |fixture: &mut Fixture, reason: &str| {
+        let said = NodeCondition {
+            r#type: SHUTTING_DOWN.into(),
+            status: "True".into(),
+            reason: reason.into(),
+            ..NodeCondition::default()
+        };
+        let write = node_pressure::report(&fixture.snapshot(), "n1", &[said], fixture.now());
+        fixture.execute(Vec::from_iter(write)).unwrap();
+        node::is_ready(&fixture.get::<Node>("n1"))
+    };
+    assert!(report(&mut fixture, STOPPING_PODS));
+    fixture.apply(&replica_set(&template("", &[], "")));
+    fixture.settle();
+    assert_eq!(fixture.snapshot().pods_on("n1").count(), 1);
+    assert!(!report(&mut fixture, SIGNED_OFF));
+    // The last heartbeats of the agent do not undo that.
+    assert!(!node_lifecycle::is_record_outdated(
+        &fixture.snapshot(),
+        "n1",
+        NodeHealth::Reachable,
+        Duration::ZERO
+    ));
+    fixture.set_node_health("n1", NodeHealth::Reachable);
+    lose(&mut fixture, 1_000);
+    assert!(!has_ended(&fixture, &name), "the next agent restarts it");
+    fixture.delete(&Key::new(Kind::Pod, "default", &name), None);
+    lose(&mut fixture, 1_000);
+    assert!(has_ended(&fixture, &name));
+
+    let (snapshot, reported) = (fixture.snapshot(), fixture.get::<Node>("n1"));
+    let joined = fixture.stamp(|stamp| join(&snapshot, &reported, LabelRights::All, stamp));
+    fixture.execute(joined.unwrap().0).unwrap();
+    assert_eq!(node::spec(&fixture.get::<Node>("n1")).taints, []);
 }

@@ -1,0 +1,184 @@
+//! Starts an agent: connects its main loop with the runtime and with the tasks that talk to servers.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use bosun_host::{DataDirectory, Host};
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::task::JoinSet;
+
+use super::after_restore::AfterRestore;
+use super::claimed_volumes::ClaimedVolumes;
+use super::lease_check::shared_lease;
+use super::stopping::{Stopping, mark_stopped};
+use super::{Agent, Inputs};
+use crate::api_forwarder::ApiForwarder;
+use crate::container_tasks::{ContainerTasks, TaskResult};
+use crate::heartbeat::HeartbeatSender;
+use crate::join_attempts::JoinAttempts;
+use crate::known_servers::KnownServers;
+use crate::leaderless::LeaderQuestions;
+use crate::lease::FencingState;
+use crate::log_requests::LOG_READERS_MAX;
+use crate::log_uploads::LogUploads;
+use crate::meter::meter;
+use crate::node_object::{MachineInfo, facts, node_object};
+use crate::outbox::Outbox;
+use crate::own_address::OwnAddress;
+use crate::paused_pods::PausedPods;
+use crate::pod_network::host_for_pods;
+use crate::report::report;
+use crate::requeue::RequeueTimes;
+use crate::runtime::supervisor::SupervisedRuntime;
+use crate::runtime::{EVENTS_MAX, Runtime};
+use crate::server_clients::ServerClients;
+use crate::server_user::host_for_servers;
+use crate::session::Sessions;
+use crate::session_client::SessionClient;
+use crate::streams::STREAMS_MAX;
+use crate::sync::Pods;
+use crate::volume_files::VolumeWriter;
+use crate::{AgentError, Config, pressure};
+
+/// How many messages of the control plane may wait for the agent.
+const INBOX_MAX: usize = 256;
+/// How many acknowledgements may wait for the agent.
+const ACKNOWLEDGED_MAX: usize = 16;
+
+/// Runs the agent until it is shut down ([`Config::shutdown`]) or fails.
+///
+/// # Errors
+///
+/// A wrong setting, a data directory or runtime that cannot be used, or a control plane that refuses the node.
+#[expect(
+    clippy::too_many_lines,
+    reason = "it only connects the parts, and has no branch"
+)]
+pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(), AgentError> {
+    config.check()?;
+    let directory = DataDirectory::claim(&*host.disk, &config.data_directory).await?;
+    let (host, server_user) = host_for_servers(host, directory.path());
+    let (events_sender, events) = mpsc::channel(EVENTS_MAX);
+    let mut recovery = runtime.recover(events_sender).await?;
+    mark_stopped(&*host.disk, directory.path(), &mut recovery.inventory);
+    let machine = MachineInfo::inspect(&*host.disk, directory.path());
+    let (sessions_sender, sessions) = watch::channel(None);
+    let (inbox_sender, inbox) = mpsc::channel(INBOX_MAX);
+    let (acknowledged_sender, acknowledged) = mpsc::channel(ACKNOWLEDGED_MAX);
+    let (isolates_pods, runtime) = (runtime.isolates_pods().await, Arc::new(runtime));
+    // The tasks are aborted when this function returns.
+    let (mut tasks, clients) = (JoinSet::new(), ServerClients::new(&host));
+    let lease = shared_lease(&mut tasks, &host, &runtime);
+    let servers = KnownServers::new(config.servers.clone(), config.may_leave_machine());
+    let outbox = Arc::new(Outbox::default());
+    let session_client = SessionClient {
+        host: host.clone(),
+        servers: Arc::clone(&servers),
+        server_user,
+        lease: Arc::clone(&lease),
+        node: node_object(&config, &machine, &recovery.version, isolates_pods),
+        address: OwnAddress::new(config.address),
+        boot_id: host.entropy.uuid().to_string(),
+        invitation: config.invitation.clone(),
+        sessions: sessions_sender,
+        inbox: inbox_sender.clone(),
+    };
+    let (container_tasks, task_results) =
+        container_tasks(&host, directory.path(), &servers, &sessions, &runtime).await;
+    let (log_uploads, uploading) = LogUploads::new(&host, directory.path(), &runtime, &sessions);
+    let measured = meter(&mut tasks, host.clone(), Arc::clone(&runtime));
+    let (shortages, watching) = pressure::watch(&host, directory.path(), &runtime, (&outbox, &sessions));
+    let agent = Agent {
+        node: facts(&config, &machine, &recovery, container_tasks.api_port()),
+        host: host.clone(),
+        runtime,
+        container_tasks,
+        log_uploads,
+        volumes: VolumeWriter::new(host.clone(), directory.path()),
+        claimed_volumes: ClaimedVolumes::new(&host, directory.path(), &mut tasks),
+        pods: Pods::recovered(recovery.inventory, host.clock.wall()),
+        freeing_disk_since: None,
+        old_outputs_removed_at: host.clock.wall(),
+        outbox: Arc::clone(&outbox),
+        sessions: sessions.clone(),
+        requeue: RequeueTimes::default(),
+        log_readers: Arc::new(Semaphore::new(LOG_READERS_MAX)),
+        open_streams: Arc::new(Semaphore::new(STREAMS_MAX)),
+        request_tasks: JoinSet::new(),
+        lease: lease.subscribe(),
+        is_lease_needed: lease.needed_flag(),
+        fencing: FencingState::default(),
+        paused_pods: watch::Sender::default(),
+        after_restore: AfterRestore::default(),
+        stopping: Stopping::new(&config.shutdown, directory.path()),
+        session: 0,
+    };
+    let (name, attempts) = (config.node_name, JoinAttempts::at_start(&agent.pods));
+    let questions = LeaderQuestions::new(&host, &servers, &sessions, &clients);
+    let paused = PausedPods::new(&name, agent.paused_pods.subscribe(), inbox_sender);
+    bosun_host::spawn_in(&mut tasks, questions.keep_extending(Arc::clone(&lease), paused));
+    let heartbeats = HeartbeatSender::new(name.clone(), lease, servers, measured);
+    bosun_host::spawn_in(&mut tasks, heartbeats.run(sessions.clone()));
+    bosun_host::spawn_in(&mut tasks, watching);
+    bosun_host::spawn_in(&mut tasks, uploading);
+    bosun_host::spawn_in(&mut tasks, report(name, outbox, sessions, acknowledged_sender));
+    let inputs = Inputs {
+        inbox,
+        events,
+        task_results,
+        acknowledged,
+        shortages,
+    };
+    agent
+        .serve(inputs, session_client.run_as_task(attempts, clients))
+        .await
+}
+
+/// Runs the agent with the runtime of the program `bosun`. The future is boxed, so that the agent is compiled with this
+/// crate and not again with the program.
+///
+/// # Errors
+///
+/// See [`run`].
+pub fn run_supervised(
+    config: Config,
+    host: Host,
+    runtime: SupervisedRuntime,
+) -> BoxFuture<'static, Result<(), AgentError>> {
+    run(config, host, runtime).boxed()
+}
+
+impl<R: Runtime> Agent<R> {
+    /// Runs the main loop and the shutdown, both with sessions. `sessions` ends only if the control plane refuses the node.
+    async fn serve(
+        mut self,
+        mut inputs: Inputs,
+        sessions: impl Future<Output = Option<AgentError>>,
+    ) -> Result<(), AgentError> {
+        let serving = async {
+            self.run(&mut inputs).await;
+            self.shut_down(&mut inputs.events).await;
+        };
+        let refused = tokio::select! {
+            refused = sessions => refused,
+            () = serving => return Ok(()),
+        };
+        self.stop_runtime(&mut inputs.events).await;
+        refused.map_or(Ok(()), Err)
+    }
+}
+
+/// The tasks of containers, which connect on behalf of pods.
+async fn container_tasks<R: Runtime>(
+    host: &Host,
+    directory: &Path,
+    servers: &KnownServers,
+    sessions: &Sessions,
+    runtime: &Arc<R>,
+) -> (ContainerTasks<R>, mpsc::Receiver<TaskResult>) {
+    let host = host_for_pods(host, servers);
+    let api = ApiForwarder::start(host.clone(), directory, servers.subscribe(), sessions.clone()).await;
+    ContainerTasks::new(host, Arc::clone(runtime), api)
+}

@@ -22,7 +22,7 @@ use super::join_program::JoinProgram;
 use super::proc::read_proc;
 
 /// All groups that are created here are below a group of this name.
-const PARENT: &str = "bosun";
+pub(super) const PARENT: &str = "bosun";
 /// The shell that joins the groups, unless [`JoinProgram`] does.
 const SHELL: &str = "/bin/sh";
 /// Joins each group listed before `--`, then executes the command after it.
@@ -71,7 +71,7 @@ struct Hierarchy {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Version {
+pub(super) enum Version {
     One,
     Two,
 }
@@ -224,23 +224,28 @@ impl ControlGroup {
     /// Kills what is left in the groups, including processes that left the process group, and removes them.
     pub(crate) async fn end(self, disk: &dyn Disk) {
         for directory in self.directories {
-            let mut pause = Duration::from_millis(1);
-            for _ in 0..REMOVALS_MAX {
-                let processes = read_proc(disk, &directory.join("cgroup.procs").display().to_string());
-                for pid in processes.unwrap_or_default().lines() {
-                    if let Some(pid) = pid.parse().ok().and_then(Pid::from_raw) {
-                        let killed = kill_process(pid, Signal::KILL);
-                        tracing::trace!(?killed, "killed what was left in a control group");
-                    }
-                }
-                let removed = unlinkat(CWD, &directory, AtFlags::REMOVEDIR);
-                if matches!(removed, Ok(()) | Err(Errno::NOENT)) {
-                    break;
-                }
-                sleep(pause).await;
-                pause *= 2;
+            remove_group(disk, &directory).await;
+        }
+    }
+}
+
+/// Kills what is left in a group, and removes it.
+pub(super) async fn remove_group(disk: &dyn Disk, directory: &Path) {
+    let mut pause = Duration::from_millis(1);
+    for _ in 0..REMOVALS_MAX {
+        let processes = read_proc(disk, &directory.join("cgroup.procs").display().to_string());
+        for pid in processes.unwrap_or_default().lines() {
+            if let Some(pid) = pid.parse().ok().and_then(Pid::from_raw) {
+                let killed = kill_process(pid, Signal::KILL);
+                tracing::trace!(?killed, "killed what was left in a control group");
             }
         }
+        let removed = unlinkat(CWD, directory, AtFlags::REMOVEDIR);
+        if matches!(removed, Ok(()) | Err(Errno::NOENT)) {
+            break;
+        }
+        sleep(pause).await;
+        pause *= 2;
     }
 }
 
@@ -284,7 +289,7 @@ pub(crate) fn memory_group(disk: &dyn Disk, pid: i32) -> Option<ControlGroup> {
 }
 
 /// The path of a process's group, below the mount point, by its `/proc/PID/cgroup`.
-fn group_in<'a>(groups: &'a str, controller: &str, version: Version) -> Option<&'a str> {
+pub(super) fn group_in<'a>(groups: &'a str, controller: &str, version: Version) -> Option<&'a str> {
     let mut fields = groups.lines().map(|line| line.splitn(3, ':').collect::<Vec<_>>());
     let of_controller = |fields: Vec<&'a str>| match (&fields[..], version) {
         ([_, controllers, path], Version::One) if controllers.split(',').any(|it| it == controller) => {
@@ -342,7 +347,7 @@ fn hierarchy(disk: &dyn Disk, mounts: &str, controller: &str, owner: &str) -> Op
 }
 
 /// The mount point of the hierarchy that has the controller: version 1 if one is mounted for it, else version 2.
-fn mount_of(disk: &dyn Disk, mounts: &str, controller: &str) -> Option<(PathBuf, Version)> {
+pub(super) fn mount_of(disk: &dyn Disk, mounts: &str, controller: &str) -> Option<(PathBuf, Version)> {
     let fields = || mounts.lines().map(|line| line.split(' ').collect::<Vec<_>>());
     for mount in fields() {
         if let [_, path, "cgroup", options, ..] = mount[..]
@@ -362,7 +367,7 @@ fn mount_of(disk: &dyn Disk, mounts: &str, controller: &str) -> Option<(PathBuf,
     None
 }
 
-fn write(disk: &dyn Disk, path: &Path, text: &str) -> io::Result<()> {
+pub(super) fn write(disk: &dyn Disk, path: &Path, text: &str) -> io::Result<()> {
     disk.open(path, OpenMode::Write)?.write_at(0, text.as_bytes())
 }
 

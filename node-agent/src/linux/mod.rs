@@ -4,6 +4,7 @@
 pub(crate) mod cgroups;
 pub(crate) mod elf;
 pub(crate) mod escaped_processes;
+pub(crate) mod freezer;
 pub(crate) mod ignored_signals;
 pub(crate) mod init_process;
 pub(crate) mod join_program;
@@ -11,6 +12,7 @@ pub(crate) mod leftovers;
 pub(crate) mod machine;
 pub(crate) mod mirror;
 pub(crate) mod mounts;
+pub(crate) mod namespace_pause;
 pub(crate) mod namespaces;
 pub(crate) mod orphans;
 pub(crate) mod pid_namespace;

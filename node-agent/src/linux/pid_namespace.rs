@@ -20,18 +20,30 @@ use super::watched_process::exit_of;
 const END_MAX: Duration = Duration::from_secs(5);
 
 /// The namespaces of one container, identified by their first process.
-pub(crate) struct PidNamespace(OwnedFd);
+pub(crate) struct PidNamespace {
+    init: OwnedFd,
+    init_pid: Pid,
+}
 
 impl PidNamespace {
     /// Starts the first process in the namespaces that this thread has created. Nothing else may run there yet.
     pub(crate) fn new(first: InitProcess) -> io::Result<Self> {
         let mut first = first.start()?;
-        let watched = pidfd_open(Pid::from_child(&first), PidfdFlags::empty());
+        let init_pid = Pid::from_child(&first);
+        let watched = pidfd_open(init_pid, PidfdFlags::empty());
         if watched.is_err() {
             first.kill()?;
             first.wait()?;
         }
-        Ok(Self(watched?))
+        Ok(Self {
+            init: watched?,
+            init_pid,
+        })
+    }
+
+    /// The PID of the first process, as this process sees it.
+    pub(crate) fn init_pid(&self) -> i32 {
+        self.init_pid.as_raw_nonzero().get()
     }
 
     /// Moves this thread into the mount namespace, and the processes that it starts into both.
@@ -42,25 +54,25 @@ impl PidNamespace {
     pub(crate) fn enter(&self) -> io::Result<()> {
         rustix::thread::unshare(UnshareFlags::FS)?;
         let both = ThreadNameSpaceType::MOUNT | ThreadNameSpaceType::PROCESS_ID;
-        Ok(move_into_thread_name_spaces(self.0.as_fd(), both)?)
+        Ok(move_into_thread_name_spaces(self.init.as_fd(), both)?)
     }
 
     /// Kills every process in it.
     pub(crate) fn kill(&self) {
-        let killed = pidfd_send_signal(&self.0, Signal::KILL);
+        let killed = pidfd_send_signal(&self.init, Signal::KILL);
         tracing::trace!(?killed, "ended what was left of a container");
     }
 
     /// Kills every process in it, and waits until they are gone.
     pub(crate) async fn end(&self) {
         self.kill();
-        let Ok(exit) = self.0.try_clone().and_then(exit_of) else {
+        let Ok(exit) = self.init.try_clone().and_then(exit_of) else {
             // A task needs a second descriptor to wait, so this thread waits.
-            reap(&self.0, WaitIdOptions::empty());
+            reap(&self.init, WaitIdOptions::empty());
             return;
         };
         if timeout(END_MAX, exit.readable()).await.is_ok() {
-            reap(&self.0, WaitIdOptions::NOHANG);
+            reap(&self.init, WaitIdOptions::NOHANG);
             return;
         }
         tracing::error!("processes of a container do not exit");
@@ -73,7 +85,7 @@ impl PidNamespace {
     /// Ends namespaces in which nothing was started.
     pub(crate) fn discard(&self) {
         self.kill();
-        reap(&self.0, WaitIdOptions::empty());
+        reap(&self.init, WaitIdOptions::empty());
     }
 }
 

@@ -41,6 +41,18 @@ pub(crate) fn process_stat(disk: &dyn Disk, pid: i32) -> Option<ProcessStat> {
     parse(&read_into(disk, &format!("/proc/{pid}/stat"), &mut buffer)?)
 }
 
+/// The state of each thread of a process; none if the process does not exist.
+pub(crate) fn thread_states(disk: &dyn Disk, pid: i32) -> Vec<char> {
+    let directory = format!("/proc/{pid}/task");
+    let mut buffer = [0_u8; STAT_BYTES_MAX];
+    let threads = disk.list(Path::new(&directory)).unwrap_or_default();
+    let state = |thread: &String| {
+        let text = read_into(disk, &format!("{directory}/{thread}/stat"), &mut buffer)?;
+        Some(parse(&text)?.state)
+    };
+    threads.iter().filter_map(state).collect()
+}
+
 /// All visible processes.
 pub(crate) fn all_processes(disk: &dyn Disk) -> Vec<ProcessStat> {
     let names = disk.list(Path::new("/proc")).unwrap_or_default();

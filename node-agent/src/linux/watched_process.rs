@@ -6,13 +6,14 @@ use std::os::fd::OwnedFd;
 use std::time::Duration;
 
 use bosun_host::Disk;
-use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
+use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open, pidfd_send_signal};
 use tokio::io::Interest;
 use tokio::io::unix::AsyncFd;
 use tokio::time::timeout;
 
 use super::cgroups::{ControlGroup, memory_group};
-use super::proc::read_proc;
+use super::freezer::Freezer;
+use super::proc::{ProcessStat, all_processes, read_proc};
 
 /// How long a command may keep running after its client has disconnected.
 const HANG_UP_GRACE: Duration = Duration::from_secs(2);
@@ -35,6 +36,37 @@ pub(crate) async fn hang_up(disk: &dyn Disk, pid: i32, cgroup: &str) {
 pub(crate) fn belongs(disk: &dyn Disk, pid: i32, cgroup: &str) -> bool {
     let groups = read_proc(disk, &format!("/proc/{pid}/cgroup"));
     groups.is_some_and(|groups| groups.contains(cgroup))
+}
+
+/// The first process of the container whose control group is named after `cgroup`. Reads all of /proc.
+pub(crate) fn find_first_process(disk: &dyn Disk, cgroup: &str) -> Option<i32> {
+    let processes = processes_of(disk, cgroup);
+    // Commands and orphans may have their parent outside the container too, but they are younger.
+    let is_entered = |process: &&ProcessStat| processes.iter().all(|other| other.pid != process.parent);
+    let entered = processes.iter().filter(is_entered);
+    let first = entered.min_by_key(|process| (process.start_ticks, process.pid));
+    first.map(|process| process.pid)
+}
+
+/// Kills the processes of the container whose control group is named after `cgroup`, even if it is frozen. Reads all of /proc.
+pub(crate) fn kill_container(disk: &dyn Disk, cgroup: &str) {
+    let processes = processes_of(disk, cgroup);
+    let freezer = processes
+        .iter()
+        .find_map(|process| Freezer::of_container(disk, process.pid, cgroup));
+    for pid in processes.iter().filter_map(|process| Pid::from_raw(process.pid)) {
+        let killed = kill_process(pid, Signal::KILL);
+        tracing::trace!(?killed, "killed a process of a container");
+    }
+    if let Some(freezer) = freezer {
+        freezer.kill(disk);
+    }
+}
+
+fn processes_of(disk: &dyn Disk, cgroup: &str) -> Vec<ProcessStat> {
+    let mut processes = all_processes(disk);
+    processes.retain(|process| belongs(disk, process.pid, cgroup));
+    processes
 }
 
 /// A descriptor that becomes readable when its process exits.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::journal::Journal;
-use super::{Inventory, Runtime};
+use super::{ContainerId, Inventory, Runtime};
 
 /// A runtime that a supervisor can run. Agents come and go, the runtime stays.
 pub(crate) trait Backend: Runtime + Clone {
@@ -19,6 +19,12 @@ pub(crate) trait Backend: Runtime + Clone {
     /// [`Runtime::extend_lease`] with a time since boot, which means the same in every process.
     fn extend_lease_since_boot(&self, until: Duration);
 
+    /// [`Runtime::resume`] with a time since boot.
+    fn resume_since_boot(&self, id: &ContainerId, lease_end: Duration);
+
+    /// All recorded containers as they are now.
+    fn containers(&self) -> Inventory;
+
     /// Removes everything that an engine keeps of ended containers. Nobody will read it.
     fn remove_everything(&self) -> impl Future<Output = ()> + Send {
         std::future::ready(())
@@ -28,7 +34,7 @@ pub(crate) trait Backend: Runtime + Clone {
     fn inventory(&self) -> impl Future<Output = Inventory> + Send {
         async {
             self.wait_for_starts().await;
-            self.journal().map(Journal::inventory).unwrap_or_default()
+            self.containers()
         }
     }
 }

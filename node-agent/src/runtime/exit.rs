@@ -14,6 +14,17 @@ pub fn is_of_node(reason: &str) -> bool {
     matches!(reason, LEASE_EXPIRED | NODE_SHUTDOWN)
 }
 
+/// Why the end of the lease kills a container.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Expiry {
+    /// The container is never paused.
+    Lease,
+    /// It could not be paused for certain. The text completes "because".
+    NotPaused(String),
+    /// It has been paused for as long as it may.
+    PauseLimit,
+}
+
 /// How a run ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ended {
@@ -49,11 +60,15 @@ impl Ended {
     }
 
     /// Sets the reason of a container that was killed because the lease expired.
-    pub(super) fn by_lease(&mut self) {
+    pub(super) fn by_lease(&mut self, expiry: &Expiry) {
         LEASE_EXPIRED.clone_into(&mut self.reason);
-        "killed because the node lost its lease: it could not reach the control plane for too long, and the pod may have been \
-         replaced on another node"
-            .clone_into(&mut self.message);
+        let lost = "killed because the node lost its lease: it could not reach the control plane for too long, and the pod may have \
+                    been replaced on another node";
+        self.message = match expiry {
+            Expiry::Lease => lost.to_owned(),
+            Expiry::NotPaused(why) => format!("{lost}; the container could not be paused, because {why}"),
+            Expiry::PauseLimit => format!("{lost}; the container was paused until its pause limit was over"),
+        };
     }
 
     /// Sets the reason of a container that ended while its node was stopping all of them.

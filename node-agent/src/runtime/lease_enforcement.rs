@@ -1,4 +1,4 @@
-//! Enforces the lease on fenced containers: when it expires, all of them are killed, whether or not an agent is
+//! Enforces the lease on fenced containers: when it expires, they are paused or killed, whether or not an agent is
 //! connected. This is what keeps a Job from running twice (docs/fencing.md).
 //!
 //! Times are since the boot of the machine. They include the time for which it was suspended, and mean the same in
@@ -13,6 +13,10 @@ use bosun_host::{Clock, Disk, DiskFile, Host, OpenMode};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
+use super::exit::Expiry;
+use super::fence::{Due, Fence, Pause};
+use super::run_table::RunTable;
+use super::{ContainerId, StopSignal};
 use crate::linux::proc::boot_id;
 
 /// Re-check the clock at least this often. Timers pause while the machine is suspended; the lease does not.
@@ -20,12 +24,24 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A runtime whose fenced containers may run only while its lease is valid.
 pub(super) trait Fenced: Send + Sync + 'static {
+    /// What it knows of a running container.
+    type Container;
+
     /// Its lease.
     fn lease(&self) -> &LeaseDeadline;
 
-    /// Kills every fenced container that runs, and marks each one, so that its exit gets the reason
-    /// [`super::LEASE_EXPIRED`].
-    fn kill_fenced(self: &Arc<Self>);
+    /// Its containers. The methods below are called while this table is locked.
+    fn runs(&self) -> &RunTable<Self::Container>;
+
+    /// Sends a signal. A paused container runs no instruction before it dies of SIGKILL.
+    fn signal(self: &Arc<Self>, container: &Self::Container, signal: StopSignal);
+
+    /// Begins to pause a container, or goes on with that. Returns true once none of its processes runs any more. The error
+    /// completes "it could not be paused, because".
+    fn pause(&self, container: &mut Self::Container) -> Result<bool, String>;
+
+    /// Lets a paused container go on.
+    fn resume(&self, container: &mut Self::Container) -> io::Result<()>;
 }
 
 /// Until when fenced containers may run.
@@ -51,6 +67,12 @@ impl LeaseDeadline {
         until.is_some_and(|until| self.clock.since_boot() < until)
     }
 
+    /// Whether there was a lease, and it is over.
+    fn has_expired(&self) -> bool {
+        let until = *self.until.borrow();
+        until.is_some_and(|until| self.clock.since_boot() >= until)
+    }
+
     /// For containers that outlive the supervisor: continues the lease in the file at `path`, and writes each extension
     /// to it. A restarted supervisor learns from it whether the lease ever lapsed.
     pub(super) fn continue_from(&self, disk: &dyn Disk, path: &Path) -> io::Result<()> {
@@ -65,44 +87,98 @@ impl LeaseDeadline {
     }
 }
 
-/// Kills the fenced containers each time that the lease expires, for as long as the runtime exists.
+/// Pauses and kills fenced containers when that is due, for as long as the runtime exists.
 pub(super) fn enforce<F: Fenced>(fenced: &Arc<F>) {
     let lease = fenced.lease().until.subscribe();
-    bosun_host::spawn(kill_on_expiry(Arc::downgrade(fenced), lease));
+    bosun_host::spawn(keep_checking(Arc::downgrade(fenced), lease));
 }
 
-async fn kill_on_expiry<F: Fenced>(fenced: Weak<F>, mut lease: watch::Receiver<Option<Duration>>) {
+async fn keep_checking<F: Fenced>(fenced: Weak<F>, mut lease: watch::Receiver<Option<Duration>>) {
     loop {
-        let until = *lease.borrow_and_update();
+        lease.mark_unchanged();
         let left = {
             let Some(fenced) = fenced.upgrade() else {
                 return;
             };
-            let left = until.map(|until| until.saturating_sub(fenced.lease().clock.since_boot()));
-            if left == Some(Duration::ZERO) {
-                fenced.kill_fenced();
-            }
-            left
+            let next = check(&fenced);
+            next.map(|next| next.saturating_sub(fenced.lease().clock.since_boot()))
         };
-        let extended = match left {
-            Some(left) if left > Duration::ZERO => tokio::select! {
-                extended = lease.changed() => extended,
+        let changed = match left {
+            Some(left) => tokio::select! {
+                changed = lease.changed() => changed,
                 () = sleep(left.min(CHECK_INTERVAL)) => continue,
             },
-            Some(_) | None => lease.changed().await,
+            None => lease.changed().await,
         };
-        if extended.is_err() {
+        if changed.is_err() {
             return;
         }
     }
 }
 
+/// Does what is due for each container. Returns when to check again.
+fn check<F: Fenced>(fenced: &Arc<F>) -> Option<Duration> {
+    let clock = &*fenced.lease().clock;
+    // One beginning for all pauses, so that their time limit holds however many containers there are.
+    let began = Pause::new(clock.since_boot(), clock.wall());
+    let lease_end = *fenced.lease().until.borrow();
+    // Containers start and go on only before the end of the lease, so a check at that time finds all of them.
+    let mut next = lease_end.filter(|end| *end > began.since_boot);
+    fenced.runs().for_each_fence(|id, fence, container| {
+        let due = fence.due(lease_end, began, clock.since_boot());
+        let check_at = carry_out(fenced, id, fence, container, due);
+        next = next.into_iter().chain(check_at).min();
+    });
+    next
+}
+
+/// `container` is absent while the container is being started. Returns when to check it again.
+fn carry_out<F: Fenced>(
+    fenced: &Arc<F>,
+    id: &ContainerId,
+    fence: &Fence,
+    mut container: Option<&mut F::Container>,
+    due: Due,
+) -> Option<Duration> {
+    let not_paused = |why: &str| Expiry::NotPaused(why.to_owned());
+    let expiry = match (due, container.as_deref_mut()) {
+        (Due::Nothing(check_at), _) => return check_at,
+        (Due::Kill(expiry), _) => expiry,
+        (Due::Pause(..), None) => not_paused("it was still starting, or its supervisor was"),
+        (Due::Pause(..), Some(_)) if fenced.runs().is_stopping() => not_paused("its node was stopping"),
+        (Due::Pause(pause, check_at), Some(container)) => {
+            fence.begin_pause(pause);
+            match fenced.pause(container) {
+                Ok(true) => {
+                    fence.confirm_pause(pause);
+                    tracing::warn!(container = %id, "paused because the lease on fenced pods expired");
+                    return Some(check_at);
+                }
+                Ok(false) => return Some(check_at),
+                Err(why) => not_paused(&why),
+            }
+        }
+    };
+    fence.kill(Some(expiry.clone()));
+    if let Some(container) = container {
+        fenced.signal(container, StopSignal::Kill);
+    }
+    tracing::warn!(container = %id, ?expiry, "killed because the lease on fenced pods expired");
+    None
+}
+
+/// Does what is due at once, and has the task of [`enforce`] go on with it.
+pub(super) fn check_now<F: Fenced>(fenced: &Arc<F>) {
+    check(fenced);
+    fenced.lease().until.send_modify(|_| {});
+}
+
 /// Extends the lease, which never gets shorter. If it expired without being noticed, because this process was stopped,
-/// the fenced containers are killed first: they may have been replaced by now.
+/// the fenced containers are paused or killed all the same: they may have been replaced by now.
 pub(super) fn extend<F: Fenced>(fenced: &Arc<F>, until: Duration) {
     let lease = fenced.lease();
     if !lease.is_valid() {
-        fenced.kill_fenced();
+        check_now(fenced);
     }
     let extended = lease.until.send_if_modified(|lease| {
         let longer = lease.is_none_or(|lease| lease < until);
@@ -116,10 +192,63 @@ pub(super) fn extend<F: Fenced>(fenced: &Arc<F>, until: Duration) {
     }
 }
 
+/// Whether the lease allows the start of a requested container now. A lease that has lapsed since the request does not.
+pub(super) fn may_start(fenced: &impl Fenced, id: &ContainerId) -> bool {
+    let may_start =
+        |fence: &Fence| !fence.is_fenced() || (fenced.lease().is_valid() && fence.expiry().is_none());
+    fenced.runs().with_fence(id, may_start) == Some(true)
+}
+
+/// [`super::Runtime::resume`]
+pub(super) fn resume<F: Fenced>(fenced: &Arc<F>, id: &ContainerId, lease_end: Duration) {
+    // Its pause limit may be over.
+    check_now(fenced);
+    let lease = fenced.lease();
+    fenced.runs().with_running(id, |running| {
+        if running.fence.pause().is_none() || lease.clock.since_boot() >= lease_end || !lease.is_valid() {
+            return;
+        }
+        if let Err(error) = fenced.resume(&mut running.container) {
+            tracing::error!(container = %id, %error, "cannot resume a paused container; killing it");
+            running.fence.kill(Some(Expiry::Lease));
+            fenced.signal(&running.container, StopSignal::Kill);
+            return;
+        }
+        tracing::info!(container = %id, "resumed");
+        if running.fence.resume() {
+            fenced.signal(&running.container, StopSignal::Terminate);
+        }
+    });
+}
+
+/// [`super::Runtime::signal`]
+pub(super) fn signal<F: Fenced>(fenced: &Arc<F>, id: &ContainerId, signal: StopSignal) {
+    // The agent also kills containers when the lease expires. Their reason must not depend on who is first.
+    if fenced.lease().has_expired() {
+        check_now(fenced);
+    }
+    let send = |container: &F::Container| fenced.signal(container, signal);
+    fenced.runs().signal(id, signal, send);
+}
+
+/// Kills the paused containers of a pod.
+pub(super) fn kill_paused<F: Fenced>(fenced: &Arc<F>, pod_uid: &Arc<str>) {
+    fenced.runs().for_each_fence(|id, fence, container| {
+        if let Some(container) = container
+            && id.pod_uid == *pod_uid
+            && fence.is_frozen()
+        {
+            fence.kill(None);
+            fenced.signal(container, StopSignal::Kill);
+        }
+    });
+}
+
 /// A moment on the clock of timers as a time since boot.
 pub(super) fn since_boot(clock: &dyn Clock, moment: Instant) -> Duration {
-    let left = moment.saturating_duration_since(clock.instant());
-    clock.since_boot() + left
+    // Read first, so that a pause of this process between the two readings makes the result earlier.
+    let now = clock.since_boot();
+    now + moment.saturating_duration_since(clock.instant())
 }
 
 /// The end of the lease in a file. It counts only until the machine is restarted.

@@ -17,6 +17,7 @@ mod early_output;
 mod engine;
 mod error;
 mod exit;
+mod fence;
 mod journal;
 mod lease_enforcement;
 mod logs;

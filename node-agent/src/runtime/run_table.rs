@@ -2,6 +2,7 @@
 //! keep a run from being started twice are here, once for all runtimes.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
@@ -9,8 +10,10 @@ use std::time::Duration;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::timeout;
 
+use super::exit::Expiry;
+use super::fence::{Fence, Pause, Phase};
 use super::journal::{Journal, RunRecord};
-use super::{ContainerId, Ended, RuntimeError, RuntimeEvent, StopSignal};
+use super::{ContainerId, Ended, Inventory, RunState, RuntimeError, RuntimeEvent, StopSignal};
 use crate::linux::leftovers::ProcessMark;
 
 /// How long containers may take to exit after SIGTERM when the runtime stops.
@@ -44,8 +47,8 @@ struct Reports {
 
 /// The state of a run.
 enum Run<C> {
-    /// It was requested, and does not run yet.
-    Starting,
+    /// It was requested, and its process is not known yet.
+    Starting(Fence),
     /// It runs, or its exit is not known yet.
     Running(Running<C>),
     /// Its process was reaped. The rest of its output is still being read.
@@ -55,10 +58,18 @@ enum Run<C> {
 /// A container that runs.
 pub(super) struct Running<C> {
     pub(super) container: C,
-    /// It may run only while the lease is valid.
-    pub(super) fenced: bool,
-    /// It was killed because the lease ran out.
-    pub(super) expired: bool,
+    pub(super) fence: Fence,
+}
+
+impl<C> Run<C> {
+    /// Its fence, and its container once that runs.
+    fn parts(&mut self) -> Option<(&mut Fence, Option<&mut C>)> {
+        match self {
+            Self::Starting(fence) => Some((fence, None)),
+            Self::Running(running) => Some((&mut running.fence, Some(&mut running.container))),
+            Self::Ending => None,
+        }
+    }
 }
 
 impl<C> State<C> {
@@ -125,7 +136,7 @@ impl<C> RunTable<C> {
 
     /// Adds a run that was requested. Returns false if it must not be started, because it was started before. If it has
     /// ended since, its exit is reported again.
-    pub(super) fn request(&self, id: &ContainerId) -> bool {
+    pub(super) fn request(&self, id: &ContainerId, fence: Fence) -> bool {
         let mut state = self.state();
         // A run leaves the table only after its exit is recorded. Checked in this order, it is always found.
         if state.runs.contains_key(id) {
@@ -139,18 +150,23 @@ impl<C> RunTable<C> {
             bosun_host::spawn(async move { send(&events, RuntimeEvent::Ended { id, ended }).await });
             return false;
         }
-        state.runs.insert(id.clone(), Run::Starting);
+        state.runs.insert(id.clone(), Run::Starting(fence));
         true
     }
 
-    /// Adds a container that runs.
-    pub(super) fn add_running(&self, id: &ContainerId, container: C, fenced: bool) {
-        let running = Running {
-            container,
-            fenced,
-            expired: false,
+    /// Notes that a requested container runs. Calls `kill` if it was to be killed while it was starting.
+    pub(super) fn add_running(&self, id: &ContainerId, mut container: C, kill: impl FnOnce(&mut C)) {
+        let mut state = self.state();
+        let Some(Run::Starting(fence)) = state.runs.remove(id) else {
+            unreachable!("a container runs only once, and only after its request");
         };
-        self.state().runs.insert(id.clone(), Run::Running(running));
+        if fence.is_killed() {
+            kill(&mut container);
+        }
+        state
+            .runs
+            .insert(id.clone(), Run::Running(Running { container, fence }));
+        drop(state);
         self.changed.notify_waiters();
     }
 
@@ -164,7 +180,7 @@ impl<C> RunTable<C> {
         self.changed.notify_waiters();
         let before = match before {
             Some(Run::Running(running)) => Some(running),
-            Some(Run::Starting | Run::Ending) | None => None,
+            Some(Run::Starting(_) | Run::Ending) | None => None,
         };
         (status, before)
     }
@@ -192,7 +208,7 @@ impl<C> RunTable<C> {
     ) -> Option<T> {
         match self.state().runs.get_mut(id) {
             Some(Run::Running(running)) => Some(look(running)),
-            Some(Run::Starting | Run::Ending) | None => None,
+            Some(Run::Starting(_) | Run::Ending) | None => None,
         }
     }
 
@@ -201,23 +217,92 @@ impl<C> RunTable<C> {
         let state = self.state();
         let running = state.runs.iter().filter_map(|(id, run)| match run {
             Run::Running(running) => Some(look(id, &running.container)),
-            Run::Starting | Run::Ending => None,
+            Run::Starting(_) | Run::Ending => None,
         });
         running.collect()
     }
 
-    /// Kills every fenced container that runs, because the lease has expired.
-    pub(super) fn kill_fenced(&self, kill: impl Fn(&C)) {
+    /// Calls `visit` with the fence of each run, and with its container unless that is still starting.
+    pub(super) fn for_each_fence(&self, mut visit: impl FnMut(&ContainerId, &Fence, Option<&mut C>)) {
         for (id, run) in &mut self.state().runs {
-            if let Run::Running(running) = run
-                && running.fenced
-                && !running.expired
-            {
-                running.expired = true;
-                kill(&running.container);
-                tracing::warn!(container = %id, "killed because the lease on fenced pods expired");
+            if let Some((fence, container)) = run.parts() {
+                visit(id, fence, container);
             }
         }
+    }
+
+    /// Calls `look` with the fence of a container that starts or runs.
+    pub(super) fn with_fence<T>(&self, id: &ContainerId, look: impl FnOnce(&Fence) -> T) -> Option<T> {
+        Some(look(self.state().runs.get_mut(id)?.parts()?.0))
+    }
+
+    /// [`Fence::expiry`]
+    pub(super) fn expiry(&self, id: &ContainerId) -> Option<Expiry> {
+        self.with_fence(id, Fence::expiry)?
+    }
+
+    /// Notes a signal for a container, and calls `send` if the container has to get it now.
+    pub(super) fn signal(&self, id: &ContainerId, signal: StopSignal, send: impl FnOnce(&C)) {
+        if let Some((fence, container)) = self.state().runs.get_mut(id).and_then(Run::parts)
+            && fence.admit(signal)
+            && let Some(container) = container
+        {
+            send(container);
+        }
+    }
+
+    /// Calls `act` as soon as the container is not paused, or has ended. No pause can begin during the call.
+    pub(super) async fn when_not_paused(&self, id: &ContainerId, act: impl FnOnce()) {
+        loop {
+            let mut phase = match self.state().runs.get(id) {
+                Some(Run::Running(running)) if running.fence.is_frozen() => running.fence.subscribe(),
+                Some(_) | None => return act(),
+            };
+            // An error means that the container has ended.
+            drop(phase.changed().await);
+        }
+    }
+
+    /// Reports each pause of a running container, and each end of one. Calls `record` first. The task that reports the start and the
+    /// exit of the container polls this, so that the events are in order.
+    pub(super) async fn report_pauses(&self, id: &ContainerId, record: impl Fn(Option<Pause>)) -> Infallible {
+        if let Some(mut changes) = self.with_fence(id, Fence::subscribe) {
+            if changes.borrow().is_frozen() {
+                changes.mark_changed();
+            }
+            while changes.changed().await.is_ok() {
+                let pause = match *changes.borrow_and_update() {
+                    Phase::Running => None,
+                    Phase::Paused(pause) => Some(pause),
+                    Phase::Pausing(_) | Phase::Killed { .. } => continue,
+                };
+                record(pause);
+                if let Some(RunRecord::Started(mark)) = self.journal().and_then(|journal| journal.record(id))
+                {
+                    let (id, started_at) = (id.clone(), mark.started_at);
+                    let event = match pause.map(Pause::at) {
+                        Some(at) => RuntimeEvent::Paused { id, started_at, at },
+                        None => RuntimeEvent::Started { id, at: started_at },
+                    };
+                    self.tell(event).await;
+                }
+            }
+        }
+        std::future::pending().await
+    }
+
+    /// All recorded containers as they are now.
+    pub(super) fn inventory(&self) -> Inventory {
+        let mut inventory = self.journal().map(Journal::inventory).unwrap_or_default();
+        for (id, state) in &mut inventory.containers {
+            if let RunState::Running { started_at } = *state
+                && let Some(pause) = self.with_fence(id, Fence::pause).flatten()
+            {
+                let at = pause.at();
+                *state = RunState::Paused { started_at, at };
+            }
+        }
+        inventory
     }
 
     /// Whether a run was requested and its exit is not recorded yet.
@@ -233,7 +318,7 @@ impl<C> RunTable<C> {
 
     /// Waits until no run is between being requested and running.
     pub(super) async fn wait_for_starts(&self) {
-        self.wait_until(|runs| !runs.values().any(|run| matches!(run, Run::Starting)))
+        self.wait_until(|runs| !runs.values().any(|run| matches!(run, Run::Starting(_))))
             .await;
     }
 
@@ -283,7 +368,7 @@ impl<C> RunTable<C> {
             (StopSignal::Terminate, STOP_GRACE),
             (StopSignal::Kill, STOP_KILL_MAX),
         ] {
-            let gone = self.signal_until_gone(|container| signal(container, stop_signal));
+            let gone = self.signal_until_gone(stop_signal, &signal);
             if timeout(patience, gone).await.is_ok() {
                 return true;
             }
@@ -293,15 +378,24 @@ impl<C> RunTable<C> {
     }
 
     /// Signals each running container once, including those that are still starting, and waits until every exit is
-    /// recorded.
-    async fn signal_until_gone(&self, signal: impl Fn(&C)) {
+    /// recorded. Paused containers are killed, since they must not run again.
+    async fn signal_until_gone(&self, wanted: StopSignal, send: impl Fn(&C, StopSignal)) {
         let mut signalled = BTreeSet::new();
         self.wait_until(|runs| {
-            for (id, run) in runs {
-                if let Run::Running(running) = run
+            for (id, run) in runs.iter_mut() {
+                let Some((fence, container)) = run.parts() else {
+                    continue;
+                };
+                let signal = if fence.is_frozen() {
+                    StopSignal::Kill
+                } else {
+                    wanted
+                };
+                if fence.admit(signal)
+                    && let Some(container) = container
                     && signalled.insert(id.clone())
                 {
-                    signal(&running.container);
+                    send(container, signal);
                 }
             }
             runs.is_empty()
@@ -310,10 +404,10 @@ impl<C> RunTable<C> {
     }
 
     /// Calls `look` after each change of the runs, until it returns true.
-    async fn wait_until(&self, mut look: impl FnMut(&BTreeMap<ContainerId, Run<C>>) -> bool) {
+    async fn wait_until(&self, mut look: impl FnMut(&mut BTreeMap<ContainerId, Run<C>>) -> bool) {
         loop {
             let changed = self.changed.notified();
-            if look(&self.state().runs) {
+            if look(&mut self.state().runs) {
                 return;
             }
             changed.await;
@@ -363,20 +457,23 @@ mod tests {
     #[tokio::test]
     async fn a_run_is_started_once_and_its_exit_is_told_again() {
         let (table, mut events) = table();
-        assert!(table.request(&id(0)));
-        assert!(!table.request(&id(0)), "it is starting");
-        table.add_running(&id(0), (), false);
-        assert!(!table.request(&id(0)), "it runs");
+        assert!(table.request(&id(0), Fence::new(None)));
+        assert!(!table.request(&id(0), Fence::new(None)), "it is starting");
+        table.add_running(&id(0), (), |()| unreachable!());
+        assert!(!table.request(&id(0), Fence::new(None)), "it runs");
         let ended = Ended::unknown("lost", None, WallTime::UNIX_EPOCH);
         assert!(!table.end(&id(0), Some(&ended)));
-        assert!(!table.request(&id(0)), "it has ended");
+        assert!(!table.request(&id(0), Fence::new(None)), "it has ended");
         assert_eq!(
             events.recv().await,
             Some(RuntimeEvent::Ended { id: id(0), ended })
         );
-        assert!(table.request(&id(1)), "the next run is another one");
+        assert!(
+            table.request(&id(1), Fence::new(None)),
+            "the next run is another one"
+        );
         assert!(!table.end(&id(1), None));
-        assert!(table.request(&id(1)), "it was never started");
+        assert!(table.request(&id(1), Fence::new(None)), "it was never started");
     }
 
     #[tokio::test]
@@ -384,7 +481,7 @@ mod tests {
         let (table, _events) = table();
         let pod: Arc<str> = "pod".into();
         table.begin_preparing(&pod);
-        assert!(table.request(&id(0)) && !table.request_removal(&pod));
+        assert!(table.request(&id(0), Fence::new(None)) && !table.request_removal(&pod));
         assert!(!table.end_preparing(&pod), "a container still runs");
         assert!(table.end(&id(0), None));
         assert!(!table.end(&id(0), None), "removed already");
@@ -392,16 +489,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_expired_lease_kills_each_fenced_container_once() {
+    async fn a_container_that_was_killed_while_it_started_gets_the_signal_when_it_runs() {
         let (table, _events) = table();
-        table.add_running(&id(0), (), true);
-        table.add_running(&id(1), (), false);
-        let killed = std::cell::Cell::new(0);
-        for _ in 0..2 {
-            table.kill_fenced(|()| killed.set(killed.get() + 1));
-        }
-        assert_eq!(killed.get(), 1);
-        assert_eq!(table.with_running(&id(0), |running| running.expired), Some(true));
-        assert_eq!(table.with_running(&id(1), |running| running.expired), Some(false));
+        assert!(table.request(&id(0), Fence::new(None)));
+        table.signal(&id(0), StopSignal::Kill, |()| unreachable!());
+        let mut is_killed = false;
+        table.add_running(&id(0), (), |()| is_killed = true);
+        assert!(is_killed);
     }
 }

@@ -7,10 +7,14 @@
 mod container_tests;
 pub(crate) mod engines;
 mod network_tests;
+mod pause_tests;
 mod registry;
+mod restricted_disk;
 mod security_tests;
+mod stall_tests;
 mod stream_tests;
 mod survival_tests;
+mod ticks;
 
 use std::ffi::OsString;
 use std::panic::AssertUnwindSafe;
@@ -77,18 +81,17 @@ struct Rig {
 impl Rig {
     /// `None` if this machine lacks the runtime. Logs why.
     async fn new(kind: &str) -> Option<Self> {
-        let (kind, image) = match Engines::find(kind).await {
-            Ok(found) => found,
-            Err(obstacle) => {
-                skipped(format!("the runtime {kind} is not tested: {obstacle}"));
-                return None;
-            }
-        };
+        let host = restricted_disk::host_for(kind);
+        let (kind, image) = find_runtime(kind).await?;
+        Some(Self::of(host, kind, image).await)
+    }
+
+    async fn of(host: Host, kind: RuntimeKind, image: &'static str) -> Self {
         let directory = Arc::new(tempfile::tempdir().unwrap());
         let clock = Arc::<LeadingClock>::default();
         let host = Host {
             clock: Arc::clone(&clock) as Arc<dyn Clock>,
-            ..Host::system()
+            ..host
         };
         let supervisor = InProcess::of(host, directory, kind.clone());
         let mut rig = Self {
@@ -101,7 +104,7 @@ impl Rig {
             inventory: Inventory::default(),
         };
         rig.connect().await;
-        Some(rig)
+        rig
     }
 
     /// Starts another agent, which takes over.
@@ -236,6 +239,14 @@ impl Rig {
     }
 }
 
+/// A runtime and the image to use. `None` if this machine lacks the runtime. Logs why.
+async fn find_runtime(kind: &str) -> Option<(RuntimeKind, &'static str)> {
+    let found = Engines::find(kind).await;
+    found
+        .map_err(|obstacle| skipped(format!("the runtime {kind} is not tested: {obstacle}")))
+        .ok()
+}
+
 fn id(pod: &str, run: u32) -> ContainerId {
     ContainerId {
         pod_uid: pod.into(),
@@ -254,10 +265,13 @@ fn logs(pod: &str) -> LogRequest {
 
 /// Runs each check with each runtime.
 macro_rules! behaviour {
-    ($($module:ident::$check:ident),* $(,)?) => {
-        behaviour!(@of process, $($module::$check),*);
-        behaviour!(@of docker, $($module::$check),*);
-        behaviour!(@of containerd, $($module::$check),*);
+    (pausing: [$($pausing:ident),* $(,)?], $($module:ident::$check:ident),* $(,)?) => {
+        behaviour!(@of process, $(pause_tests::$pausing,)* $($module::$check),*);
+        behaviour!(@of docker, $(pause_tests::$pausing,)* $($module::$check),*);
+        behaviour!(@of containerd, $(pause_tests::$pausing,)* $($module::$check),*);
+        // The other ways to pause processes.
+        behaviour!(@of process_with_cgroup_v1, $(pause_tests::$pausing),*);
+        behaviour!(@of process_without_cgroups, $(pause_tests::$pausing),*);
         // It runs in another network and could not reach the registry, which other checks need.
         behaviour!(@of containerd_with_networks, network_tests::containers_of_a_pod_share_a_network);
     };
@@ -285,6 +299,18 @@ macro_rules! behaviour {
 }
 
 behaviour![
+    pausing: [
+        only_a_timely_request_under_a_lease_ends_a_pause,
+        commands_are_paused_with_their_container,
+        a_paused_container_is_killed_without_running_again,
+        a_node_that_stops_kills_paused_containers,
+        the_paused_containers_of_a_finished_pod_are_killed,
+        the_delay_and_the_pause_limit_hold_without_an_agent,
+        paused_containers_after_the_death_of_their_supervisor,
+    ],
+    pause_tests::a_container_whose_lease_expired_without_a_supervisor_is_killed,
+    pause_tests::a_frozen_container_without_a_record_is_killed,
+    pause_tests::a_process_without_a_pid_namespace_is_killed_and_says_why,
     container_tests::exit_codes_are_reported,
     container_tests::a_failed_start_has_a_reason,
     container_tests::output_survives_a_restart_and_can_be_selected,

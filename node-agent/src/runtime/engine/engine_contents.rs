@@ -6,6 +6,7 @@ use std::sync::Arc;
 use tokio::time::Instant;
 
 use super::ContainerFacts;
+use crate::linux::freezer::Freezer;
 use crate::linux::watched_process::WatchedProcess;
 use crate::runtime::ContainerId;
 
@@ -27,6 +28,8 @@ pub(super) struct EngineContainer {
     pub(super) facts: ContainerFacts,
     /// Its first process, if the agent can see it.
     pub(super) watched: Option<Arc<WatchedProcess>>,
+    /// Its control group, while that may be frozen.
+    pub(super) freezer: Option<Freezer>,
 }
 
 impl EngineContents {

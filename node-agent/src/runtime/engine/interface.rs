@@ -3,11 +3,13 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bosun_host::WallTime;
 use serde::{Deserialize, Serialize};
 
 use super::{BindMount, EngineError};
+use crate::runtime::fence::LeaseTerms;
 use crate::runtime::{
     ContainerId, ContainerSpec, Credential, Exec, LogRequest, LogStream, Preparation, StreamRequest,
 };
@@ -36,9 +38,9 @@ pub(in crate::runtime) trait Engine: Sandboxes + Images + Send + Sync + 'static 
         mounts: &[BindMount],
     ) -> impl Future<Output = Result<String, EngineError>> + Send;
 
-    /// Starts a container. Does nothing if it runs or has run.
+    /// Starts a container. Does nothing if it runs.
     ///
-    /// A request whose response was lost is repeated, and no run may start twice.
+    /// A request whose response was lost is repeated, if the container has not run and the lease still allows it.
     fn start(&self, handle: &str) -> impl Future<Output = Result<(), EngineError>> + Send;
 
     /// The state of a container; `None` if the engine does not know it any more.
@@ -191,6 +193,10 @@ pub(in crate::runtime) struct EngineInventory {
 pub(in crate::runtime) struct ContainerFacts {
     /// [`ContainerSpec::fenced`]
     pub(in crate::runtime) fenced: bool,
+    /// [`ContainerSpec::lease_delay`]
+    pub(in crate::runtime) lease_delay: Duration,
+    /// [`ContainerSpec::pause_limit`]
+    pub(in crate::runtime) pause_limit: Duration,
     /// It has a file for its termination message.
     pub(in crate::runtime) message: bool,
     /// [`crate::runtime::TerminationMessage::or_output`]
@@ -211,6 +217,14 @@ impl ContainerFacts {
         stdin && self.stdin_once
     }
 
+    /// `None` for a container that is not fenced.
+    pub(super) fn lease_terms(&self) -> Option<LeaseTerms> {
+        self.fenced.then_some(LeaseTerms {
+            delay: self.lease_delay,
+            pause_limit: self.pause_limit,
+        })
+    }
+
     /// Encodes them as the text of a label.
     pub(in crate::runtime) fn to_label(&self) -> String {
         serde_json::to_string(self).unwrap_or_default()
@@ -225,6 +239,8 @@ impl ContainerFacts {
     pub(in crate::runtime) fn of(spec: &ContainerSpec) -> Self {
         Self {
             fenced: spec.fenced,
+            lease_delay: spec.lease_delay,
+            pause_limit: spec.pause_limit,
             message: spec.termination_message.path.is_some(),
             or_output: spec.termination_message.or_output,
             stop_signal: spec.stop_signal,

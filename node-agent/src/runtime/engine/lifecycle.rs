@@ -9,12 +9,14 @@ use tokio::time::{sleep, timeout};
 
 use super::bind_mounts::bind_mounts;
 use super::call::retry_until_answered;
+use super::start::{guarded, start_or_remove, track};
 use super::{ContainerFacts, Detail, Engine, EngineContainer, InspectedState, Shared};
 use crate::linux::cgroups::limit_processes;
 use crate::linux::leftovers::ProcessMark;
 use crate::linux::watched_process::WatchedProcess;
 use crate::runtime::exit::{KILLED, StartError};
-use crate::runtime::lease_enforcement::Fenced;
+use crate::runtime::fence::Fence;
+use crate::runtime::lease_enforcement::may_start;
 use crate::runtime::{ContainerId, ContainerSpec, Ended, RuntimeEvent, StopSignal, termination_message};
 
 /// The pause between the exit of a container's first process and the first request for its exit code.
@@ -88,8 +90,7 @@ async fn start<E: Engine>(
 ) -> Result<StartedContainer, StartError> {
     let id = &spec.id;
     let _turn = shared.start_slots.acquire().await;
-    let may_run = || !spec.fenced || shared.lease.is_valid();
-    if !may_run() {
+    if !may_start(&**shared, id) {
         return Err(StartError::no_lease());
     }
     let mounts = bind_mounts(&shared.volumes, &shared.parts(), &*shared.host.disk, spec);
@@ -98,23 +99,12 @@ async fn start<E: Engine>(
     let handle = retry_until_answered(|| engine.create(owner, spec, &mounts)).await;
     let handle = handle.map_err(StartError::new)?;
     shared.contents().handles.insert(id.clone(), handle.clone());
-    // Creating it may have taken long.
-    let started = if may_run() {
-        retry_until_answered(|| engine.start(&handle))
-            .await
-            .map_err(StartError::new)
-    } else {
-        Err(StartError::no_lease())
-    };
-    if let Err(error) = started {
-        shared.contents().handles.remove(id);
-        if let Err(error) = retry_until_answered(|| engine.remove(&handle, id)).await {
-            tracing::warn!(container = %id, error, "cannot remove a container that failed to start");
-        }
-        return Err(error);
-    }
     let facts = ContainerFacts::of(spec);
-    let since = track(shared, id, &handle, facts.clone()).await;
+    let starting = async {
+        start_or_remove(shared, id, &handle).await?;
+        Ok(track(shared, id, &handle, facts.clone()).await)
+    };
+    let since = guarded(shared, id, &handle, starting).await?;
     if let Some(count) = spec.limits.processes {
         limit(shared, id, count);
     }
@@ -152,56 +142,40 @@ pub(super) fn mark(started_at: WallTime) -> ProcessMark {
     }
 }
 
-/// Records a started container, so that it can be signalled. Returns its start time if it runs.
-pub(super) async fn track<E: Engine>(
-    shared: &Arc<Shared<E>>,
-    id: &ContainerId,
-    handle: &str,
-    facts: ContainerFacts,
-) -> Option<WallTime> {
-    let state = retry_until_answered(|| shared.engine.inspect(handle, Detail::Process)).await;
-    let (watched, since, stop_signal) = match state {
-        Ok(Some(InspectedState::Running {
-            pid,
-            since,
-            stop_signal,
-        })) => (
-            WatchedProcess::open(&*shared.host.disk, pid, handle),
-            Some(since),
-            stop_signal,
-        ),
-        Ok(Some(InspectedState::Ended { started_at, .. })) => (None, started_at, None),
-        Ok(Some(InspectedState::Created) | None) | Err(_) => (None, None, None),
+/// Waits for the exit of a recorded container, and reports its pauses meanwhile.
+async fn monitor<E: Engine>(shared: &Arc<Shared<E>>, id: &ContainerId, started: &StartedContainer) -> Ended {
+    let ended = tokio::select! {
+        ended = wait_for_exit(shared, id, started) => ended,
+        never = shared.report_pauses(id, &started.handle) => match never {},
     };
-    let fenced = facts.fenced;
-    let container = EngineContainer {
-        handle: handle.to_owned(),
-        facts: ContainerFacts {
-            stop_signal: facts.stop_signal.or(stop_signal),
-            ..facts
-        },
-        watched: watched.map(Arc::new),
-    };
-    shared.runs.add_running(id, container, fenced);
-    if !shared.lease.is_valid() {
-        // The lease expired during the request to the engine.
-        shared.kill_fenced();
+    if shared.runs.with_fence(id, Fence::is_frozen) == Some(true) {
+        shared.forget_pause(&started.handle);
     }
-    since
+    ended
 }
 
-/// Waits for the exit of a recorded container.
-async fn monitor<E: Engine>(shared: &Arc<Shared<E>>, id: &ContainerId, started: &StartedContainer) -> Ended {
+async fn wait_for_exit<E: Engine>(
+    shared: &Arc<Shared<E>>,
+    id: &ContainerId,
+    started: &StartedContainer,
+) -> Ended {
     let watched = shared.watched(id);
     let is_watched = watched.is_some();
     let mut ran_out_of_memory = None;
     if let Some(watched) = watched {
-        if let Err(error) = watched.exited().await {
-            tracing::warn!(container = %id, %error, "cannot watch the process of a container, so its exit is noticed late");
-        }
+        let exited = watched.exited().await;
         ran_out_of_memory = watched.ran_out_of_memory(&*shared.host.disk);
+        match exited {
+            // No pause begins after this. One that has begun would keep the other processes from ending.
+            Ok(()) => shared
+                .runs
+                .signal(id, StopSignal::Kill, |container| shared.kill_frozen(container)),
+            Err(error) => {
+                tracing::warn!(container = %id, %error, "cannot watch the process of a container, so its exit is noticed late")
+            }
+        }
     }
-    let expired = || shared.runs.with_running(id, |running| running.expired) == Some(true);
+    let expired = || shared.runs.expiry(id).is_some();
     let mut ended = match exit_state(shared, started, is_watched, expired).await {
         Some(InspectedState::Ended {
             exit_code,
@@ -230,8 +204,8 @@ async fn monitor<E: Engine>(shared: &Arc<Shared<E>>, id: &ContainerId, started: 
             gone(shared.host.clock.wall())
         }
     };
-    if expired() {
-        ended.by_lease();
+    if let Some(expiry) = shared.runs.expiry(id) {
+        ended.by_lease(&expiry);
         return ended;
     }
     let message = shared
@@ -327,14 +301,24 @@ impl<E: Engine> Shared<E> {
         termination_message::read(&*self.host.disk, file, output).await
     }
 
+    /// Kills all processes of a container, if it may be frozen.
+    fn kill_frozen(&self, container: &EngineContainer) {
+        if let Some(freezer) = &container.freezer {
+            freezer.kill(&*self.host.disk);
+        }
+    }
+
     /// Signals a container, directly if possible, else through its engine.
-    pub(super) fn signal(self: &Arc<Self>, container: &EngineContainer, signal: StopSignal) {
+    pub(super) fn send_signal(self: &Arc<Self>, container: &EngineContainer, signal: StopSignal) {
+        if signal == StopSignal::Kill {
+            self.kill_frozen(container);
+        }
         let number = match signal {
             StopSignal::Terminate => container.facts.stop_signal.unwrap_or(Signal::TERM.as_raw()),
             StopSignal::Kill => Signal::KILL.as_raw(),
         };
         let sent = container.watched.as_ref().map(|watched| watched.signal(number));
-        // A paused container gets the signal only through its engine.
+        // A container that another program has paused gets the signal only through its engine.
         let watched = match (sent, signal) {
             (Some(Ok(())), StopSignal::Terminate) => return,
             (Some(Ok(())), StopSignal::Kill) => container.watched.clone(),

@@ -14,8 +14,10 @@ mod image_pulls;
 mod interface;
 mod lifecycle;
 mod outside_changes;
+mod pause;
 mod recovery;
 mod removal;
+mod start;
 mod text;
 
 use std::path::{Path, PathBuf};
@@ -35,14 +37,15 @@ pub(super) use self::interface::{
 };
 pub(super) use self::text::{command_text, variable_text};
 use super::backend::Backend;
+use super::fence::{Fence, IS_PAUSED, LeaseTerms};
 use super::journal::Journal;
-use super::lease_enforcement::{self, Fenced, LeaseDeadline};
+use super::lease_enforcement::{self, LeaseDeadline};
 use super::replay::replay_if_silent;
 use super::run_table::RunTable;
 use super::volumes::Volumes;
 use super::{
-    Cleanup, ContainerId, ContainerSpec, Exec, LogRequest, LogStream, Preparation, PrepareError, Prepared,
-    Recovery, Runtime, RuntimeError, RuntimeEvent, StopSignal, StreamRequest, Usage,
+    Cleanup, ContainerId, ContainerSpec, Exec, Inventory, LogRequest, LogStream, Preparation, PrepareError,
+    Prepared, Recovery, Runtime, RuntimeError, RuntimeEvent, StopSignal, StreamRequest, Usage,
 };
 use crate::linux::usage::measure;
 
@@ -128,6 +131,14 @@ impl<E: Engine> Backend for EngineRuntime<E> {
         lease_enforcement::extend(&self.shared, until);
     }
 
+    fn resume_since_boot(&self, id: &ContainerId, lease_end: Duration) {
+        lease_enforcement::resume(&self.shared, id, lease_end);
+    }
+
+    fn containers(&self) -> Inventory {
+        self.shared.runs.inventory()
+    }
+
     async fn remove_everything(&self) {
         self.shared.remove_all().await;
     }
@@ -167,16 +178,13 @@ impl<E: Engine> Runtime for EngineRuntime<E> {
 
     fn start(&self, spec: ContainerSpec) {
         let shared = Arc::clone(&self.shared);
-        if shared.runs.request(&spec.id) {
+        if shared.runs.request(&spec.id, Fence::new(LeaseTerms::of(&spec))) {
             bosun_host::spawn(lifecycle::run(shared, spec));
         }
     }
 
     fn signal(&self, id: &ContainerId, signal: StopSignal) {
-        let shared = &self.shared;
-        shared
-            .runs
-            .with_running(id, |running| shared.signal(&running.container, signal));
+        lease_enforcement::signal(&self.shared, id, signal);
     }
 
     fn extend_lease(&self, until: Instant) {
@@ -186,10 +194,19 @@ impl<E: Engine> Runtime for EngineRuntime<E> {
         );
     }
 
+    fn resume(&self, id: &ContainerId, lease_end: Instant) {
+        self.resume_since_boot(
+            id,
+            lease_enforcement::since_boot(&*self.shared.host.clock, lease_end),
+        );
+    }
+
     fn clean_up(&self, what: Cleanup) {
         let shared = &self.shared;
         match what {
             Cleanup::AllButOutput(pod_uid) => {
+                // The engine would thaw them when it stops the sandbox.
+                lease_enforcement::kill_paused(shared, &pod_uid);
                 if let Some(journal) = shared.runs.journal() {
                     journal.finished(&pod_uid);
                 }
@@ -212,7 +229,7 @@ impl<E: Engine> Runtime for EngineRuntime<E> {
         let shared = &self.shared;
         if shared
             .runs
-            .stop_all(|container, signal| shared.signal(container, signal))
+            .stop_all(|container, signal| shared.send_signal(container, signal))
             .await
         {
             shared.stop_all_sandboxes().await;
@@ -237,6 +254,10 @@ impl<E: Engine> Runtime for EngineRuntime<E> {
         let shared = &self.shared;
         let (handle, facts) = shared.running(request.id())?;
         let StreamRequest::Attach { id, stdin } = request else {
+            // A command that the engine starts after this joins the container's control group, and is frozen with it.
+            if shared.runs.with_fence(request.id(), Fence::is_frozen) == Some(true) {
+                return Err(IS_PAUSED.to_owned());
+            }
             return shared.engine.connect(&handle, &facts, request).await;
         };
         if stdin && !facts.stdin {
@@ -263,17 +284,6 @@ impl<E: Engine> Runtime for EngineRuntime<E> {
     async fn problem(&self) -> Option<String> {
         let answered = self.shared.engine.version().await;
         answered.err().map(EngineError::into_message)
-    }
-}
-
-impl<E: Engine> Fenced for Shared<E> {
-    fn lease(&self) -> &LeaseDeadline {
-        &self.lease
-    }
-
-    fn kill_fenced(self: &Arc<Self>) {
-        self.runs
-            .kill_fenced(|container| self.signal(container, StopSignal::Kill));
     }
 }
 

@@ -11,7 +11,7 @@ use tokio::time::sleep;
 
 use super::{Engine, EngineInventory, Shared};
 use crate::runtime::journal::RunRecord;
-use crate::runtime::{ContainerId, StopSignal};
+use crate::runtime::{ContainerId, StopSignal, lease_enforcement};
 
 /// How often to check. Only people stop sandboxes.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
@@ -39,11 +39,11 @@ pub(super) async fn watch<E: Engine>(shared: Weak<Shared<E>>) {
         for pod_uid in running.difference(&listing.ready_sandboxes) {
             tracing::warn!(pod = %pod_uid, "another program stopped the sandbox of a pod; killing the pod's containers");
             shared.contents().ready_sandboxes.remove(pod_uid);
-            shared.runs.map_running(|id, container| {
+            for id in shared.runs.map_running(|id, _| id.clone()) {
                 if id.pod_uid == *pod_uid {
-                    shared.signal(container, StopSignal::Kill);
+                    lease_enforcement::signal(&shared, &id, StopSignal::Kill);
                 }
-            });
+            }
         }
     }
 }

@@ -5,16 +5,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::join_all;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
 use super::call::EngineError;
 use super::removal::STOPPING;
+use super::start::{guarded, track};
 use super::{
     ContainerFacts, Detail, Engine, EngineInventory, InspectedState, Shared, lifecycle, outside_changes,
     removal,
 };
 use crate::runtime::directory_identity::directory_identity;
+use crate::runtime::fence::Fence;
 use crate::runtime::journal::{Journal, RunRecord};
 use crate::runtime::{ContainerId, Recovery, RunState, RuntimeError, RuntimeEvent, lease_enforcement};
 
@@ -56,7 +59,7 @@ pub(super) async fn recover<E: Engine>(
         version,
         has_images: true,
         mounts_volumes: true,
-        inventory: shared.runs.journal().map(Journal::inventory).unwrap_or_default(),
+        inventory: shared.runs.inventory(),
     })
 }
 
@@ -86,14 +89,18 @@ async fn compare<E: Engine>(shared: &Arc<Shared<E>>, listing: EngineInventory) {
         contents.sandboxes = listing.sandboxes;
     }
     let mut known = Vec::new();
+    let mut recovering = Vec::new();
     for (id, facts, handle) in listing.containers {
         shared.contents().handles.insert(id.clone(), handle.clone());
         known.push(id.clone());
         let is_over = matches!(journal.record(&id), Some(RunRecord::Ended(_)));
         if !is_over && !journal.is_finished(&id.pod_uid) {
-            recover_container(shared, journal, id, facts, handle).await;
+            recovering.push(recover_container(shared, journal, id, facts, handle));
         }
     }
+    // All at the same time, so that one slow answer does not keep the lease from the other containers.
+    join_all(recovering).await;
+    shared.forget_pauses_of_removed();
     for (id, state) in journal.inventory().containers {
         if matches!(state, RunState::Running { .. }) && !known.contains(&id) {
             let ended = lifecycle::gone(shared.host.clock.wall());
@@ -122,17 +129,44 @@ async fn recover_container<E: Engine>(
     facts: ContainerFacts,
     handle: String,
 ) {
-    if let Ok(Some(InspectedState::Created)) = shared.engine.inspect(&handle, Detail::State).await {
-        // The agent requests it again.
-        shared.contents().handles.remove(&id);
-        let removed = shared.engine.remove(&handle, &id).await;
-        tracing::info!(container = %id, ?removed, "removed a container that was never started; it will be created again");
+    let fence = Fence::new(facts.lease_terms());
+    if let Some(pause) = shared.recorded_pause(&handle) {
+        fence.confirm_pause(pause);
+    }
+    if !shared.runs.request(&id, fence) {
         return;
     }
-    let since = lifecycle::track(shared, &id, &handle, facts.clone()).await;
+    // A container that was not paused when the lease expired is killed here.
+    lease_enforcement::check_now(shared);
+    let removing = remove_if_never_started(shared, journal, &id, &handle);
+    if guarded(shared, &id, &handle, removing).await {
+        // The agent requests it again.
+        shared.end_run(&id, None);
+        return;
+    }
+    let since = guarded(shared, &id, &handle, track(shared, &id, &handle, facts.clone())).await;
+    shared.check_recovered_pause(&id);
     if journal.record(&id).is_none() {
         let since = since.unwrap_or_else(|| shared.host.clock.wall());
         journal.started(&id, lifecycle::mark(since));
     }
     bosun_host::spawn(lifecycle::resume(Arc::clone(shared), id, handle, facts));
+}
+
+/// Returns whether the container was never started.
+async fn remove_if_never_started<E: Engine>(
+    shared: &Shared<E>,
+    journal: &Journal,
+    id: &ContainerId,
+    handle: &str,
+) -> bool {
+    if journal.record(id).is_some()
+        || shared.engine.inspect(handle, Detail::State).await != Ok(Some(InspectedState::Created))
+    {
+        return false;
+    }
+    shared.contents().handles.remove(id);
+    let removed = shared.engine.remove(handle, id).await;
+    tracing::info!(container = %id, ?removed, "removed a container that was never started; it will be created again");
+    true
 }

@@ -6,7 +6,6 @@ use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bosun_host::Disk;
 use rustix::process::{Pid, Signal, WaitStatus};
 use tokio::io::unix::AsyncFd;
 use tokio::sync::{mpsc, oneshot};
@@ -21,6 +20,7 @@ use crate::linux::leftovers::{SessionMark, groups_of_session};
 use crate::linux::proc::all_processes;
 use crate::linux::process_tree::{kill_and_reap, reap, signal_tree};
 use crate::linux::watched_process::exit_of;
+use crate::runtime::fence::{Fence, IS_PAUSED};
 use crate::runtime::streams::{INPUT_CHUNKS_MAX, OUTPUT_CHUNKS_MAX};
 use crate::runtime::{ContainerId, ContainerSpec, Exec, ExecInput, ExecOutput, ExecRequest};
 
@@ -36,6 +36,7 @@ const NOT_RUNNING: &str = "the container does not run";
 pub(super) async fn run(shared: &Arc<Shared>, request: ExecRequest) -> Result<Exec, String> {
     let stopping = || "the node is stopping its containers".to_owned();
     let id = request.id.clone();
+    refuse_if_paused(shared, &id)?;
     let starts = shared
         .runs
         .with_running(&id, |running| Arc::clone(&running.container.exec_starts));
@@ -58,6 +59,13 @@ pub(super) async fn run(shared: &Arc<Shared>, request: ExecRequest) -> Result<Ex
     let (input, pieces) = mpsc::channel(INPUT_CHUNKS_MAX);
     bosun_host::spawn(forward(Arc::clone(shared), id, launched, pieces, sender));
     Ok(Exec { input, output })
+}
+
+fn refuse_if_paused(shared: &Shared, id: &ContainerId) -> Result<(), String> {
+    match shared.runs.with_fence(id, Fence::is_frozen) {
+        Some(true) => Err(IS_PAUSED.to_owned()),
+        Some(false) | None => Ok(()),
+    }
 }
 
 /// Starts the process on a launcher thread, unless the runtime is stopping or the client has disconnected.
@@ -83,6 +91,8 @@ fn begin(shared: &Shared, recovered: &Recovered, request: ExecRequest) -> Result
     if command.is_empty() {
         return Err("there is no command".to_owned());
     }
+    // A pause that begins after this is not confirmed before the command has started and is paused too.
+    refuse_if_paused(shared, &id)?;
     let found = shared.runs.with_running(&id, |running| {
         let container = &running.container;
         let spec = ContainerSpec {
@@ -106,7 +116,10 @@ fn begin(shared: &Shared, recovered: &Recovered, request: ExecRequest) -> Result
     // Ending the container kills its process group while it holds this lock, and then the sessions that it knows.
     // So a command that joins here ends with it.
     let joined = shared.runs.with_running(&id, |running| {
-        let is_same = running.container.pid == leader_pid && !running.expired;
+        let is_same = running.container.pid == leader_pid && !running.fence.is_killed();
+        if is_same {
+            running.container.add_command(&*shared.host.disk, launched.mark);
+        }
         if is_same && tty {
             running.container.sessions.push(launched.session());
         }
@@ -122,13 +135,30 @@ fn begin(shared: &Shared, recovered: &Recovered, request: ExecRequest) -> Result
 
 /// Sends SIGHUP to a command whose client has disconnected, and kills it if it does not exit. A child that ignores
 /// the signal, as after nohup, keeps running and belongs to the container.
-async fn hang_up(disk: &dyn Disk, pid: Pid, exit: &AsyncFd<OwnedFd>) -> Option<WaitStatus> {
-    // A stopped process handles the signal only after SIGCONT.
-    signal_tree(disk, pid, &[Signal::HUP, Signal::CONT]);
-    match timeout(HANG_UP_GRACE, exit.readable()).await {
-        Ok(Ok(_)) => reap(pid),
-        Ok(Err(_)) | Err(_) => kill_and_reap(disk, pid),
+///
+/// The signals wait for the end of a pause, which they could end. `streams` stay open until then, since the kernel sends SIGCONT
+/// when a terminal is closed.
+async fn hang_up(
+    shared: &Shared,
+    id: &ContainerId,
+    pid: Pid,
+    exit: &AsyncFd<OwnedFd>,
+    streams: [Source; 2],
+) -> Option<WaitStatus> {
+    let disk = &*shared.host.disk;
+    let hang_up = || {
+        drop(streams);
+        // A stopped process handles the signal only after SIGCONT.
+        signal_tree(disk, pid, &[Signal::HUP, Signal::CONT]);
+    };
+    shared.runs.when_not_paused(id, hang_up).await;
+    if !matches!(timeout(HANG_UP_GRACE, exit.readable()).await, Ok(Ok(_))) {
+        let kill = || signal_tree(disk, pid, &[Signal::KILL]);
+        shared.runs.when_not_paused(id, kill).await;
+        // If it is frozen before it dies, reaping it would block this thread.
+        drop(exit.readable().await);
     }
+    reap(pid)
 }
 
 /// Forwards the input and output of a command, and its exit code. Ends the command if its client disconnects. What
@@ -153,23 +183,20 @@ async fn forward(
         },
         ..
     } = launched;
-    let ended = match exit_of(pidfd) {
-        Ok(exit) => {
-            let end = async {
-                let stdout = Source::new(Some(stdout))?;
-                let stderr = Source::new(stderr)?;
-                tokio::select! {
-                    end = forward_output(&exit, stdout, stderr, &sender) => end,
-                    never = feed(stdin, input) => match never {},
-                }
+    let ended = match (exit_of(pidfd), Source::new(Some(stdout)), Source::new(stderr)) {
+        (Ok(exit), Ok(mut stdout), Ok(mut stderr)) => {
+            let end = tokio::select! {
+                end = forward_output(&exit, &mut stdout, &mut stderr, &sender) => end,
+                never = feed(stdin, input) => match never {},
             };
-            match end.await {
+            match end {
                 Ok(OutputEnd::Complete) => reap(pid),
-                // Its terminal, if it has one, is closed by now.
-                Ok(OutputEnd::ClientGone) | Err(_) => hang_up(disk, pid, &exit).await,
+                Ok(OutputEnd::ClientGone) | Err(_) => {
+                    hang_up(&shared, &id, pid, &exit, [stdout, stderr]).await
+                }
             }
         }
-        Err(_) => kill_and_reap(disk, pid),
+        _ => kill_and_reap(disk, pid),
     };
     shared.forget_session(&id, session);
     let code = ended.map(|status| {
@@ -196,8 +223,8 @@ enum OutputEnd {
 /// behind may keep the output open for any time, and write to it.
 async fn forward_output(
     exit: &AsyncFd<OwnedFd>,
-    mut stdout: Source,
-    mut stderr: Source,
+    stdout: &mut Source,
+    stderr: &mut Source,
     sender: &mpsc::Sender<Result<ExecOutput, String>>,
 ) -> std::io::Result<OutputEnd> {
     let mut runs = true;
@@ -260,8 +287,8 @@ mod tests {
         let begun = tokio::time::Instant::now();
         // Often, because it depends on what is noticed first.
         for _ in 0..50 {
-            let [stdout, stderr] = [ended(), ended()].map(|end| Source::new(Some(end)).unwrap());
-            let end = forward_output(&exit_of(ended()).unwrap(), stdout, stderr, &sender).await;
+            let [mut stdout, mut stderr] = [ended(), ended()].map(|end| Source::new(Some(end)).unwrap());
+            let end = forward_output(&exit_of(ended()).unwrap(), &mut stdout, &mut stderr, &sender).await;
             assert!(matches!(end, Ok(OutputEnd::Complete)));
         }
         assert_eq!(begun.elapsed(), Duration::ZERO);

@@ -10,10 +10,12 @@ use super::launch::Launched;
 use super::{ProcessContainer, Recovered, Shared, monitor};
 use crate::linux::cgroups::ControlGroup;
 use crate::runtime::exit::StartError;
-use crate::runtime::lease_enforcement::Fenced;
+use crate::runtime::lease_enforcement;
 use crate::runtime::logs::writer::LogWriter;
 use crate::runtime::streams::INPUT_CHUNKS_MAX;
-use crate::runtime::{ContainerId, ContainerSpec, Ended, ExecInput, RuntimeEvent, TerminationMessage};
+use crate::runtime::{
+    ContainerId, ContainerSpec, Ended, ExecInput, RuntimeEvent, StopSignal, TerminationMessage,
+};
 
 /// A container that runs.
 pub(super) struct StartedContainer {
@@ -57,7 +59,10 @@ async fn start_and_monitor(shared: &Arc<Shared>, spec: ContainerSpec) -> Option<
             let at = begun.launched.mark.started_at;
             let event = RuntimeEvent::Started { id: id.clone(), at };
             shared.runs.tell(event).await;
-            Some(monitor::monitor(shared, &id, begun).await)
+            tokio::select! {
+                ended = monitor::monitor(shared, &id, begun) => Some(ended),
+                never = shared.runs.report_pauses(&id, |_| {}) => match never {},
+            }
         }
         Err(error) => Some(error.into_ended(shared.host.clock.wall())),
     }
@@ -75,7 +80,7 @@ fn start(
     recovered: &Recovered,
     spec: &ContainerSpec,
 ) -> Result<StartedContainer, StartError> {
-    if spec.fenced && !shared.lease.is_valid() {
+    if !lease_enforcement::may_start(&**shared, &spec.id) {
         return Err(StartError::no_lease());
     }
     let disk = &*shared.host.disk;
@@ -110,12 +115,12 @@ fn start(
         clients: clients.clone(),
         exec_starts: Arc::new(Semaphore::new(EXEC_STARTS_MAX)),
         input: input_sender,
+        commands: Vec::new(),
+        pause: None,
+        freezer: None,
     };
-    shared.runs.add_running(&spec.id, container, spec.fenced);
-    if spec.fenced && !shared.lease.is_valid() {
-        // The lease expired while the process was being started.
-        shared.kill_fenced();
-    }
+    let kill = |container: &mut ProcessContainer| container.signal(disk, StopSignal::Kill);
+    shared.runs.add_running(&spec.id, container, kill);
     Ok(StartedContainer {
         launched,
         output,
@@ -128,6 +133,6 @@ fn start(
 
 /// The name of a container's control groups. Agents on the same machine may have containers with the same ID, and the
 /// end of one must not end the other.
-fn cgroup_name(id: &ContainerId, owner: &str) -> String {
+pub(super) fn cgroup_name(id: &ContainerId, owner: &str) -> String {
     format!("{}.{}.{}.{owner}", id.pod_uid, id.container, id.run)
 }

@@ -13,6 +13,7 @@ mod launch;
 mod launchers;
 mod lifecycle;
 mod monitor;
+mod pause;
 mod recovery;
 mod removal;
 mod standard_streams;
@@ -34,7 +35,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use bosun_host::Host;
+use bosun_host::{Disk, Host};
 use rustix::process::{Pid, Signal, getpid, kill_process, kill_process_group};
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::Instant;
@@ -44,18 +45,21 @@ use self::isolation::Isolation;
 use self::launchers::Launchers;
 use super::backend::Backend;
 use super::directory_identity::directory_identity;
+use super::fence::{Fence, LeaseTerms};
 use super::journal::Journal;
-use super::lease_enforcement::{self, Fenced, LeaseDeadline};
+use super::lease_enforcement::{self, LeaseDeadline};
 use super::logs::writer::LogProgress;
 use super::logs::{self, Follow, run_path};
 use super::run_table::RunTable;
 use super::volumes::Volumes;
 use super::{
-    Cleanup, ContainerId, ContainerSpec, Exec, ExecInput, LogRequest, LogStream, Recovery, Runtime,
-    RuntimeError, RuntimeEvent, StopSignal, StreamRequest, Usage,
+    Cleanup, ContainerId, ContainerSpec, Exec, ExecInput, Inventory, LogRequest, LogStream, Recovery,
+    Runtime, RuntimeError, RuntimeEvent, StopSignal, StreamRequest, Usage,
 };
 use crate::linux::cgroups::{Cgroups, ControlGroup};
-use crate::linux::leftovers::SessionMark;
+use crate::linux::freezer::Freezer;
+use crate::linux::leftovers::{ProcessMark, SessionMark};
+use crate::linux::namespace_pause::NamespacePause;
 use crate::linux::orphans::{self, AwaitedChildren};
 use crate::linux::pid_namespace::PidNamespace;
 use crate::linux::proc::{boot_id, process_stat};
@@ -107,12 +111,21 @@ struct ProcessContainer {
     exec_starts: Arc<Semaphore>,
     /// Its standard input, while clients may still attach to it.
     input: Option<mpsc::Sender<ExecInput>>,
+    /// The commands that were started in it, if it may be paused. Some may have ended.
+    commands: Vec<ProcessMark>,
+    /// Its pause, from the beginning until it is resumed.
+    pause: Option<NamespacePause>,
+    /// The control group of its latest pause, which is removed at its end.
+    freezer: Option<Freezer>,
 }
 
 impl ProcessContainer {
     /// SIGKILL goes to all its processes. The signal that asks it to stop goes only to the first one, which may need
     /// the others to shut down cleanly. The PID cannot be reused while this is in the table.
-    fn signal(&self, signal: StopSignal) {
+    fn signal(&self, disk: &dyn Disk, signal: StopSignal) {
+        if signal == StopSignal::Kill && self.kill_if_paused(disk) {
+            return;
+        }
         let sent = match signal {
             StopSignal::Kill => kill_process_group(self.pid, Signal::KILL),
             StopSignal::Terminate => {
@@ -126,6 +139,14 @@ impl ProcessContainer {
         {
             pid_namespace.kill();
         }
+    }
+
+    /// Returns false if it is not paused.
+    fn kill_if_paused(&self, disk: &dyn Disk) -> bool {
+        let paused = self.pause.as_ref().zip(self.pid_namespace.as_ref());
+        paused
+            .inspect(|(pause, namespace)| pause.kill(disk, namespace))
+            .is_some()
     }
 }
 
@@ -179,6 +200,14 @@ impl Backend for ProcessRuntime {
     fn extend_lease_since_boot(&self, until: Duration) {
         lease_enforcement::extend(&self.shared, until);
     }
+
+    fn resume_since_boot(&self, id: &ContainerId, lease_end: Duration) {
+        lease_enforcement::resume(&self.shared, id, lease_end);
+    }
+
+    fn containers(&self) -> Inventory {
+        self.shared.runs.inventory()
+    }
 }
 
 impl Runtime for ProcessRuntime {
@@ -196,11 +225,13 @@ impl Runtime for ProcessRuntime {
             source,
         })?;
         let (journal, previous_writer) = Journal::read(host, &shared.journal_path, &boot_id(&*host.disk))?;
+        let owner = directory_identity(host, directory)?;
+        // First, because frozen processes may not die of the signals below.
+        Freezer::remove_leftover(&*host.disk, &owner).await;
         let inventory = recovery::recover(host, &journal, previous_writer, &shared.logs_root).await;
         journal.begin(shared.session())?;
         let launchers = Launchers::new(host)
             .map_err(|error| RuntimeError::Unfit(format!("cannot start a thread: {error}")))?;
-        let owner = directory_identity(host, directory)?;
         let cgroups = Cgroups::find(&*host.disk, &owner);
         cgroups.remove_leftover(&*host.disk, &owner).await;
         shared.runs.report_to(journal, events)?;
@@ -230,7 +261,7 @@ impl Runtime for ProcessRuntime {
             escaped_processes::MARK.to_owned(),
             shared.mark_of(&spec.id).into(),
         ));
-        if shared.runs.request(&spec.id) {
+        if shared.runs.request(&spec.id, Fence::new(LeaseTerms::of(&spec))) {
             bosun_host::spawn(lifecycle::run(shared, spec));
         }
     }
@@ -243,15 +274,21 @@ impl Runtime for ProcessRuntime {
     }
 
     fn signal(&self, id: &ContainerId, signal: StopSignal) {
-        self.shared
-            .runs
-            .with_running(id, |running| running.container.signal(signal));
+        lease_enforcement::signal(&self.shared, id, signal);
+    }
+
+    fn resume(&self, id: &ContainerId, lease_end: Instant) {
+        self.resume_since_boot(
+            id,
+            lease_enforcement::since_boot(&*self.shared.host.clock, lease_end),
+        );
     }
 
     fn clean_up(&self, what: Cleanup) {
         let shared = &self.shared;
         match what {
             Cleanup::AllButOutput(pod_uid) => {
+                lease_enforcement::kill_paused(shared, &pod_uid);
                 if let Some(journal) = shared.runs.journal() {
                     journal.finished(&pod_uid);
                 }
@@ -296,7 +333,8 @@ impl Runtime for ProcessRuntime {
 
     async fn stop_all(&self) {
         let shared = &self.shared;
-        if shared.runs.stop_all(ProcessContainer::signal).await {
+        let send = |container: &ProcessContainer, signal| container.signal(&*shared.host.disk, signal);
+        if shared.runs.stop_all(send).await {
             shared.volumes.unmount_all(&*shared.host.disk);
         }
     }
@@ -326,16 +364,5 @@ impl Shared {
             .iter()
             .filter_map(|name| logs::run_of(name, container))
             .max()
-    }
-}
-
-impl Fenced for Shared {
-    fn lease(&self) -> &LeaseDeadline {
-        &self.lease
-    }
-
-    fn kill_fenced(self: &Arc<Self>) {
-        self.runs
-            .kill_fenced(|container| container.signal(StopSignal::Kill));
     }
 }

@@ -7,6 +7,7 @@ use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bosun_host::Disk;
 use bytes::Bytes;
 use futures::FutureExt;
 use rustix::io::Errno;
@@ -17,12 +18,14 @@ use tokio::net::unix::pipe;
 use tokio::task::consume_budget;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::Shared;
 use super::attach::AttachedClients;
 use super::launch::Launched;
 use super::lifecycle::StartedContainer;
 use super::standard_streams::{Streams, feed, receiver};
+use super::{ProcessContainer, Shared};
+use crate::linux::cgroups::ControlGroup;
 use crate::linux::escaped_processes::kill_marked;
+use crate::linux::freezer::Freezer;
 use crate::linux::leftovers::kill_leftovers;
 use crate::linux::pid_namespace::PidNamespace;
 use crate::linux::proc::{ProcessStat, all_processes};
@@ -30,7 +33,8 @@ use crate::linux::watched_process::exit_of;
 use crate::runtime::logs::filter::Stream;
 use crate::runtime::logs::writer::LogWriter;
 use crate::runtime::logs::{self, run_path};
-use crate::runtime::{ContainerId, Ended, ExecOutput, TerminationMessage, termination_message};
+use crate::runtime::run_table::Running;
+use crate::runtime::{ContainerId, Ended, ExecOutput, StopSignal, TerminationMessage, termination_message};
 
 /// How long to read output after the exit, if a process outside the group keeps the pipe open.
 pub(super) const DRAIN_MAX: Duration = Duration::from_millis(200);
@@ -219,7 +223,8 @@ pub(super) async fn monitor(shared: &Arc<Shared>, id: &ContainerId, started: Sta
     if let Err(error) = &pipes {
         tracing::error!(container = %id, %error, "cannot watch a process; killing it");
     }
-    let (status, expired) = end_all(shared, id, pid, pid_namespace).await;
+    let (status, running) = end_all(shared, id, pid, pid_namespace).await;
+    let (expiry, freezer) = running.map_or((None, None), |it| (it.fence.expiry(), it.container.freezer));
     let finished_at = shared.host.clock.wall();
     if let Ok(mut pipes) = pipes
         && !pipes.drain(shared, &mut output, &clients).await
@@ -229,12 +234,7 @@ pub(super) async fn monitor(shared: &Arc<Shared>, id: &ContainerId, started: Sta
     let closed = output.close(shared.host.clock.wall());
     let mut ended = ended(status, mark.started_at, finished_at);
     ended.silent = closed.silent;
-    if let Some(group) = group {
-        if ended.exit_code != 0 && group.ran_out_of_memory(&*shared.host.disk) == Some(true) {
-            "OOMKilled".clone_into(&mut ended.reason);
-        }
-        group.end(&*shared.host.disk).await;
-    }
+    end_groups(&*shared.host.disk, group, freezer, &mut ended).await;
     clients.end(ended.exit_code);
     let message = shared
         .termination_message(id, &termination_message, ended.exit_code != 0)
@@ -244,12 +244,30 @@ pub(super) async fn monitor(shared: &Arc<Shared>, id: &ContainerId, started: Sta
     } else {
         message
     };
-    if expired && ended.signal == Signal::KILL.as_raw() {
-        ended.by_lease();
+    if let Some(expiry) = expiry.filter(|_| ended.signal == Signal::KILL.as_raw()) {
+        ended.by_lease(&expiry);
     } else if shared.runs.is_stopping() {
         ended.by_shutdown();
     }
     ended
+}
+
+/// Notes in `ended` if memory ran out, and removes the control groups of a container.
+async fn end_groups(
+    disk: &dyn Disk,
+    limits: Option<ControlGroup>,
+    freezer: Option<Freezer>,
+    ended: &mut Ended,
+) {
+    if let Some(group) = limits {
+        if ended.exit_code != 0 && group.ran_out_of_memory(disk) == Some(true) {
+            "OOMKilled".clone_into(&mut ended.reason);
+        }
+        group.end(disk).await;
+    }
+    if let Some(freezer) = freezer {
+        freezer.remove(disk).await;
+    }
 }
 
 impl Shared {
@@ -276,7 +294,11 @@ async fn end_all(
     id: &ContainerId,
     pid: Pid,
     pid_namespace: Option<Arc<PidNamespace>>,
-) -> (Option<WaitStatus>, bool) {
+) -> (Option<WaitStatus>, Option<Running<ProcessContainer>>) {
+    // A pause may have begun while the leader exited. No pause begins, and none ends, after this.
+    shared.runs.signal(id, StopSignal::Kill, |container| {
+        container.kill_if_paused(&*shared.host.disk);
+    });
     let (status, before) = shared.runs.reap(id, || {
         // An error means that the group is gone already.
         let leftover = kill_process_group(pid, Signal::KILL);
@@ -289,10 +311,9 @@ async fn end_all(
             }
         }
     });
-    let was_expired = before.as_ref().is_some_and(|before| before.expired);
     if let Some(pid_namespace) = pid_namespace {
         pid_namespace.end().await;
-        return (status, was_expired);
+        return (status, before);
     }
     let deadline = Instant::now() + GROUP_END_MAX;
     let mut pause = Duration::from_micros(500);
@@ -305,10 +326,10 @@ async fn end_all(
         pause = (pause * 2).min(Duration::from_millis(50));
     }
     kill_marked(&*shared.host.disk, &shared.mark_of(id)).await;
-    if let Some(before) = before {
+    if let Some(before) = &before {
         kill_leftovers(&*shared.host.disk, &BTreeMap::new(), &before.container.sessions).await;
     }
-    (status, was_expired)
+    (status, before)
 }
 
 /// Whether every process of a group has exited, reaped or not.

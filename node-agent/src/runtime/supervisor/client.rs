@@ -10,7 +10,7 @@ use bosun_host::Host;
 use bosun_proto::supervisor::from_agent::Request;
 use bosun_proto::supervisor::hello::Purpose;
 use bosun_proto::supervisor::{
-    AttachQuery, FreeImages, HealthQuery, Retain, SignalContainer, StopAll, UsageQuery,
+    AttachQuery, FreeImages, HealthQuery, ResumeContainer, Retain, SignalContainer, StopAll, UsageQuery,
 };
 use tokio::sync::{mpsc, watch};
 use tokio::task::AbortHandle;
@@ -18,14 +18,14 @@ use tokio::time::{Instant, timeout};
 
 use super::connect::{self, StartSupervisor};
 use super::message_stream::MessageStream;
-use super::{ABILITIES, OTHER_BYTES, health, logs, messages, prepare, session, streams, usage};
+use super::{ABILITIES, OTHER_BYTES, PAUSES, health, logs, messages, prepare, session, streams, usage};
 use crate::linux::orphans;
 use crate::runtime::containerd::{check_name_servers, has_pod_networks};
 use crate::runtime::run_table::{STOP_GRACE, STOP_KILL_MAX};
 use crate::runtime::{
     Cleanup, ContainerId, ContainerSpec, Ended, Exec, LogRequest, LogStream, Preparation, PrepareError,
-    Prepared, Recovery, RunState, Runtime, RuntimeError, RuntimeEvent, RuntimeKind, StopSignal,
-    StreamRequest, Usage, lease_enforcement,
+    Prepared, Recovery, Runtime, RuntimeError, RuntimeEvent, RuntimeKind, StopSignal, StreamRequest, Usage,
+    lease_enforcement,
 };
 
 /// How much longer than the containers the supervisor may take to confirm that all have stopped.
@@ -98,7 +98,8 @@ impl SupervisedRuntime {
         start: StartSupervisor,
         lifetime: Lifetime,
     ) -> Self {
-        // Unbounded, but at most one start and two signals wait for each container, and one removal for each pod.
+        // Unbounded, but at most one start and two signals wait for each container, and one removal for each pod. A
+        // request to resume is repeated once a second.
         let (requests, queue) = mpsc::unbounded_channel();
         Self {
             shared: Arc::new(Shared {
@@ -182,7 +183,7 @@ impl Runtime for SupervisedRuntime {
             inventory: connection.inventory.clone(),
         };
         for (id, state) in &recovery.inventory.containers {
-            if let RunState::Running { .. } = state {
+            if state.is_alive() {
                 shared
                     .requested()
                     .insert(id.clone(), RequestedContainer::default());
@@ -223,6 +224,17 @@ impl Runtime for SupervisedRuntime {
     fn extend_lease(&self, until: Instant) {
         let until = lease_enforcement::since_boot(&*self.shared.host.clock, until);
         self.shared.lease.send_replace(Some(until));
+    }
+
+    fn resume(&self, id: &ContainerId, lease_end: Instant) {
+        if self.shared.abilities.load(Ordering::Relaxed) < PAUSES {
+            return;
+        }
+        let lease_end = lease_enforcement::since_boot(&*self.shared.host.clock, lease_end);
+        self.send(Request::Resume(ResumeContainer {
+            id: Some(messages::encode_id(id)),
+            lease_until: u64::try_from(lease_end.as_nanos()).unwrap_or(u64::MAX),
+        }));
     }
 
     fn clean_up(&self, what: Cleanup) {

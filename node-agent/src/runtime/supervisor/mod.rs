@@ -43,11 +43,13 @@ pub use self::process::{enter_user_namespace, own_program, supervise};
 const PROTOCOL: u32 = 1;
 /// Counts the additions to the protocol that an older side would ignore. A supervisor outlives an upgrade of its agent,
 /// so the agent must not send it what it does not know.
-const ABILITIES: u32 = 8;
+const ABILITIES: u32 = 9;
 /// Agents refuse supervisors with fewer abilities. Those do not report the health of their engine, among other things.
 const ABILITIES_MIN: u32 = 5;
 /// From these abilities on, arguments and environment variables may contain bytes that are not valid UTF-8.
 const OTHER_BYTES: u32 = 6;
+/// From these abilities on, containers are paused and resumed. Older supervisors kill them at the end of the lease.
+const PAUSES: u32 = 9;
 
 /// Where the supervisor of a data directory listens.
 fn socket_path(directory: &Path) -> PathBuf {

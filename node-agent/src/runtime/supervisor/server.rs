@@ -235,8 +235,9 @@ impl<R: Backend> Supervisor<R> {
                 };
                 runtime.signal(&messages::decode_id(signal.id), how);
             }
-            Request::Resume(_) => {
-                tracing::warn!("ignored a request to resume a container: this supervisor pauses none");
+            Request::Resume(resume) => {
+                let lease_end = Duration::from_nanos(resume.lease_until);
+                runtime.resume_since_boot(&messages::decode_id(resume.id), lease_end);
             }
             // An empty uid would stand for the directory of all pods.
             Request::Finish(pod_uid) | Request::Remove(pod_uid) if pod_uid.is_empty() => {

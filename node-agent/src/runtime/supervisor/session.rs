@@ -118,7 +118,7 @@ async fn catch_up(
             }
             (None, None) => RunState::Ended(lost(&shared.host)),
         };
-        if let (RunState::Running { .. }, Some(signal)) = (&state, signal) {
+        if let Some(signal) = signal.filter(|_| state.is_alive()) {
             let kill = signal == StopSignal::Kill;
             let id = Some(messages::encode_id(&id));
             put(
@@ -278,13 +278,13 @@ fn obstacle(start: &StartContainer, abilities: u32) -> Option<&'static str> {
 
 /// Reports the state of a container to the agent.
 async fn report(shared: &Shared, events: &mpsc::Sender<RuntimeEvent>, id: ContainerId, state: RunState) {
+    if state.is_alive()
+        && let Some(container) = shared.requested().get_mut(&id)
+    {
+        container.spec = None;
+    }
     let event = match state {
-        RunState::Running { started_at: at } => {
-            if let Some(container) = shared.requested().get_mut(&id) {
-                container.spec = None;
-            }
-            RuntimeEvent::Started { id, at }
-        }
+        RunState::Running { started_at: at } => RuntimeEvent::Started { id, at },
         RunState::Paused { started_at, at } => RuntimeEvent::Paused { id, started_at, at },
         RunState::Ended(ended) => {
             shared.requested().remove(&id);

@@ -189,7 +189,7 @@ mod tests {
             requested_cpu_milli: 6,
             fenced: true,
             lease_delay: Duration::from_secs(4),
-            pause_limit: Duration::from_secs(61),
+            pause_limit: Duration::from_mins(1),
             mounts: vec![
                 Mount {
                     path: "/a".to_owned(),

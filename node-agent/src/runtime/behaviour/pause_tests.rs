@@ -66,7 +66,7 @@ impl Rig {
         self.started().await;
     }
 
-    /// The state of the first container in the inventory of the latest agent.
+    /// The state of a container in the inventory of the latest agent.
     fn found(&self, spec: &ContainerSpec) -> &RunState {
         let mut all = self.inventory.containers.iter();
         &all.find(|(id, _)| *id == spec.id).unwrap().1

@@ -67,7 +67,7 @@ impl Ticks {
     }
 }
 
-/// Waits for half as long as a request to an engine may take, so that no timeout of such a request helps.
+/// Gives up before a request to an engine times out, so that no such timeout helps.
 async fn until(what: &str, is_true: impl Fn() -> bool) {
     let waiting = async {
         while !is_true() {

@@ -55,8 +55,8 @@ pub(in crate::runtime) trait Engine: Sandboxes + Images + Send + Sync + 'static 
 
     /// Signals the first process of a container.
     ///
-    /// Signals normally go through the kernel. This is for when that fails: the process cannot be watched, or the
-    /// container is paused.
+    /// Signals normally go through the kernel. This is for when that fails: the process cannot be watched, or
+    /// another program has paused the container.
     fn signal(&self, handle: &str, signal: i32) -> impl Future<Output = Result<(), EngineError>> + Send;
 
     /// Removes a container and its output. Succeeds if it is gone already.

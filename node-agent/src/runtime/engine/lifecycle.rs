@@ -171,7 +171,7 @@ async fn wait_for_exit<E: Engine>(
                 .runs
                 .signal(id, StopSignal::Kill, |container| shared.kill_frozen(container)),
             Err(error) => {
-                tracing::warn!(container = %id, %error, "cannot watch the process of a container, so its exit is noticed late")
+                tracing::warn!(container = %id, %error, "cannot watch the process of a container, so its exit is noticed late");
             }
         }
     }

@@ -1,5 +1,6 @@
-//! How gRPC messages are encoded: as tonic does it by default, but with small buffers.
+//! How gRPC messages are encoded: as tonic does it by default, but with small buffers, and with a limit on the values of requests.
 
+use std::any::TypeId;
 use std::marker::PhantomData;
 
 use bytes::Buf;
@@ -7,6 +8,8 @@ use prost::Message;
 use tonic::Status;
 use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder};
 use tonic_prost::ProstEncoder;
+
+use crate::{api, node, request_size};
 
 /// How large the two buffers of a call are at first. They grow with its messages. tonic would take 8 KiB for each, as long as the call
 /// lasts, and servers have an open call or two for each node and each watch. With less than 1 KiB, the library `bytes` would begin
@@ -47,13 +50,18 @@ where
 /// would add another copy of them to the program.
 pub(crate) struct BytesDecoder<U>(PhantomData<U>);
 
-impl<U: Message + Default> Decoder for BytesDecoder<U> {
+impl<U: Message + Default + 'static> Decoder for BytesDecoder<U> {
     type Item = U;
     type Error = Status;
 
     fn decode(&mut self, buffer: &mut DecodeBuf<'_>) -> Result<Option<U>, Status> {
         // This shares the memory of the buffer.
-        let decoded = U::decode(buffer.copy_to_bytes(buffer.remaining()));
+        let message = buffer.copy_to_bytes(buffer.remaining());
+        if let Some(values_max) = values_max(TypeId::of::<U>()) {
+            request_size::check_protobuf(&message, values_max)
+                .map_err(|error| Status::invalid_argument(format!("the request cannot be read: {error}")))?;
+        }
+        let decoded = U::decode(message);
         // Source: gRPC's list of status codes, "error parsing request proto".
         decoded
             .map(Some)
@@ -63,6 +71,23 @@ impl<U: Message + Default> Decoder for BytesDecoder<U> {
     fn buffer_settings(&self) -> BufferSettings {
         buffers()
     }
+}
+
+/// The limit for the requests that carry objects, or options with a list. Responses and the messages between servers have none.
+fn values_max(message: TypeId) -> Option<usize> {
+    // A report has the status of hundreds of pods.
+    if message == TypeId::of::<node::ReportRequest>() {
+        return Some(4 * request_size::VALUES_MAX);
+    }
+    let limited = [
+        TypeId::of::<api::CreateRequest>(),
+        TypeId::of::<api::UpdateRequest>(),
+        TypeId::of::<api::DeleteRequest>(),
+        TypeId::of::<api::DeleteCollectionRequest>(),
+        TypeId::of::<api::EvictRequest>(),
+        TypeId::of::<node::JoinRequest>(),
+    ];
+    limited.contains(&message).then_some(request_size::VALUES_MAX)
 }
 
 fn buffers() -> BufferSettings {

@@ -13,6 +13,7 @@ pub mod kind;
 mod kinds;
 pub mod node_loss;
 pub mod object;
+pub mod request_size;
 pub mod retained_logs;
 pub mod scalars;
 pub mod schema;

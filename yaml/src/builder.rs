@@ -10,7 +10,21 @@ use std::collections::{BTreeMap, BTreeSet};
 /// How deep mappings and lists may be nested. The deepest Kubernetes field lies at about 20.
 const DEPTH_MAX: usize = 64;
 /// How many values one file may hold after aliases are expanded.
-const VALUES_MAX: usize = 1_000_000;
+pub(crate) const VALUES_MAX: usize = 1_000_000;
+/// How many bytes of text the anchors and aliases of one file may copy. More than ten of the largest objects.
+const COPIED_BYTES_MAX: usize = 16 << 20;
+
+/// A mapping in a list counts as this many values: decoded, it may be a container, which takes 1 KB however little it says.
+const ELEMENT_VALUES: usize = 4;
+
+/// How much a value holds.
+#[derive(Clone, Copy, Default)]
+struct Size {
+    /// With field names.
+    values: usize,
+    /// Of text.
+    bytes: usize,
+}
 
 /// A mapping or list that has begun and not ended.
 struct OpenNode {
@@ -33,12 +47,22 @@ enum OpenNodeKind {
 #[derive(Default)]
 pub(crate) struct Builder {
     open: Vec<OpenNode>,
-    anchors: BTreeMap<usize, (YamlNode, usize)>,
+    anchors: BTreeMap<usize, (YamlNode, Size)>,
     document: Option<YamlNode>,
     values: usize,
+    values_max: usize,
+    copied_bytes: usize,
 }
 
 impl Builder {
+    /// For a file that may hold this many values.
+    pub(crate) fn new(values_max: usize) -> Self {
+        Self {
+            values_max,
+            ..Self::default()
+        }
+    }
+
     /// Takes in the next event.
     pub(crate) fn event(&mut self, event: Event<'_>, line: usize) -> Result<(), String> {
         match event {
@@ -54,7 +78,7 @@ impl Builder {
                     );
                 };
                 // Counted before it is copied, so that the copy is bounded too.
-                self.count(size)?;
+                self.count_copy(size)?;
                 let named = self.anchors.get(&anchor).map(|(node, _)| node.clone());
                 let copy = named.unwrap_or_else(|| YamlNode::new(line, YamlContent::Null));
                 self.value(YamlNode { line, ..copy }, 0)
@@ -114,14 +138,25 @@ impl Builder {
 
     /// Whether the file has reached its limit, so that no further document of it can be read.
     pub(crate) fn is_full(&self) -> bool {
-        self.values > VALUES_MAX
+        self.values > self.values_max || self.copied_bytes > COPIED_BYTES_MAX
+    }
+
+    fn count_copy(&mut self, size: Size) -> Result<(), String> {
+        self.copied_bytes = self.copied_bytes.saturating_add(size.bytes);
+        if self.copied_bytes > COPIED_BYTES_MAX {
+            return Err(format!(
+                "the anchors (&name) and aliases (*name) of the file copy more than {COPIED_BYTES_MAX} bytes; split the file"
+            ));
+        }
+        self.count(size.values)
     }
 
     fn count(&mut self, values: usize) -> Result<(), String> {
         self.values = self.values.saturating_add(values);
-        if self.values > VALUES_MAX {
+        let limit = self.values_max;
+        if self.values > limit {
             return Err(format!(
-                "the file holds more than {VALUES_MAX} values once its aliases (*name) are expanded; split the file or write the values out"
+                "the file holds more than {limit} values once its aliases (*name) are expanded; split the file or write the values out"
             ));
         }
         Ok(())
@@ -172,8 +207,14 @@ impl Builder {
     /// Puts a finished value where it belongs: a key, a field, a list item or the document itself.
     fn value(&mut self, node: YamlNode, anchor: usize) -> Result<(), String> {
         if anchor != 0 {
+            // An anchor keeps a copy, and so does each anchor around it.
             let size = size(&node);
+            self.count_copy(size)?;
             self.anchors.insert(anchor, (node.clone(), size));
+        }
+        let open = self.open.last().map(|open| &open.kind);
+        if matches!(open, Some(OpenNodeKind::Sequence(_))) {
+            self.count(as_element(&node).values)?;
         }
         let depth = self.open.len() + depth(&node);
         if depth > DEPTH_MAX {
@@ -222,11 +263,34 @@ pub(crate) fn too_deep() -> String {
     format!("nested deeper than {DEPTH_MAX} levels; no Kubernetes object is")
 }
 
-fn size(node: &YamlNode) -> usize {
+/// What a value counts for besides its [`size`] when it is in a list.
+fn as_element(node: &YamlNode) -> Size {
+    let is_mapping = matches!(node.content, YamlContent::Mapping(_));
+    Size {
+        values: if is_mapping { ELEMENT_VALUES - 1 } else { 0 },
+        bytes: 0,
+    }
+}
+
+fn size(node: &YamlNode) -> Size {
+    let single = |bytes| Size { values: 1, bytes };
+    let sum = |left: Size, right: Size| Size {
+        values: left.values + right.values,
+        bytes: left.bytes + right.bytes,
+    };
     match &node.content {
-        YamlContent::Sequence(items) => 1 + items.iter().map(size).sum::<usize>(),
-        YamlContent::Mapping(fields) => 1 + fields.iter().map(|field| 1 + size(&field.value)).sum::<usize>(),
-        YamlContent::Null | YamlContent::Bool(_) | YamlContent::Number(_) | YamlContent::Text(_) => 1,
+        YamlContent::Sequence(items) => items
+            .iter()
+            .flat_map(|item| [size(item), as_element(item)])
+            .fold(single(0), sum),
+        YamlContent::Mapping(fields) => fields
+            .iter()
+            .flat_map(|field| [single(field.name.len()), size(&field.value)])
+            .fold(single(0), sum),
+        YamlContent::Text(text) => single(text.len()),
+        YamlContent::Null | YamlContent::Bool(_) | YamlContent::Number(_) => {
+            single(node.written.as_deref().map_or(0, str::len))
+        }
     }
 }
 

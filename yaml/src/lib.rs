@@ -34,21 +34,29 @@ const ERRORS_MAX: usize = 100;
 /// # Errors
 /// The first thing that is wrong, with its line.
 pub fn documents(text: &str) -> Result<Vec<YamlNode>, YamlError> {
-    read(text, 1).into_iter().collect()
+    documents_within(text, builder::VALUES_MAX)
+}
+
+/// The same for text that may hold at most `values_max` values, with field names and after its aliases are expanded.
+///
+/// # Errors
+/// The first thing that is wrong, with its line.
+pub fn documents_within(text: &str, values_max: usize) -> Result<Vec<YamlNode>, YamlError> {
+    read(text, 1, values_max).into_iter().collect()
 }
 
 /// Reads all documents of `text`, each by itself: one that cannot be read does not keep the others back. Empty documents are left
 /// out.
 pub fn each_document(text: &str) -> Vec<Result<YamlNode, YamlError>> {
-    read(text, ERRORS_MAX)
+    read(text, ERRORS_MAX, builder::VALUES_MAX)
 }
 
-fn read(text: &str, errors_max: usize) -> Vec<Result<YamlNode, YamlError>> {
+fn read(text: &str, errors_max: usize, values_max: usize) -> Vec<Result<YamlNode, YamlError>> {
     let text = &*encoding::without_marks(text);
     let text = &*json_text::readable(text);
     let mut reader = Reader {
         text,
-        builder: Builder::default(),
+        builder: Builder::new(values_max),
         found: Vec::new(),
         errors_left: errors_max,
     };

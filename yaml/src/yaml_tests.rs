@@ -212,6 +212,25 @@ fn an_alias_bomb_is_bounded() {
 }
 
 #[test]
+fn copies_of_long_text_are_bounded_by_their_bytes() {
+    let long = "x".repeat(100_000);
+    let repeated =
+        |first: &str, item: &str, count| format!("- &a {first}\n{}", format!("- {item}\n").repeat(count));
+    assert_eq!(read(&repeated(&long, "*a", 100))[0][100], long);
+    let nested_anchors = format!("{}{}{}", "&a [".repeat(50), long.repeat(4), "]".repeat(50));
+    for text in [
+        repeated(&long, "*a", 200),
+        repeated(&long, "{*a : 1}", 200),
+        repeated(&format!("{{? {long} : 1}}"), "{<<: *a}", 200),
+        repeated(&format!("1.{}", "0".repeat(100_000)), "*a", 200),
+        nested_anchors,
+    ] {
+        let message = refused(&text).1;
+        assert!(message.contains("copy more than"), "{message}");
+    }
+}
+
+#[test]
 fn an_alias_inside_its_own_value_is_refused() {
     assert!(refused("a: &a [1, *a]\n").1.contains("alias"));
 }

@@ -9,7 +9,7 @@ use bosun_proto::core_v1::{
 };
 use bosun_proto::scalars::IntOrString;
 
-use super::environment::expand;
+use super::environment::{ExpandedBytes, expand, expand_command};
 
 /// An action of a probe or a hook.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,17 +52,7 @@ pub struct HttpGet {
 /// The action of a probe. `address` is the pod's.
 pub(super) fn of_probe(handler: &ProbeHandler, container: &Container, address: &str) -> Action {
     if let Some(exec) = &handler.exec {
-        let plain = container
-            .env
-            .iter()
-            .filter(|variable| variable.value_from.is_none());
-        let mut values = BTreeMap::new();
-        for variable in plain {
-            let value = expand(&variable.value, &values);
-            values.insert(variable.name.clone(), value);
-        }
-        let words = exec.command.iter().map(|word| expand(word, &values));
-        return Action::Exec(words.collect());
+        return probe_command(exec, container).map_or_else(Action::Impossible, Action::Exec);
     }
     let action = if let Some(get) = &handler.http_get {
         http_get(get, container, address)
@@ -77,6 +67,20 @@ pub(super) fn of_probe(handler: &ProbeHandler, container: &Container, address: &
         Err("the probe has no action".to_owned())
     };
     action.unwrap_or_else(Action::Impossible)
+}
+
+/// The command of a probe, with the plain variables of its container replaced.
+fn probe_command(exec: &ExecAction, container: &Container) -> Result<Vec<OsString>, String> {
+    let plain = container
+        .env
+        .iter()
+        .filter(|variable| variable.value_from.is_none());
+    let (mut values, mut bytes) = (BTreeMap::new(), ExpandedBytes::default());
+    for variable in plain {
+        let value = expand(&variable.value, &values, &mut bytes)?;
+        values.insert(variable.name.clone(), value);
+    }
+    expand_command(exec.command.iter(), &values)
 }
 
 /// The action of a hook. `address` is the pod's.

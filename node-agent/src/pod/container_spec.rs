@@ -7,7 +7,7 @@ use bosun_proto::core_v1::{Container, Pod};
 use bosun_proto::node_loss::{self, OnNodeLoss};
 use rustix::process::Signal;
 
-use super::environment::{environment, expand};
+use super::environment::{environment, expand_command};
 use super::images::{uses_host_network, uses_host_pid};
 use super::security_context::Contexts;
 use super::volumes::mounts;
@@ -70,12 +70,8 @@ pub(super) fn container_spec(
     let contexts = Contexts::new(&record.pod, spec);
     let environment = environment(&record.pod, spec, node)?;
     let values: BTreeMap<String, OsString> = environment.iter().cloned().collect();
-    let command: Vec<OsString> = spec
-        .command
-        .iter()
-        .chain(&spec.args)
-        .map(|word| expand(word, &values))
-        .collect();
+    let command =
+        expand_command(spec.command.iter().chain(&spec.args), &values).map_err(SpecError::config)?;
     Ok(ContainerSpec {
         id: record.container_id(container),
         image: spec.image.clone(),

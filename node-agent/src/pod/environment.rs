@@ -16,6 +16,28 @@ use super::container_spec::SpecError;
 use super::images::address;
 use super::settings::{SettingsKind, referred_name};
 
+/// The most bytes of a container's variables, and of its command. Linux passes a program at most 6 MiB of both together.
+const EXPANDED_BYTES_MAX: usize = 6 << 20;
+/// What a variable takes besides its name and value: `=`, a NUL byte and a pointer.
+const VARIABLE_BYTES: usize = 10;
+
+/// How many bytes have been made from a spec. Forty variables that each name the one before twice would fill any memory.
+#[derive(Default)]
+pub(super) struct ExpandedBytes(usize);
+
+impl ExpandedBytes {
+    fn add(&mut self, bytes: usize) -> Result<(), String> {
+        self.0 += bytes;
+        if self.0 > EXPANDED_BYTES_MAX {
+            return Err(format!(
+                "with its references replaced, the text has more than {EXPANDED_BYTES_MAX} bytes, which no program can be given; \
+                 mount large values as files"
+            ));
+        }
+        Ok(())
+    }
+}
+
 /// All variables of `container`, in order. Those of the agent come first, then those of envFrom, so that `env` wins.
 pub(super) fn environment(
     pod: &Pod,
@@ -23,18 +45,26 @@ pub(super) fn environment(
     node: &NodeFacts,
 ) -> Result<Vec<(String, OsString)>, SpecError> {
     let mut variables = api_access::variables(pod, container, node);
+    let mut bytes = ExpandedBytes::default();
     for (index, source) in container.env_from.iter().enumerate() {
-        take_all(index, source, pod, node, &mut variables)?;
+        take_all(index, source, pod, node, &mut variables, &mut bytes)?;
     }
     let mut values: BTreeMap<String, OsString> = variables.iter().cloned().collect();
     for variable in &container.env {
+        let too_large = |problem| SpecError::config(format!("env {:?}: {problem}", variable.name));
         let value = match &variable.value_from {
             None => {
-                let value = expand(&variable.value, &values);
+                let value = expand(&variable.value, &values, &mut bytes).map_err(too_large)?;
                 check(&value, node, || format!("env {:?}: value", variable.name))?;
                 Some(value)
             }
-            Some(source) => from_source(&variable.name, source, pod, container, node)?,
+            Some(source) => {
+                let value = from_source(&variable.name, source, pod, container, node)?;
+                bytes
+                    .add(value.as_ref().map_or(0, |value| value.len()))
+                    .map_err(too_large)?;
+                value
+            }
         };
         if let Some(value) = value {
             values.insert(variable.name.clone(), value.clone());
@@ -51,6 +81,7 @@ fn take_all(
     pod: &Pod,
     node: &NodeFacts,
     variables: &mut Vec<(String, OsString)>,
+    bytes: &mut ExpandedBytes,
 ) -> Result<(), SpecError> {
     let config_map = source.config_map_ref.as_ref().map(|found| {
         let name = referred_name(found.local_object_reference.as_ref());
@@ -74,6 +105,9 @@ fn take_all(
                             kind.name()
                         )
                     };
+                    bytes
+                        .add(source.prefix.len() + key.len() + value.len() + VARIABLE_BYTES)
+                        .map_err(|problem| SpecError::config(format!("envFrom[{index}]: {problem}")))?;
                     variables.push((
                         format!("{}{key}", source.prefix),
                         variable_value(value, node, place)?,
@@ -122,8 +156,16 @@ fn check(value: &OsString, node: &NodeFacts, place: impl Fn() -> String) -> Resu
     )))
 }
 
-/// Replaces `$(NAME)` by the value of NAME. Unknown names stay as they are, and `$$` becomes `$`.
-pub(super) fn expand(text: &str, values: &BTreeMap<String, OsString>) -> OsString {
+/// Replaces `$(NAME)` by the value of NAME. Unknown names stay as they are, and `$$` becomes `$`. Fails when `bytes` reaches its
+/// limit.
+pub(super) fn expand(
+    text: &str,
+    values: &BTreeMap<String, OsString>,
+    bytes: &mut ExpandedBytes,
+) -> Result<OsString, String> {
+    bytes.add(text.len())?;
+    // Saves a search to the end of the text for each `$(` that is never closed.
+    let unclosed_bytes = text.len() - text.rfind(')').map_or(0, |at| at + 1);
     let mut expanded = OsString::with_capacity(text.len());
     let mut rest = text;
     while let Some(at) = rest.find('$') {
@@ -132,9 +174,16 @@ pub(super) fn expand(text: &str, values: &BTreeMap<String, OsString>) -> OsStrin
         if let Some(tail) = after.strip_prefix('$') {
             expanded.push("$");
             rest = tail;
-        } else if let Some((name, tail)) = after.strip_prefix('(').and_then(|open| open.split_once(')')) {
+        } else if let Some((name, tail)) = after
+            .strip_prefix('(')
+            .filter(|open| open.len() > unclosed_bytes)
+            .and_then(|open| open.split_once(')'))
+        {
             match values.get(name) {
-                Some(value) => expanded.push(value),
+                Some(value) => {
+                    bytes.add(value.len())?;
+                    expanded.push(value);
+                }
                 None => expanded.push(&rest[at..rest.len() - tail.len()]),
             }
             rest = tail;
@@ -144,7 +193,19 @@ pub(super) fn expand(text: &str, values: &BTreeMap<String, OsString>) -> OsStrin
         }
     }
     expanded.push(rest);
-    expanded
+    Ok(expanded)
+}
+
+/// [`expand`] for the words of a command, which share one limit.
+pub(super) fn expand_command<'a>(
+    words: impl Iterator<Item = &'a String>,
+    values: &BTreeMap<String, OsString>,
+) -> Result<Vec<OsString>, String> {
+    let mut bytes = ExpandedBytes::default();
+    let words = words.map(|word| expand(word, values, &mut bytes));
+    words
+        .collect::<Result<_, _>>()
+        .map_err(|problem| format!("command: {problem}"))
 }
 
 /// `None` if an optional source does not exist. Then the variable is not set.

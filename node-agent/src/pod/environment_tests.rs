@@ -44,7 +44,8 @@ fn references_are_replaced_and_dollars_escaped() {
         ("ä$(A)ö", "ä1ö"),
     ];
     for (text, expected) in cases {
-        assert_eq!(expand(text, &values), expected, "{text}");
+        let expanded = expand(text, &values, &mut ExpandedBytes::default());
+        assert_eq!(expanded.unwrap(), expected, "{text}");
     }
 }
 
@@ -252,4 +253,44 @@ fn a_value_that_would_arrive_changed_is_an_error_that_names_its_key() {
             .unwrap_err()
             .starts_with("env \"V\": value has a NUL byte")
     );
+}
+
+#[test]
+fn references_do_not_multiply_without_end() {
+    let doubled = r#", {"name": "A", "value": "$(A)$(A)"}"#.repeat(26);
+    let refused = check(&format!(r#""env": [{{"name": "A", "value": "x"}}{doubled}]"#)).unwrap_err();
+    assert!(refused.starts_with("env \"A\": with its references"), "{refused}");
+    let values = BTreeMap::from([("A".to_owned(), "x".repeat(1 << 20).into())]);
+    let words = vec!["$(A)".to_owned(); 7];
+    assert!(expand_command(words[..5].iter(), &values).is_ok());
+    assert!(expand_command(words.iter(), &values).is_err());
+}
+
+#[test]
+fn one_config_map_is_not_copied_without_end() {
+    let mut node = node();
+    let key = SettingsKey {
+        kind: SettingsKind::ConfigMap,
+        namespace: "n".to_owned(),
+        name: "m".to_owned(),
+    };
+    let entries = Entries {
+        data: [("k".to_owned(), "x".repeat(1 << 20).into())].into(),
+        binary: BTreeMap::new(),
+    };
+    assert!(node.settings.set(key, Some(entries)));
+    for (field, item) in [
+        ("envFrom", r#"{"configMapRef": {"name": "m"}}"#),
+        (
+            "env",
+            r#"{"name": "V", "valueFrom": {"configMapKeyRef": {"name": "m", "key": "k"}}}"#,
+        ),
+    ] {
+        let items = [item; 7].join(", ");
+        let pod = pod(&format!(
+            r#"{{"metadata": {{"namespace": "n"}}, "spec": {{"containers": [{{"name": "a", "{field}": [{items}]}}]}}}}"#
+        ));
+        let refused = environment(&pod, &pod.spec.as_ref().unwrap().containers[0], &node).unwrap_err();
+        assert!(refused.message.contains("more than"), "{field}");
+    }
 }

@@ -14,7 +14,7 @@ use super::NodeFacts;
 use super::api_access;
 use super::claimed_volumes::outside_source;
 use super::container_spec::SpecError;
-use super::environment::{expand, pod_field, resource_field};
+use super::environment::{ExpandedBytes, expand, pod_field, resource_field};
 use super::security_context::group_of_volumes;
 use super::settings::{SettingsKind, referred_name};
 use super::status::CONTAINER_CREATING;
@@ -51,6 +51,11 @@ impl std::fmt::Debug for VolumeFile {
     }
 }
 
+/// The most that the files of a pod's volumes may take together. A spec can name one large value thousands of times.
+const FILES_BYTES_MAX: usize = 256 << 20;
+/// What a file counts for besides its content.
+const FILE_OVERHEAD_BYTES: usize = 1 << 10;
+
 /// The files of every volume that has files from the control plane. Returns an error if something is missing that
 /// is not optional.
 pub(super) fn files(pod: &Pod, node: &NodeFacts) -> Result<Vec<VolumeFiles>, SpecError> {
@@ -61,6 +66,7 @@ pub(super) fn files(pod: &Pod, node: &NodeFacts) -> Result<Vec<VolumeFiles>, Spe
         .unwrap_or_default();
     let group = group_of_volumes(pod, node);
     let mut found = Vec::new();
+    let mut bytes = 0;
     for volume in volumes {
         let mut gathering = FileCollector {
             pod,
@@ -68,6 +74,7 @@ pub(super) fn files(pod: &Pod, node: &NodeFacts) -> Result<Vec<VolumeFiles>, Spe
             group,
             volume: &volume.name,
             files: BTreeMap::new(),
+            bytes: &mut bytes,
         };
         if gathering.of_volume(volume)? {
             found.push(VolumeFiles {
@@ -87,6 +94,8 @@ struct FileCollector<'a> {
     group: Option<u32>,
     volume: &'a str,
     files: BTreeMap<String, VolumeFile>,
+    /// Of the files of all volumes so far.
+    bytes: &'a mut usize,
 }
 
 /// What to take from a ConfigMap or Secret.
@@ -156,21 +165,21 @@ impl FileCollector<'_> {
             self.add_fields(&downward.items, mode)?;
         }
         if let Some(token) = &part.service_account_token {
-            self.add_token(token, mode);
+            self.add_token(token, mode)?;
         }
         Ok(())
     }
 
     /// Adds a token. Without one, because the ServiceAccount does not exist, the file is missing: older versions knew no tokens,
     /// and pods that started with them have to start now. Admission warns about it.
-    fn add_token(&mut self, token: &ServiceAccountTokenProjection, mode: i32) {
+    fn add_token(&mut self, token: &ServiceAccountTokenProjection, mode: i32) -> Result<(), SpecError> {
         let metadata = self.pod.metadata.as_ref();
         let uid = metadata.map(|metadata| metadata.uid.as_str()).unwrap_or_default();
         let seconds = token.expiration_seconds.unwrap_or_default();
         let found = self.node.settings.find_token(uid, &token.audience, seconds);
-        if let Some(data) = found.cloned() {
-            self.put(&token.path, mode, data);
-        }
+        found
+            .cloned()
+            .map_or(Ok(()), |data| self.put(&token.path, mode, data))
     }
 
     fn add(&mut self, selection: &Selection<'_>) -> Result<(), SpecError> {
@@ -189,12 +198,12 @@ impl FileCollector<'_> {
         };
         if selection.items.is_empty() {
             for (key, data) in source.files() {
-                self.put(key, selection.mode, data.clone());
+                self.put(key, selection.mode, data.clone())?;
             }
         }
         for item in selection.items {
             match source.file(&item.key) {
-                Some(data) => self.put(&item.path, item.mode.unwrap_or(selection.mode), data.clone()),
+                Some(data) => self.put(&item.path, item.mode.unwrap_or(selection.mode), data.clone())?,
                 None if selection.optional => {}
                 None => {
                     let name = selection.name;
@@ -218,15 +227,22 @@ impl FileCollector<'_> {
                 Err("neither fieldRef nor resourceFieldRef is given".to_owned())
             };
             let value = value.map_err(|problem| self.missing(&format!("item {:?}: {problem}", item.path)))?;
-            self.put(&item.path, item.mode.unwrap_or(mode), value.into());
+            self.put(&item.path, item.mode.unwrap_or(mode), value.into())?;
         }
         Ok(())
     }
 
-    fn put(&mut self, path: &str, mode: i32, data: Bytes) {
+    fn put(&mut self, path: &str, mode: i32, data: Bytes) -> Result<(), SpecError> {
+        *self.bytes += data.len() + FILE_OVERHEAD_BYTES;
+        if *self.bytes > FILES_BYTES_MAX {
+            return Err(self.missing(&format!(
+                "the files of the pod's volumes take more than {FILES_BYTES_MAX} bytes; name fewer of them"
+            )));
+        }
         let of_group = self.group.map_or(0, |_| GROUP_READS);
         let mode = u32::try_from(mode).unwrap_or(0) & 0o777 | of_group;
         self.files.insert(path.to_owned(), VolumeFile { mode, data });
+        Ok(())
     }
 
     fn missing(&self, problem: &str) -> SpecError {
@@ -268,6 +284,7 @@ pub(super) fn mounts(
         .unwrap_or_default();
     let group = group_of_volumes(pod, node);
     let mut mounts = Vec::with_capacity(container.volume_mounts.len());
+    let mut bytes = ExpandedBytes::default();
     for mount in &container.volume_mounts {
         let refuse =
             |problem: &str| SpecError::config(format!("volumeMount {:?}: {problem}", mount.mount_path));
@@ -282,7 +299,7 @@ pub(super) fn mounts(
         mounts.push(Mount {
             path: mount.mount_path.clone(),
             source,
-            sub_path: sub_path(mount, values).map_err(|problem| refuse(&problem))?,
+            sub_path: sub_path(mount, values, &mut bytes).map_err(|problem| refuse(&problem))?,
             read_only: mount.read_only || is_read_only,
         });
     }
@@ -330,7 +347,11 @@ fn mount_source(
     ))
 }
 
-fn sub_path(mount: &VolumeMount, values: &BTreeMap<String, OsString>) -> Result<String, String> {
+fn sub_path(
+    mount: &VolumeMount,
+    values: &BTreeMap<String, OsString>,
+    bytes: &mut ExpandedBytes,
+) -> Result<String, String> {
     if mount.sub_path_expr.is_empty() {
         return Ok(mount.sub_path.clone());
     }
@@ -339,7 +360,7 @@ fn sub_path(mount: &VolumeMount, values: &BTreeMap<String, OsString>) -> Result<
     let values = values
         .map(|(name, value)| (name.clone(), value.clone()))
         .collect();
-    let path = expand(&mount.sub_path_expr, &values).into_string();
+    let path = expand(&mount.sub_path_expr, &values, bytes)?.into_string();
     let path =
         path.map_err(|path| format!("subPathExpr becomes {}, which is not valid UTF-8", path.display()))?;
     if path.contains("$(") {

@@ -251,3 +251,27 @@ fn what_cannot_be_mounted_is_named() {
         assert!(problem.contains("/a") && problem.contains(expected), "{problem}");
     }
 }
+
+#[test]
+fn one_value_does_not_become_files_without_end() {
+    let mut node = node();
+    let key = SettingsKey {
+        kind: SettingsKind::ConfigMap,
+        namespace: "n".to_owned(),
+        name: "m".to_owned(),
+    };
+    let entries = Entries {
+        data: [("k".to_owned(), "x".repeat(1 << 20).into())].into(),
+        binary: BTreeMap::new(),
+    };
+    assert!(node.settings.set(key, Some(entries)));
+    let problem = |count| {
+        let volumes = vec![r#"{"name": "v", "configMap": {"name": "m"}}"#; count].join(", ");
+        let pod = pod(&format!(
+            r#"{{"metadata": {{"namespace": "n"}}, "spec": {{"volumes": [{volumes}]}}}}"#
+        ));
+        files(&pod, &node).err().map(|refusal| refusal.message)
+    };
+    assert_eq!(problem(250), None);
+    assert!(problem(260).unwrap().contains("take more than"));
+}

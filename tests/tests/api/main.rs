@@ -15,6 +15,7 @@ mod collections;
 mod conformance;
 mod errors;
 mod event_views;
+mod expansion;
 mod hostile;
 mod http;
 mod informers;

@@ -343,6 +343,8 @@ async fn apply(
     if let Some(problem) = FieldManager::problem_of(name) {
         return Err(Refusal::BadRequest(problem));
     }
+    bosun_proto::request_size::check_json(&request.document)
+        .map_err(|error| Refusal::BadRequest(format!("document: {error}")))?;
     let document = serde_json::from_slice(&request.document)
         .map_err(|error| Refusal::BadRequest(format!("document: not valid JSON: {error}")))?;
     let apply = ServerSideApply {

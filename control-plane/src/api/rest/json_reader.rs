@@ -6,6 +6,9 @@ use std::fmt;
 use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Number, Value};
 
+/// At most this many duplicate fields are reported: the path of each may be nearly as long as the document.
+const DUPLICATES_MAX: usize = 10;
+
 /// The value, and the paths of duplicate fields.
 pub(super) fn read(bytes: &[u8]) -> Result<(Value, Vec<String>), serde_json::Error> {
     let duplicates = RefCell::default();
@@ -133,7 +136,7 @@ impl<'de> Visitor<'de> for ValueReader<'_> {
                 path: &path,
                 duplicates: self.duplicates,
             })?;
-            if read.contains_key(&name) {
+            if read.contains_key(&name) && self.duplicates.borrow().len() < DUPLICATES_MAX {
                 self.duplicates.borrow_mut().push(path.to_string());
             }
             read.insert(name, value);
@@ -160,6 +163,16 @@ mod tests {
         for wrong in [&b"{"[..], b"{} {}", b"", b"{\"a\":}"] {
             assert!(read(wrong).is_err());
         }
+    }
+
+    #[test]
+    fn a_long_path_is_not_repeated_for_every_duplicate() {
+        let text = format!(
+            r#"{{"{}": {{{}"a": 1}}}}"#,
+            "x".repeat(1_000),
+            r#""a": 1,"#.repeat(1_000)
+        );
+        assert_eq!(read(text.as_bytes()).unwrap().1.len(), DUPLICATES_MAX);
     }
 
     #[test]

@@ -10,7 +10,7 @@ use http::{Method, StatusCode, header};
 use serde_json::{Value, json};
 
 use super::Rest;
-use super::request_body::{self, invalid_body};
+use super::request_body;
 use super::responses::{RestError, json_response, success_response};
 use crate::ui::SESSION_PATH;
 
@@ -59,7 +59,7 @@ impl Rest {
     /// Exchanges the secret of a link for the token of a session.
     async fn sign_in(&self, body: Body) -> Result<Response, RestError> {
         let content = request_body::read(body).await?;
-        let content: Value = serde_json::from_slice(&content).map_err(invalid_body)?;
+        let content = request_body::json(&content)?;
         let secret = content["link"].as_str().unwrap_or_default();
         let token = self.page_sessions.sign_in(secret, &*self.host.entropy);
         let token = token.ok_or_else(|| RestError::Http {

@@ -5,6 +5,7 @@ use axum::body::Body;
 use bosun_core::refusal::Refusal;
 use bosun_proto::Object;
 use bosun_proto::json::ReadJson;
+use bosun_proto::request_size::{VALUES_MAX, check_json, check_protobuf};
 use bosun_proto::runtime::Unknown;
 use bosun_yaml::YamlError;
 use bytes::Bytes;
@@ -76,12 +77,19 @@ pub(super) fn invalid_body(error: impl std::fmt::Display) -> RestError {
     Refusal::BadRequest(format!("the body cannot be read: {error}")).into()
 }
 
+/// Parses a body that can only be JSON.
+pub(super) fn json(content: &[u8]) -> Result<Value, RestError> {
+    check_json(content).map_err(invalid_body)?;
+    serde_json::from_slice(content).map_err(invalid_body)
+}
+
 impl ParsedBody {
     /// Parses a body of the type that the headers name.
     pub(super) fn parse(headers: &HeaderMap, content: &Bytes) -> Result<Self, RestError> {
         match content_type(headers).as_str() {
             // Browsers can send text/plain and forms to any site without permission, so these are not read as JSON.
             "application/json" | "" => {
+                check_json(content).map_err(invalid_body)?;
                 let (value, duplicates) = json_reader::read(content).map_err(invalid_body)?;
                 Ok(Self::Text { value, duplicates })
             }
@@ -98,7 +106,7 @@ impl ParsedBody {
     pub(super) fn yaml(content: &Bytes) -> Result<Self, RestError> {
         let in_line = |error: YamlError| invalid_body(format!("line {}: {}", error.line, error.message));
         let text = bosun_yaml::decode(content).map_err(in_line)?;
-        let documents = bosun_yaml::documents(&text).map_err(in_line)?;
+        let documents = bosun_yaml::documents_within(&text, VALUES_MAX).map_err(in_line)?;
         match documents.as_slice() {
             [document] => Ok(Self::Text {
                 value: document.to_json(),
@@ -116,6 +124,7 @@ impl ParsedBody {
             invalid_body("not the binary form of Kubernetes: the first four bytes are wrong")
         })?;
         let Unknown { type_meta, raw, .. } = Unknown::decode(envelope).map_err(invalid_body)?;
+        check_protobuf(&raw, VALUES_MAX).map_err(invalid_body)?;
         let meta = type_meta.unwrap_or_default();
         Ok(Self::Binary {
             api_version: meta.api_version,

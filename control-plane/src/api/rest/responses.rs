@@ -147,9 +147,14 @@ pub(crate) fn response_of_type(code: StatusCode, content_type: &'static str, bod
     response
 }
 
+/// A response has at most this many warnings, and one that counts the others. Clients refuse a response with too many headers.
+const WARNINGS_MAX: usize = 100;
+
 /// Adds warnings, which kubectl prints. 299 is the code for warnings of any kind.
 pub(crate) fn add_warnings(headers: &mut HeaderMap, warnings: &[String]) {
-    for warning in warnings {
+    let (shown, others) = warnings.split_at(warnings.len().min(WARNINGS_MAX));
+    let rest = (!others.is_empty()).then(|| format!("and {} more warnings", others.len()));
+    for warning in shown.iter().chain(&rest) {
         let printable = |char: char| {
             if char.is_ascii() && !char.is_ascii_control() {
                 char
@@ -180,6 +185,17 @@ mod tests {
         assert_eq!(
             headers[header::WARNING],
             r#"299 - "unknown field \"a\\b\"??X: ?""#
+        );
+    }
+
+    #[test]
+    fn surplus_warnings_are_only_counted() {
+        let mut headers = HeaderMap::new();
+        add_warnings(&mut headers, &vec!["unknown field".to_owned(); 40_000]);
+        let last = headers.get_all(header::WARNING).iter().nth(WARNINGS_MAX).unwrap();
+        assert_eq!(
+            (headers.len(), last.to_str().unwrap()),
+            (101, r#"299 - "and 39900 more warnings""#)
         );
     }
 

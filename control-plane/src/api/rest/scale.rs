@@ -12,7 +12,7 @@ use bytes::Bytes;
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
 
-use super::request_body::{ParsedBody, content_type, invalid_body, unsupported_type};
+use super::request_body::{self, ParsedBody, content_type, unsupported_type};
 use super::resource_path::Subresource;
 use super::responses::{RestError, json_response, typed_document};
 use super::write::{request_id, write_options};
@@ -72,7 +72,7 @@ fn patched(present: &Scale, request: &ObjectRequest, body: &Bytes) -> Result<Sca
     match content_type(&request.headers).as_str() {
         // A Scale has no lists, so both patch types do the same.
         "application/merge-patch+json" | "application/strategic-merge-patch+json" => {
-            let patch = serde_json::from_slice(body).map_err(invalid_body)?;
+            let patch = request_body::json(body)?;
             json_patch::merge(&mut document, &patch);
         }
         "application/json-patch+json" => apply_operations(&mut document, body, &key)?,

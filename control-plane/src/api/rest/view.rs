@@ -12,7 +12,7 @@ use bytes::Bytes;
 use prost::Message;
 use serde_json::Value;
 
-use super::request_body::invalid_body;
+use super::request_body::{self, invalid_body};
 use super::responses::{RestError, typed_document};
 
 /// A kind as one group and version shows it.
@@ -169,7 +169,7 @@ impl View {
         if let Self::Stored(_) = self {
             return content.clone();
         }
-        match (serde_json::from_slice(content), patch_type) {
+        match (request_body::json(content), patch_type) {
             (Ok(patch), PatchType::Merge | PatchType::Strategic) => self.stored(patch).to_string().into(),
             (Ok(patch), PatchType::Json) => self.operations(patch).to_string().into(),
             (Err(_), _) => content.clone(),

@@ -4,7 +4,7 @@ mod operations;
 mod strategic;
 mod string_data;
 
-use bosun_proto::{Key, Object, schema};
+use bosun_proto::{Key, Object, request_size, schema};
 use serde_json::Value;
 
 use crate::refusal::{FieldError, Refusal};
@@ -124,6 +124,8 @@ pub fn invalid_patch(object: &Key, problem: impl Into<String>) -> Refusal {
 }
 
 fn parse<T: serde::de::DeserializeOwned>(patch: &[u8]) -> Result<T, Refusal> {
+    request_size::check_json(patch)
+        .map_err(|error| Refusal::BadRequest(format!("the patch is too large: {error}")))?;
     serde_json::from_slice(patch)
         .map_err(|error| Refusal::BadRequest(format!("the patch is not valid: {error}")))
 }

@@ -19,6 +19,9 @@ const ORDER: &str = "$setElementOrder/";
 /// In front of the name of a list of plain values: those to remove.
 const DELETE: &str = "$deleteFromPrimitiveList/";
 
+/// How often a patch may name one element of a list. Each time costs as much as the element is large.
+const REPEATS_MAX: usize = 20;
+
 type Fields = Map<String, Value>;
 
 /// Merges a patch into an object of a kind. Errors say what is wrong with the patch, and where.
@@ -150,6 +153,7 @@ fn merge_list(
     }
     let mut positions = ElementPositions::of(there, key);
     let mut merged: Vec<Option<Value>> = std::mem::take(there).into_iter().map(Some).collect();
+    let mut repeats: BTreeMap<usize, usize> = BTreeMap::new();
     for (number, element) in patch
         .into_iter()
         .enumerate()
@@ -157,6 +161,15 @@ fn merge_list(
     {
         let at = |problem: &str| below(&format!("[{number}]"), problem);
         let position = positions.of_element(&element, key);
+        if let Some(position) = position.filter(|_| element.is_object()) {
+            let count = repeats.entry(position).or_default();
+            *count += 1;
+            if *count > REPEATS_MAX {
+                return Err(at(&format!(
+                    "more than {REPEATS_MAX} elements have this {key}; join them"
+                )));
+            }
+        }
         match (element, position.and_then(|position| merged.get_mut(position))) {
             (Value::Object(mut element), position) if !key.is_empty() => {
                 if element.get(key).is_none_or(Value::is_null) {
@@ -214,20 +227,24 @@ fn identity(value: &Value, key: &str) -> String {
 fn sort(values: &mut Vec<Value>, order: &ElementPositions, before: &ElementPositions, key: &str) {
     let all = std::mem::take(values).into_iter();
     let (mut named, others): (Vec<_>, Vec<_>) = all.partition(|value| order.of_element(value, key).is_some());
-    named.sort_by_key(|value| order.of_element(value, key));
-    let mut named = named.into_iter().peekable();
+    // Looked up once for each element, because a key may be long.
+    named.sort_by_cached_key(|value| order.of_element(value, key));
+    let named = named
+        .into_iter()
+        .map(|value| (before.of_element(&value, key), value));
+    let mut named = named.peekable();
     for other in others {
         let position = before.of_element(&other, key);
-        let goes_first = |next: &Value| match (position, before.of_element(next, key)) {
+        let goes_first = |next: Option<usize>| match (position, next) {
             (Some(position), Some(next)) => position < next,
             _ => false,
         };
-        while let Some(next) = named.next_if(|next| !goes_first(next)) {
+        while let Some((_, next)) = named.next_if(|(next, _)| !goes_first(*next)) {
             values.push(next);
         }
         values.push(other);
     }
-    values.extend(named);
+    values.extend(named.map(|(_, value)| value));
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]

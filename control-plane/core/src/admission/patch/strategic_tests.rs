@@ -240,3 +240,14 @@ fn what_makes_no_sense_is_refused_with_its_place() {
         assert_eq!(merged(Kind::Pod, document, patch), Err(expected.to_owned()));
     }
 }
+
+#[test]
+fn one_element_is_not_merged_without_end() {
+    let pod = |count| json!({"spec": {"containers": vec![json!({"name": "a"}); count]}});
+    assert_eq!(merged(Kind::Pod, pod(1), pod(REPEATS_MAX)), Ok(pod(1)));
+    let refused = merged(Kind::Pod, pod(1), pod(REPEATS_MAX + 1)).unwrap_err();
+    assert!(
+        refused.contains("more than 20 elements have this name"),
+        "{refused}"
+    );
+}

@@ -1,0 +1,136 @@
+//! Counts the values of a request before it is decoded.
+//!
+//! The limit on the bytes of a request does not limit its memory: an empty container takes two bytes in a request, and hundreds
+//! when it is decoded.
+
+use prost::encoding::{WireType, decode_key, decode_varint};
+
+/// The most values that a request may have, field names included. A ConfigMap with 40,000 keys fits, with its managedFields.
+pub const VALUES_MAX: usize = 250_000;
+
+/// An object in a list counts as this many values. It may be a container, which takes 1 KB however little it says.
+const ELEMENT_VALUES: usize = 4;
+
+/// How deep messages may be nested. Source: prost, which refuses deeper ones.
+const DEPTH_MAX: usize = 100;
+
+/// A request has more than this many values.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("it has more than {0} values, the limit; split the object, or keep long lists in files")]
+pub struct TooManyValues(usize);
+
+/// Checks JSON text. Malformed text passes, because the parser has the better message.
+pub fn check_json(text: &[u8]) -> Result<(), TooManyValues> {
+    if text.len() <= VALUES_MAX / ELEMENT_VALUES {
+        return Ok(());
+    }
+    let (mut values, mut is_in_string) = (0, false);
+    let mut bytes = text.iter().filter(|byte| !byte.is_ascii_whitespace());
+    let mut previous = 0;
+    while let Some(byte) = bytes.next() {
+        match byte {
+            b'"' => is_in_string = !is_in_string,
+            b'\\' => drop(bytes.next()),
+            // The byte before it has counted as one.
+            b'{' if !is_in_string && matches!(previous, b'[' | b',') => values += ELEMENT_VALUES - 1,
+            // One of these precedes each value and each field name.
+            b'{' | b'[' | b',' | b':' if !is_in_string => values += 1,
+            _ => {}
+        }
+        previous = *byte;
+    }
+    if values > VALUES_MAX {
+        Err(TooManyValues(VALUES_MAX))
+    } else {
+        Ok(())
+    }
+}
+
+/// Checks a protobuf message of any type, which may have `values_max` strings and messages in it.
+pub fn check_protobuf(message: &[u8], values_max: usize) -> Result<(), TooManyValues> {
+    let mut values = 0;
+    if message.len() > values_max / ELEMENT_VALUES {
+        count_fields(message, 0, &mut values);
+    }
+    if values > values_max {
+        Err(TooManyValues(values_max))
+    } else {
+        Ok(())
+    }
+}
+
+/// Counts the strings and messages in a message, up to the first malformed field, where a decoder stops too.
+///
+/// Without the schema, a string cannot be told from a message, so strings are searched as well. That adds little, because text
+/// soon stops looking like a message.
+fn count_fields(mut rest: &[u8], depth: usize, values: &mut usize) -> Option<()> {
+    // A bit for each field number. A number that comes again is that of a list or a map.
+    let mut seen = 0_u64;
+    while !rest.is_empty() && depth <= DEPTH_MAX {
+        let (number, wire_type) = decode_key(&mut rest).ok()?;
+        let length = match wire_type {
+            WireType::Varint => decode_varint(&mut rest).ok().map(|_| 0)?,
+            WireType::SixtyFourBit => 8,
+            WireType::ThirtyTwoBit => 4,
+            WireType::StartGroup | WireType::EndGroup => 0,
+            WireType::LengthDelimited => usize::try_from(decode_varint(&mut rest).ok()?).ok()?,
+        };
+        let content = rest.split_off(..length)?;
+        if wire_type == WireType::LengthDelimited {
+            let bit = 1 << (number % u64::BITS);
+            *values += if seen & bit == 0 { 1 } else { ELEMENT_VALUES };
+            seen |= bit;
+            count_fields(content, depth + 1, values);
+        }
+    }
+    Some(())
+}
+
+#[cfg(test)]
+mod tests {
+    use prost::Message;
+
+    use super::*;
+    use crate::core_v1::ConfigMap;
+
+    #[test]
+    fn json_values_count_and_the_text_of_strings_does_not() {
+        let list = |count| format!("[{}0]", "0,".repeat(count - 1));
+        assert_eq!(check_json(list(VALUES_MAX).as_bytes()), Ok(()));
+        assert_eq!(
+            check_json(list(VALUES_MAX + 1).as_bytes()),
+            Err(TooManyValues(VALUES_MAX))
+        );
+        let text = format!(r#"{{"a": "\"{}"}}"#, list(VALUES_MAX));
+        assert_eq!(check_json(text.as_bytes()), Ok(()));
+        let after_backslash = format!(r#"{{"a\\": {}}}"#, list(VALUES_MAX));
+        assert_eq!(
+            check_json(after_backslash.as_bytes()),
+            Err(TooManyValues(VALUES_MAX))
+        );
+    }
+
+    #[test]
+    fn nested_messages_count_also_behind_fields_that_a_decoder_skips() {
+        let mut empty_messages = [0x12, 0].repeat(VALUES_MAX / ELEMENT_VALUES);
+        assert_eq!(check_protobuf(&empty_messages, VALUES_MAX), Ok(()));
+        empty_messages.extend([0x12, 0]);
+        // A group, a number, and numbers of 64 and 32 bits.
+        let mut outer = [&[0x7b, 0x7c, 0x78, 1, 0x79][..], &[0; 8], &[0x7d, 0, 0, 0, 0]].concat();
+        prost::encoding::bytes::encode(2, &empty_messages, &mut outer);
+        assert_eq!(check_protobuf(&outer, VALUES_MAX), Err(TooManyValues(VALUES_MAX)));
+    }
+
+    #[test]
+    fn the_largest_config_maps_pass() {
+        let many = (0..40_000).map(|number| (format!("key-{number}"), "value".to_owned()));
+        let long = ["\"", " ", "a: b\n"].map(|text| [("key".to_owned(), text.repeat(1 << 20))].into());
+        for data in long.into_iter().chain([many.collect()]) {
+            let map = ConfigMap {
+                data,
+                ..ConfigMap::default()
+            };
+            assert_eq!(check_protobuf(&map.encode_to_vec(), VALUES_MAX), Ok(()));
+        }
+    }
+}

@@ -108,7 +108,17 @@ const NEWER: [Field; 60] = [
 ];
 
 /// Fields that Bosun has added to messages of Kubernetes.
-const ONLY_OURS: [Field; 1] = [("batch.v1.CronJobStatus", "nextScheduleTime", 1000)];
+const ONLY_OURS: [Field; 9] = [
+    ("batch.v1.CronJobStatus", "nextScheduleTime", 1000),
+    ("batch.v1.JobNodeLoss", "node", 1),
+    ("batch.v1.JobNodeLoss", "pods", 3),
+    ("batch.v1.JobNodeLoss", "time", 2),
+    ("batch.v1.JobStatus", "nodeLosses", 1000),
+    ("core.v1.NodeLossPolicy", "action", 1),
+    ("core.v1.NodeLossPolicy", "delaySeconds", 2),
+    ("core.v1.NodeLossPolicy", "pauseLimitSeconds", 3),
+    ("core.v1.PodStatus", "onNodeLoss", 1000),
+];
 
 /// Packages that Kubernetes does not have.
 const OUR_PACKAGES: [&str; 3] = [

@@ -20,6 +20,8 @@ pub(crate) fn counts(job: &Job) -> String {
     );
     let mut parts = vec![format!("{succeeded} succeeded")];
     parts.extend((status.failed > 0).then(|| format!("{} failed", status.failed)));
+    let lost = job::node_losses::lost_pods(status);
+    parts.extend((lost > 0).then(|| format!("{lost} lost with a node")));
     parts.extend((status.active > 0).then(|| format!("{} active", status.active)));
     parts.extend(
         status

@@ -175,6 +175,13 @@ pub struct Count {
     /// How many of these pods were active until then: they leave the Job's active pods. Ignored in entries before format 4.
     #[prost(int32, tag = "8")]
     pub active: i32,
+    /// For a pod that adds to the Job's nodeLosses: its node, and when it got that node. Since format 6.
+    #[prost(string, tag = "9")]
+    pub lost_node: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "10")]
+    pub scheduled_time: ::core::option::Option<
+        super::super::super::k8s::io::apimachinery::pkg::apis::meta::v1::Time,
+    >,
 }
 /// Says how many of a Job's pods are active, ready, and ending; belongs in the transaction that makes or deletes some of them.
 /// A count that came in between is no conflict, so a busy Job does not starve. Fails unless the Job of that uid still is at that

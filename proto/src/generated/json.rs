@@ -6543,6 +6543,7 @@ match field {
 "ready" => self.ready = ReadJson::read(value, unknown)?,
 "failedIndexes" => self.failed_indexes = ReadJson::read(value, unknown)?,
 "terminating" => self.terminating = ReadJson::read(value, unknown)?,
+"nodeLosses" => self.node_losses = ReadJson::read(value, unknown)?,
 _ => return Ok(Some(value)),
 }
 Ok(None)
@@ -6559,6 +6560,7 @@ crate::json::write_entry(map, "uncountedTerminatedPods", &self.uncounted_termina
 crate::json::write_entry(map, "ready", &self.ready)?;
 crate::json::write_entry(map, "failedIndexes", &self.failed_indexes)?;
 crate::json::write_entry(map, "terminating", &self.terminating)?;
+crate::json::write_entry(map, "nodeLosses", &self.node_losses)?;
 Ok(())
 }
 }
@@ -6568,16 +6570,48 @@ fn drop_zero_times(&mut self) {
 self.conditions.drop_zero_times();
 crate::times::drop_zero_time(&mut self.start_time);
 crate::times::drop_zero_time(&mut self.completion_time);
+self.node_losses.drop_zero_times();
 }
 fn has_finer_times(&self) -> bool {
 false || self.conditions.has_finer_times()
 || crate::times::is_finer(self.start_time)
 || crate::times::is_finer(self.completion_time)
+|| self.node_losses.has_finer_times()
 }
 fn cut_times(&mut self) {
 self.conditions.cut_times();
 crate::times::cut(&mut self.start_time);
 crate::times::cut(&mut self.completion_time);
+self.node_losses.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::JobNodeLoss {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"node" => self.node = ReadJson::read(value, unknown)?,
+"time" => self.time = ReadJson::read(value, unknown)?,
+"pods" => self.pods = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "node", &self.node)?;
+crate::json::write_entry(map, "time", &self.time)?;
+crate::json::write_entry(map, "pods", &self.pods)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::JobNodeLoss);
+impl crate::times::Times for crate::generated::k8s::io::api::batch::v1::JobNodeLoss {
+fn drop_zero_times(&mut self) {
+crate::times::drop_zero_time(&mut self.time);
+}
+fn has_finer_times(&self) -> bool {
+false || crate::times::is_finer(self.time)
+}
+fn cut_times(&mut self) {
+crate::times::cut(&mut self.time);
 }
 }
 impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::JobTemplateSpec {

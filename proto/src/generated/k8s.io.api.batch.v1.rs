@@ -239,6 +239,25 @@ pub struct JobStatus {
     /// How many pods are being ended.
     #[prost(int32, optional, tag = "11")]
     pub terminating: ::core::option::Option<i32>,
+    /// The failures of nodes that have ended pods of it, oldest first. These pods are not among the failed ones. Bosun's own, with a
+    /// number that Kubernetes will not need.
+    #[prost(message, repeated, tag = "1000")]
+    pub node_losses: ::prost::alloc::vec::Vec<JobNodeLoss>,
+}
+/// The pods that a Job has lost by one failure or shutdown of a node. Bosun's own.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JobNodeLoss {
+    /// The name of the node.
+    #[prost(string, tag = "1")]
+    pub node: ::prost::alloc::string::String,
+    /// When the first of these pods was counted.
+    #[prost(message, optional, tag = "2")]
+    pub time: ::core::option::Option<
+        super::super::super::apimachinery::pkg::apis::meta::v1::Time,
+    >,
+    /// How many pods were lost.
+    #[prost(int32, tag = "3")]
+    pub pods: i32,
 }
 /// The Jobs that are made from it.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -1971,7 +1971,7 @@ impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::Cro
 static M258: Message = Message { name: "io.k8s.api.batch.v1.CronJobSpec", description: "When a CronJob makes Jobs, and which.", atomic: false, fields: &[
 Field { name: "concurrencyPolicy", description: "What to do when the last run has not ended: Allow both, Forbid the new one, or Replace the old one.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "failedJobsHistoryLimit", description: "How many failed Jobs are kept; 1 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "jobTemplate", description: "The Jobs to make.", shape: Shape::One, value: Value::Message(&M266), is_required: true, merging: &PLAIN },
+Field { name: "jobTemplate", description: "The Jobs to make.", shape: Shape::One, value: Value::Message(&M267), is_required: true, merging: &PLAIN },
 Field { name: "schedule", description: "Minute, hour, day of the month, month and day of the week, as in */5 * * * *; or a word such as @hourly.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "startingDeadlineSeconds", description: "A run that could not start in time is dropped when it is late by more than this.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
 Field { name: "successfulJobsHistoryLimit", description: "How many completed Jobs are kept; 3 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
@@ -2023,11 +2023,11 @@ Field { name: "managedBy", description: "Who looks after the Job, if it is not t
 Field { name: "manualSelector", description: "Take the selector as it is written, instead of making one.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "maxFailedIndexes", description: "The Job fails as soon as more indexes than this have failed. Needs backoffLimitPerIndex.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "parallelism", description: "How many pods may run at the same time; 1 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "podFailurePolicy", description: "What the failure of a pod means, judged by exit codes and conditions. Without it, each one counts.", shape: Shape::One, value: Value::Message(&M267), is_required: false, merging: &PLAIN },
+Field { name: "podFailurePolicy", description: "What the failure of a pod means, judged by exit codes and conditions. Without it, each one counts.", shape: Shape::One, value: Value::Message(&M268), is_required: false, merging: &PLAIN },
 Field { name: "podReplacementPolicy", description: "When a pod gets a successor: TerminatingOrFailed as soon as it begins to end, Failed once it has ended.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "scheduling", description: "How its pods are placed as a group.", shape: Shape::One, value: Value::Message(&M263), is_required: false, merging: &PLAIN },
 Field { name: "selector", description: "Which pods belong to the Job. Leave it out: the server makes one that fits.", shape: Shape::One, value: Value::Message(&M2), is_required: false, merging: &PLAIN },
-Field { name: "successPolicy", description: "When the Job has succeeded although not all indexes have. Needs completionMode Indexed.", shape: Shape::One, value: Value::Message(&M271), is_required: false, merging: &PLAIN },
+Field { name: "successPolicy", description: "When the Job has succeeded although not all indexes have. Needs completionMode Indexed.", shape: Shape::One, value: Value::Message(&M272), is_required: false, merging: &PLAIN },
 Field { name: "suspend", description: "Runs no pods while it is true. Those that run are ended.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "template", description: "The pods to run. Their restartPolicy must be Never or OnFailure.", shape: Shape::One, value: Value::Message(&M162), is_required: true, merging: &PLAIN },
 Field { name: "ttlSecondsAfterFinished", description: "How many seconds after its end the Job is deleted, with its pods. It stays when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
@@ -2040,64 +2040,71 @@ Field { name: "completionTime", description: "When it completed. A Job that fail
 Field { name: "conditions", description: "Whether it is complete, failed or suspended, and why.", shape: Shape::List, value: Value::Message(&M261), is_required: false, merging: &Merging { list_map_keys: &[], list_set: false, atomic: false, patch_merge_key: "type", patch_strategy: "merge", default: "" } },
 Field { name: "failed", description: "How many pods have failed.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "failedIndexes", description: "Which indexes have failed for good, as in 1,3-5.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "nodeLosses", description: "The failures of nodes that have ended pods of it, oldest first. These pods are not among the failed ones. Bosun's own, with a number that Kubernetes will not need.", shape: Shape::List, value: Value::Message(&M266), is_required: false, merging: &PLAIN },
 Field { name: "ready", description: "How many pods are ready.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "startTime", description: "When it started, or was last resumed.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "succeeded", description: "How many pods have succeeded.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "terminating", description: "How many pods are being ended.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "uncountedTerminatedPods", description: "Pods that have ended and are not counted yet.", shape: Shape::One, value: Value::Message(&M273), is_required: false, merging: &PLAIN },
+Field { name: "uncountedTerminatedPods", description: "Pods that have ended and are not counted yet.", shape: Shape::One, value: Value::Message(&M274), is_required: false, merging: &PLAIN },
 ] };
 impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::JobStatus { fn schema() -> &'static Message { &M265 } }
-static M266: Message = Message { name: "io.k8s.api.batch.v1.JobTemplateSpec", description: "The Jobs that are made from it.", atomic: false, fields: &[
+static M266: Message = Message { name: "io.k8s.api.batch.v1.JobNodeLoss", description: "The pods that a Job has lost by one failure or shutdown of a node. Bosun's own.", atomic: false, fields: &[
+Field { name: "node", description: "The name of the node.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "pods", description: "How many pods were lost.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "time", description: "When the first of these pods was counted.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::JobNodeLoss { fn schema() -> &'static Message { &M266 } }
+static M267: Message = Message { name: "io.k8s.api.batch.v1.JobTemplateSpec", description: "The Jobs that are made from it.", atomic: false, fields: &[
 Field { name: "metadata", description: "Labels and annotations for each Job.", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
 Field { name: "spec", description: "What each Job runs.", shape: Shape::One, value: Value::Message(&M264), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::JobTemplateSpec { fn schema() -> &'static Message { &M266 } }
-static M267: Message = Message { name: "io.k8s.api.batch.v1.PodFailurePolicy", description: "What the failure of a pod means for its Job.", atomic: false, fields: &[
-Field { name: "rules", description: "The first one that matches decides. When none does, the failure counts towards backoffLimit.", shape: Shape::List, value: Value::Message(&M270), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::JobTemplateSpec { fn schema() -> &'static Message { &M267 } }
+static M268: Message = Message { name: "io.k8s.api.batch.v1.PodFailurePolicy", description: "What the failure of a pod means for its Job.", atomic: false, fields: &[
+Field { name: "rules", description: "The first one that matches decides. When none does, the failure counts towards backoffLimit.", shape: Shape::List, value: Value::Message(&M271), is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::PodFailurePolicy { fn schema() -> &'static Message { &M267 } }
-static M268: Message = Message { name: "io.k8s.api.batch.v1.PodFailurePolicyOnExitCodesRequirement", description: "Exit codes that a rule looks for.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::PodFailurePolicy { fn schema() -> &'static Message { &M268 } }
+static M269: Message = Message { name: "io.k8s.api.batch.v1.PodFailurePolicyOnExitCodesRequirement", description: "Exit codes that a rule looks for.", atomic: false, fields: &[
 Field { name: "containerName", description: "Look at this container only.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "operator", description: "In or NotIn.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "values", description: "The exit codes, sorted and at most 255 of them.", shape: Shape::List, value: Value::Int32, is_required: true, merging: &Merging { list_map_keys: &[], list_set: true, atomic: false, patch_merge_key: "", patch_strategy: "", default: "" } },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::PodFailurePolicyOnExitCodesRequirement { fn schema() -> &'static Message { &M268 } }
-static M269: Message = Message { name: "io.k8s.api.batch.v1.PodFailurePolicyOnPodConditionsPattern", description: "A condition that a rule looks for.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::PodFailurePolicyOnExitCodesRequirement { fn schema() -> &'static Message { &M269 } }
+static M270: Message = Message { name: "io.k8s.api.batch.v1.PodFailurePolicyOnPodConditionsPattern", description: "A condition that a rule looks for.", atomic: false, fields: &[
 Field { name: "status", description: "Its status; True when left out.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "type", description: "The condition's type, such as DisruptionTarget.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::PodFailurePolicyOnPodConditionsPattern { fn schema() -> &'static Message { &M269 } }
-static M270: Message = Message { name: "io.k8s.api.batch.v1.PodFailurePolicyRule", description: "What to do about failures of one sort.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::PodFailurePolicyOnPodConditionsPattern { fn schema() -> &'static Message { &M270 } }
+static M271: Message = Message { name: "io.k8s.api.batch.v1.PodFailurePolicyRule", description: "What to do about failures of one sort.", atomic: false, fields: &[
 Field { name: "action", description: "FailJob, FailIndex, Ignore (do not count it) or Count.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
-Field { name: "onExitCodes", description: "Matches by the exit codes of containers.", shape: Shape::One, value: Value::Message(&M268), is_required: false, merging: &PLAIN },
-Field { name: "onPodConditions", description: "Matches when the pod has one of these conditions.", shape: Shape::List, value: Value::Message(&M269), is_required: false, merging: &PLAIN },
+Field { name: "onExitCodes", description: "Matches by the exit codes of containers.", shape: Shape::One, value: Value::Message(&M269), is_required: false, merging: &PLAIN },
+Field { name: "onPodConditions", description: "Matches when the pod has one of these conditions.", shape: Shape::List, value: Value::Message(&M270), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::PodFailurePolicyRule { fn schema() -> &'static Message { &M270 } }
-static M271: Message = Message { name: "io.k8s.api.batch.v1.SuccessPolicy", description: "When a Job has succeeded early.", atomic: false, fields: &[
-Field { name: "rules", description: "One that is met is enough.", shape: Shape::List, value: Value::Message(&M272), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::PodFailurePolicyRule { fn schema() -> &'static Message { &M271 } }
+static M272: Message = Message { name: "io.k8s.api.batch.v1.SuccessPolicy", description: "When a Job has succeeded early.", atomic: false, fields: &[
+Field { name: "rules", description: "One that is met is enough.", shape: Shape::List, value: Value::Message(&M273), is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::SuccessPolicy { fn schema() -> &'static Message { &M271 } }
-static M272: Message = Message { name: "io.k8s.api.batch.v1.SuccessPolicyRule", description: "What has to have succeeded.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::SuccessPolicy { fn schema() -> &'static Message { &M272 } }
+static M273: Message = Message { name: "io.k8s.api.batch.v1.SuccessPolicyRule", description: "What has to have succeeded.", atomic: false, fields: &[
 Field { name: "succeededCount", description: "How many indexes must have succeeded; with succeededIndexes, how many of these.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "succeededIndexes", description: "These indexes, as in 1,3-5.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::SuccessPolicyRule { fn schema() -> &'static Message { &M272 } }
-static M273: Message = Message { name: "io.k8s.api.batch.v1.UncountedTerminatedPods", description: "Pods that have ended and are not counted yet.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::SuccessPolicyRule { fn schema() -> &'static Message { &M273 } }
+static M274: Message = Message { name: "io.k8s.api.batch.v1.UncountedTerminatedPods", description: "Pods that have ended and are not counted yet.", atomic: false, fields: &[
 Field { name: "failed", description: "The uids of those that failed.", shape: Shape::List, value: Value::Text, is_required: false, merging: &Merging { list_map_keys: &[], list_set: true, atomic: false, patch_merge_key: "", patch_strategy: "", default: "" } },
 Field { name: "succeeded", description: "The uids of those that succeeded.", shape: Shape::List, value: Value::Text, is_required: false, merging: &Merging { list_map_keys: &[], list_set: true, atomic: false, patch_merge_key: "", patch_strategy: "", default: "" } },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::UncountedTerminatedPods { fn schema() -> &'static Message { &M273 } }
-static M274: Message = Message { name: "io.k8s.api.coordination.v1.Lease", description: "Who has something, and for how long.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::UncountedTerminatedPods { fn schema() -> &'static Message { &M274 } }
+static M275: Message = Message { name: "io.k8s.api.coordination.v1.Lease", description: "Who has something, and for how long.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "The holder and its time.", shape: Shape::One, value: Value::Message(&M276), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "The holder and its time.", shape: Shape::One, value: Value::Message(&M277), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::coordination::v1::Lease { fn schema() -> &'static Message { &M274 } }
-static M275: Message = Message { name: "io.k8s.api.coordination.v1.LeaseList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M274), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::coordination::v1::Lease { fn schema() -> &'static Message { &M275 } }
+static M276: Message = Message { name: "io.k8s.api.coordination.v1.LeaseList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M275), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::coordination::v1::LeaseList { fn schema() -> &'static Message { &M275 } }
-static M276: Message = Message { name: "io.k8s.api.coordination.v1.LeaseSpec", description: "Who has something, and for how long.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::coordination::v1::LeaseList { fn schema() -> &'static Message { &M276 } }
+static M277: Message = Message { name: "io.k8s.api.coordination.v1.LeaseSpec", description: "Who has something, and for how long.", atomic: false, fields: &[
 Field { name: "acquireTime", description: "Since when.", shape: Shape::One, value: Value::MicroTime, is_required: false, merging: &PLAIN },
 Field { name: "holderIdentity", description: "Who has it.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "leaseDurationSeconds", description: "How long after renewTime others have to wait.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
@@ -2106,36 +2113,36 @@ Field { name: "preferredHolder", description: "", shape: Shape::One, value: Valu
 Field { name: "renewTime", description: "When the holder last said that it goes on.", shape: Shape::One, value: Value::MicroTime, is_required: false, merging: &PLAIN },
 Field { name: "strategy", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::coordination::v1::LeaseSpec { fn schema() -> &'static Message { &M276 } }
-static M277: Message = Message { name: "io.k8s.api.notifications.v1.Notification", description: "Says whom to tell when a Job fails, a run of a CronJob is missed or a rollout hangs, and when all is well again. It is about its own namespace. A Notification in the namespace kube-system is about all namespaces, and also about lost nodes and servers.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::coordination::v1::LeaseSpec { fn schema() -> &'static Message { &M277 } }
+static M278: Message = Message { name: "io.k8s.api.notifications.v1.Notification", description: "Says whom to tell when a Job fails, a run of a CronJob is missed or a rollout hangs, and when all is well again. It is about its own namespace. A Notification in the namespace kube-system is about all namespaces, and also about lost nodes and servers.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "Where the messages go: to an address in a Secret, or to a program that a Job runs.", shape: Shape::One, value: Value::Message(&M279), is_required: false, merging: &PLAIN },
-Field { name: "status", description: "The known problems, and whether messages arrive. Set by the system.", shape: Shape::One, value: Value::Message(&M280), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "Where the messages go: to an address in a Secret, or to a program that a Job runs.", shape: Shape::One, value: Value::Message(&M280), is_required: false, merging: &PLAIN },
+Field { name: "status", description: "The known problems, and whether messages arrive. Set by the system.", shape: Shape::One, value: Value::Message(&M281), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::notifications::v1::Notification { fn schema() -> &'static Message { &M277 } }
-static M278: Message = Message { name: "io.k8s.api.notifications.v1.NotificationList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M277), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::notifications::v1::Notification { fn schema() -> &'static Message { &M278 } }
+static M279: Message = Message { name: "io.k8s.api.notifications.v1.NotificationList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M278), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::notifications::v1::NotificationList { fn schema() -> &'static Message { &M278 } }
-static M279: Message = Message { name: "io.k8s.api.notifications.v1.NotificationSpec", description: "Where the messages of a Notification go. Set either secretName or cronJobName.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::notifications::v1::NotificationList { fn schema() -> &'static Message { &M279 } }
+static M280: Message = Message { name: "io.k8s.api.notifications.v1.NotificationSpec", description: "Where the messages of a Notification go. Set either secretName or cronJobName.", atomic: false, fields: &[
 Field { name: "cronJobName", description: "A CronJob in the same namespace, mostly a suspended one. Each message starts a Job from its template. The variables BOSUN_TITLE and BOSUN_MESSAGE of its containers have the text.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "format", description: "The form of the messages: Alertmanager, Slack, Teams, Text or Webhook. If it is not set, the address decides.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "secretName", description: "A Secret in the same namespace. A server posts each message to the address under its key url. If it has a key authorization, the server sends that as the header Authorization.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::notifications::v1::NotificationSpec { fn schema() -> &'static Message { &M279 } }
-static M280: Message = Message { name: "io.k8s.api.notifications.v1.NotificationStatus", description: "What a Notification has told or is about to tell.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::notifications::v1::NotificationSpec { fn schema() -> &'static Message { &M280 } }
+static M281: Message = Message { name: "io.k8s.api.notifications.v1.NotificationStatus", description: "What a Notification has told or is about to tell.", atomic: false, fields: &[
 Field { name: "greetedGeneration", description: "The generation of the spec for which a first message was sent.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
 Field { name: "lastError", description: "Why the last message could not be sent. Empty if it was sent.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "lastMessageTime", description: "When the last message was sent.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "observedTime", description: "When the list of problems last changed.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "observedVersion", description: "The resourceVersion up to which changes in the cluster are taken into account.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
 Field { name: "omittedProblems", description: "How many problems were left out of the list since the last message, because it was full.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "problems", description: "Problems that are not over, and those whose end has not been told yet. At most 50, besides those of servers.", shape: Shape::List, value: Value::Message(&M281), is_required: false, merging: &PLAIN },
+Field { name: "problems", description: "Problems that are not over, and those whose end has not been told yet. At most 50, besides those of servers.", shape: Shape::List, value: Value::Message(&M282), is_required: false, merging: &PLAIN },
 Field { name: "recentMessages", description: "How many messages were sent shortly after one another. The more there were, the later the next one comes.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::notifications::v1::NotificationStatus { fn schema() -> &'static Message { &M280 } }
-static M281: Message = Message { name: "io.k8s.api.notifications.v1.Problem", description: "Something that is wrong.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::notifications::v1::NotificationStatus { fn schema() -> &'static Message { &M281 } }
+static M282: Message = Message { name: "io.k8s.api.notifications.v1.Problem", description: "Something that is wrong.", atomic: false, fields: &[
 Field { name: "count", description: "How often it has happened.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "endTime", description: "Since when all is well again.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "jobName", description: "The Job that failed. Empty if none did.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
@@ -2148,31 +2155,31 @@ Field { name: "startTime", description: "When the problem began.", shape: Shape:
 Field { name: "toldTime", description: "When it was last told.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "untoldSince", description: "Since when there is something to tell about it. Absent if all of it has been told.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::notifications::v1::Problem { fn schema() -> &'static Message { &M281 } }
-static M282: Message = Message { name: "io.k8s.api.policy.v1.Eviction", description: "A request to delete a pod that its disruption budgets may refuse.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::notifications::v1::Problem { fn schema() -> &'static Message { &M282 } }
+static M283: Message = Message { name: "io.k8s.api.policy.v1.Eviction", description: "A request to delete a pod that its disruption budgets may refuse.", atomic: false, fields: &[
 Field { name: "deleteOptions", description: "", shape: Shape::One, value: Value::Message(&M1), is_required: false, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::policy::v1::Eviction { fn schema() -> &'static Message { &M282 } }
-static M283: Message = Message { name: "io.k8s.api.policy.v1.PodDisruptionBudget", description: "How many pods must go on running while others are evicted.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::policy::v1::Eviction { fn schema() -> &'static Message { &M283 } }
+static M284: Message = Message { name: "io.k8s.api.policy.v1.PodDisruptionBudget", description: "How many pods must go on running while others are evicted.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "Which pods, and how many.", shape: Shape::One, value: Value::Message(&M285), is_required: false, merging: &PLAIN },
-Field { name: "status", description: "How many may be evicted now.", shape: Shape::One, value: Value::Message(&M286), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "Which pods, and how many.", shape: Shape::One, value: Value::Message(&M286), is_required: false, merging: &PLAIN },
+Field { name: "status", description: "How many may be evicted now.", shape: Shape::One, value: Value::Message(&M287), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::policy::v1::PodDisruptionBudget { fn schema() -> &'static Message { &M283 } }
-static M284: Message = Message { name: "io.k8s.api.policy.v1.PodDisruptionBudgetList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M283), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::policy::v1::PodDisruptionBudget { fn schema() -> &'static Message { &M284 } }
+static M285: Message = Message { name: "io.k8s.api.policy.v1.PodDisruptionBudgetList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M284), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::policy::v1::PodDisruptionBudgetList { fn schema() -> &'static Message { &M284 } }
-static M285: Message = Message { name: "io.k8s.api.policy.v1.PodDisruptionBudgetSpec", description: "Which pods a budget looks after, and how many must run.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::policy::v1::PodDisruptionBudgetList { fn schema() -> &'static Message { &M285 } }
+static M286: Message = Message { name: "io.k8s.api.policy.v1.PodDisruptionBudgetSpec", description: "Which pods a budget looks after, and how many must run.", atomic: false, fields: &[
 Field { name: "maxUnavailable", description: "How many pods may be missing, as a number or a share such as 50%.", shape: Shape::One, value: Value::IntOrString, is_required: false, merging: &PLAIN },
 Field { name: "minAvailable", description: "How many pods must go on running, as a number or a share such as 50%.", shape: Shape::One, value: Value::IntOrString, is_required: false, merging: &PLAIN },
 Field { name: "selector", description: "Which pods.", shape: Shape::One, value: Value::Message(&M2), is_required: false, merging: &Merging { list_map_keys: &[], list_set: false, atomic: false, patch_merge_key: "", patch_strategy: "replace", default: "" } },
 Field { name: "unhealthyPodEvictionPolicy", description: "Whether pods that are not ready can always be evicted: IfHealthyBudget or AlwaysAllow.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::policy::v1::PodDisruptionBudgetSpec { fn schema() -> &'static Message { &M285 } }
-static M286: Message = Message { name: "io.k8s.api.policy.v1.PodDisruptionBudgetStatus", description: "How many pods of a budget may be evicted.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::policy::v1::PodDisruptionBudgetSpec { fn schema() -> &'static Message { &M286 } }
+static M287: Message = Message { name: "io.k8s.api.policy.v1.PodDisruptionBudgetStatus", description: "How many pods of a budget may be evicted.", atomic: false, fields: &[
 Field { name: "conditions", description: "Whether evictions are possible.", shape: Shape::List, value: Value::Message(&M0), is_required: false, merging: &Merging { list_map_keys: &["type"], list_set: false, atomic: false, patch_merge_key: "type", patch_strategy: "merge", default: "" } },
 Field { name: "currentHealthy", description: "How many run.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 Field { name: "desiredHealthy", description: "How many must run.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
@@ -2181,89 +2188,89 @@ Field { name: "disruptionsAllowed", description: "How many may be evicted now.",
 Field { name: "expectedPods", description: "How many there are.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 Field { name: "observedGeneration", description: "The generation of the spec that these numbers are about.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::policy::v1::PodDisruptionBudgetStatus { fn schema() -> &'static Message { &M286 } }
-static M287: Message = Message { name: "io.k8s.api.rbac.v1.Role", description: "Rules that say what somebody may do in one namespace. A RoleBinding gives them to people, groups and ServiceAccounts.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::policy::v1::PodDisruptionBudgetStatus { fn schema() -> &'static Message { &M287 } }
+static M288: Message = Message { name: "io.k8s.api.rbac.v1.Role", description: "Rules that say what somebody may do in one namespace. A RoleBinding gives them to people, groups and ServiceAccounts.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "rules", description: "What the role allows. Nothing can be forbidden.", shape: Shape::List, value: Value::Message(&M292), is_required: false, merging: &PLAIN },
+Field { name: "rules", description: "What the role allows. Nothing can be forbidden.", shape: Shape::List, value: Value::Message(&M293), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::Role { fn schema() -> &'static Message { &M287 } }
-static M288: Message = Message { name: "io.k8s.api.rbac.v1.RoleList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M287), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::Role { fn schema() -> &'static Message { &M288 } }
+static M289: Message = Message { name: "io.k8s.api.rbac.v1.RoleList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M288), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::RoleList { fn schema() -> &'static Message { &M288 } }
-static M289: Message = Message { name: "io.k8s.api.rbac.v1.ClusterRole", description: "Rules that say what somebody may do: in all namespaces if a ClusterRoleBinding gives them, in one if a RoleBinding does.", atomic: false, fields: &[
-Field { name: "aggregationRule", description: "Adds the rules of other ClusterRoles.", shape: Shape::One, value: Value::Message(&M291), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::RoleList { fn schema() -> &'static Message { &M289 } }
+static M290: Message = Message { name: "io.k8s.api.rbac.v1.ClusterRole", description: "Rules that say what somebody may do: in all namespaces if a ClusterRoleBinding gives them, in one if a RoleBinding does.", atomic: false, fields: &[
+Field { name: "aggregationRule", description: "Adds the rules of other ClusterRoles.", shape: Shape::One, value: Value::Message(&M292), is_required: false, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "rules", description: "What the role allows. Nothing can be forbidden.", shape: Shape::List, value: Value::Message(&M292), is_required: false, merging: &PLAIN },
+Field { name: "rules", description: "What the role allows. Nothing can be forbidden.", shape: Shape::List, value: Value::Message(&M293), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::ClusterRole { fn schema() -> &'static Message { &M289 } }
-static M290: Message = Message { name: "io.k8s.api.rbac.v1.ClusterRoleList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M289), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::ClusterRole { fn schema() -> &'static Message { &M290 } }
+static M291: Message = Message { name: "io.k8s.api.rbac.v1.ClusterRoleList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M290), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::ClusterRoleList { fn schema() -> &'static Message { &M290 } }
-static M291: Message = Message { name: "io.k8s.api.rbac.v1.AggregationRule", description: "Which other ClusterRoles a ClusterRole includes.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::ClusterRoleList { fn schema() -> &'static Message { &M291 } }
+static M292: Message = Message { name: "io.k8s.api.rbac.v1.AggregationRule", description: "Which other ClusterRoles a ClusterRole includes.", atomic: false, fields: &[
 Field { name: "clusterRoleSelectors", description: "Includes the ClusterRoles whose labels match at least one of these.", shape: Shape::List, value: Value::Message(&M2), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::AggregationRule { fn schema() -> &'static Message { &M291 } }
-static M292: Message = Message { name: "io.k8s.api.rbac.v1.PolicyRule", description: "Allows verbs, either on resources or on paths that are no resources.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::AggregationRule { fn schema() -> &'static Message { &M292 } }
+static M293: Message = Message { name: "io.k8s.api.rbac.v1.PolicyRule", description: "Allows verbs, either on resources or on paths that are no resources.", atomic: false, fields: &[
 Field { name: "apiGroups", description: "The API groups of the resources; \"\" for the core group, * for all.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "nonResourceURLs", description: "Paths such as /version, with * as their last letter for all that begin so. Only for ClusterRoles, and only if a ClusterRoleBinding gives them.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "resourceNames", description: "The names of the objects; all, if there are none here. Requests that name no object, such as list and create, need a rule without names.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "resources", description: "Plural names, such as pods. A subresource is named as in pods/log, or */scale for that of all resources; * means all resources with all subresources.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "verbs", description: "What is allowed: get, list, watch, create, update, patch, delete, deletecollection; * for everything.", shape: Shape::List, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::PolicyRule { fn schema() -> &'static Message { &M292 } }
-static M293: Message = Message { name: "io.k8s.api.rbac.v1.RoleBinding", description: "Gives a Role or a ClusterRole to people, groups and ServiceAccounts, in its own namespace.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::PolicyRule { fn schema() -> &'static Message { &M293 } }
+static M294: Message = Message { name: "io.k8s.api.rbac.v1.RoleBinding", description: "Gives a Role or a ClusterRole to people, groups and ServiceAccounts, in its own namespace.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "roleRef", description: "The Role of this namespace, or the ClusterRole. It cannot be changed.", shape: Shape::One, value: Value::Message(&M297), is_required: true, merging: &PLAIN },
-Field { name: "subjects", description: "Who gets the role.", shape: Shape::List, value: Value::Message(&M298), is_required: false, merging: &PLAIN },
+Field { name: "roleRef", description: "The Role of this namespace, or the ClusterRole. It cannot be changed.", shape: Shape::One, value: Value::Message(&M298), is_required: true, merging: &PLAIN },
+Field { name: "subjects", description: "Who gets the role.", shape: Shape::List, value: Value::Message(&M299), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::RoleBinding { fn schema() -> &'static Message { &M293 } }
-static M294: Message = Message { name: "io.k8s.api.rbac.v1.RoleBindingList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M293), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::RoleBinding { fn schema() -> &'static Message { &M294 } }
+static M295: Message = Message { name: "io.k8s.api.rbac.v1.RoleBindingList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M294), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::RoleBindingList { fn schema() -> &'static Message { &M294 } }
-static M295: Message = Message { name: "io.k8s.api.rbac.v1.ClusterRoleBinding", description: "Gives a ClusterRole to people, groups and ServiceAccounts, in all namespaces.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::RoleBindingList { fn schema() -> &'static Message { &M295 } }
+static M296: Message = Message { name: "io.k8s.api.rbac.v1.ClusterRoleBinding", description: "Gives a ClusterRole to people, groups and ServiceAccounts, in all namespaces.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "roleRef", description: "The ClusterRole. It cannot be changed.", shape: Shape::One, value: Value::Message(&M297), is_required: true, merging: &PLAIN },
-Field { name: "subjects", description: "Who gets the role.", shape: Shape::List, value: Value::Message(&M298), is_required: false, merging: &PLAIN },
+Field { name: "roleRef", description: "The ClusterRole. It cannot be changed.", shape: Shape::One, value: Value::Message(&M298), is_required: true, merging: &PLAIN },
+Field { name: "subjects", description: "Who gets the role.", shape: Shape::List, value: Value::Message(&M299), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::ClusterRoleBinding { fn schema() -> &'static Message { &M295 } }
-static M296: Message = Message { name: "io.k8s.api.rbac.v1.ClusterRoleBindingList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M295), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::ClusterRoleBinding { fn schema() -> &'static Message { &M296 } }
+static M297: Message = Message { name: "io.k8s.api.rbac.v1.ClusterRoleBindingList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M296), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::ClusterRoleBindingList { fn schema() -> &'static Message { &M296 } }
-static M297: Message = Message { name: "io.k8s.api.rbac.v1.RoleRef", description: "The role that a binding gives.", atomic: true, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::ClusterRoleBindingList { fn schema() -> &'static Message { &M297 } }
+static M298: Message = Message { name: "io.k8s.api.rbac.v1.RoleRef", description: "The role that a binding gives.", atomic: true, fields: &[
 Field { name: "apiGroup", description: "rbac.authorization.k8s.io, which is the default.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "kind", description: "Role or ClusterRole.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "name", description: "The name of the role.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::RoleRef { fn schema() -> &'static Message { &M297 } }
-static M298: Message = Message { name: "io.k8s.api.rbac.v1.Subject", description: "Somebody who gets a role.", atomic: true, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::RoleRef { fn schema() -> &'static Message { &M298 } }
+static M299: Message = Message { name: "io.k8s.api.rbac.v1.Subject", description: "Somebody who gets a role.", atomic: true, fields: &[
 Field { name: "apiGroup", description: "rbac.authorization.k8s.io for a User and a Group, which is the default; empty for a ServiceAccount.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "kind", description: "User, Group or ServiceAccount.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "name", description: "The name of the person, group or ServiceAccount.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "namespace", description: "The namespace of a ServiceAccount. By default, that of the RoleBinding.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::Subject { fn schema() -> &'static Message { &M298 } }
-static M299: Message = Message { name: "io.k8s.api.scheduling.v1.PriorityClass", description: "How important the pods are that name it.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::rbac::v1::Subject { fn schema() -> &'static Message { &M299 } }
+static M300: Message = Message { name: "io.k8s.api.scheduling.v1.PriorityClass", description: "How important the pods are that name it.", atomic: false, fields: &[
 Field { name: "description", description: "When to use it.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "globalDefault", description: "Whether it holds for pods that name none.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
 Field { name: "preemptionPolicy", description: "Whether such pods may end others to get room: PreemptLowerPriority or Never.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "value", description: "The priority: pods with a higher number get room first.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1::PriorityClass { fn schema() -> &'static Message { &M299 } }
-static M300: Message = Message { name: "io.k8s.api.scheduling.v1.PriorityClassList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M299), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1::PriorityClass { fn schema() -> &'static Message { &M300 } }
+static M301: Message = Message { name: "io.k8s.api.scheduling.v1.PriorityClassList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M300), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1::PriorityClassList { fn schema() -> &'static Message { &M300 } }
-static M301: Message = Message { name: "io.k8s.api.storage.v1.StorageClass", description: "Where PersistentVolumeClaims that name it get their storage from.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1::PriorityClassList { fn schema() -> &'static Message { &M301 } }
+static M302: Message = Message { name: "io.k8s.api.storage.v1.StorageClass", description: "Where PersistentVolumeClaims that name it get their storage from.", atomic: false, fields: &[
 Field { name: "allowVolumeExpansion", description: "Whether claims may ask for more later.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "allowedTopologies", description: "The nodes on which volumes may be created; all when left out.", shape: Shape::List, value: Value::Message(&M199), is_required: false, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
@@ -2273,61 +2280,61 @@ Field { name: "provisioner", description: "What creates the volumes. bosun.dev/l
 Field { name: "reclaimPolicy", description: "What happens to the data when the claim is deleted: Delete or Retain.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "volumeBindingMode", description: "Immediate, or WaitForFirstConsumer to choose the volume together with the node of the first pod.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::StorageClass { fn schema() -> &'static Message { &M301 } }
-static M302: Message = Message { name: "io.k8s.api.storage.v1.StorageClassList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M301), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::StorageClass { fn schema() -> &'static Message { &M302 } }
+static M303: Message = Message { name: "io.k8s.api.storage.v1.StorageClassList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M302), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::StorageClassList { fn schema() -> &'static Message { &M302 } }
-static M303: Message = Message { name: "io.k8s.api.authentication.v1.TokenRequest", description: "A request for a token of a ServiceAccount.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::storage::v1::StorageClassList { fn schema() -> &'static Message { &M303 } }
+static M304: Message = Message { name: "io.k8s.api.authentication.v1.TokenRequest", description: "A request for a token of a ServiceAccount.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "What the token shall be like.", shape: Shape::One, value: Value::Message(&M304), is_required: true, merging: &PLAIN },
-Field { name: "status", description: "The token.", shape: Shape::One, value: Value::Message(&M306), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "What the token shall be like.", shape: Shape::One, value: Value::Message(&M305), is_required: true, merging: &PLAIN },
+Field { name: "status", description: "The token.", shape: Shape::One, value: Value::Message(&M307), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenRequest { fn schema() -> &'static Message { &M303 } }
-static M304: Message = Message { name: "io.k8s.api.authentication.v1.TokenRequestSpec", description: "What a token shall be like.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenRequest { fn schema() -> &'static Message { &M304 } }
+static M305: Message = Message { name: "io.k8s.api.authentication.v1.TokenRequestSpec", description: "What a token shall be like.", atomic: false, fields: &[
 Field { name: "audiences", description: "For which programs the token is; each refuses tokens that do not name it. By default, the token is for the API of this cluster.", shape: Shape::List, value: Value::Text, is_required: true, merging: &PLAIN },
-Field { name: "boundObjectRef", description: "The pod with which the token ends.", shape: Shape::One, value: Value::Message(&M305), is_required: false, merging: &PLAIN },
+Field { name: "boundObjectRef", description: "The pod with which the token ends.", shape: Shape::One, value: Value::Message(&M306), is_required: false, merging: &PLAIN },
 Field { name: "expirationSeconds", description: "How long the token is valid: from 600 on, by default 3600.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenRequestSpec { fn schema() -> &'static Message { &M304 } }
-static M305: Message = Message { name: "io.k8s.api.authentication.v1.BoundObjectReference", description: "The object with which a token ends.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenRequestSpec { fn schema() -> &'static Message { &M305 } }
+static M306: Message = Message { name: "io.k8s.api.authentication.v1.BoundObjectReference", description: "The object with which a token ends.", atomic: false, fields: &[
 Field { name: "apiVersion", description: "v1.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "kind", description: "Pod.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "name", description: "Its name.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "uid", description: "Its uid, if the request is to fail when another object has that name.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::BoundObjectReference { fn schema() -> &'static Message { &M305 } }
-static M306: Message = Message { name: "io.k8s.api.authentication.v1.TokenRequestStatus", description: "A token.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::BoundObjectReference { fn schema() -> &'static Message { &M306 } }
+static M307: Message = Message { name: "io.k8s.api.authentication.v1.TokenRequestStatus", description: "A token.", atomic: false, fields: &[
 Field { name: "expirationTimestamp", description: "Until when the token is valid.", shape: Shape::One, value: Value::Time, is_required: true, merging: &PLAIN },
 Field { name: "token", description: "The token. Programs send it in the header Authorization, behind the word Bearer.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenRequestStatus { fn schema() -> &'static Message { &M306 } }
-static M307: Message = Message { name: "io.k8s.api.authentication.v1.TokenReview", description: "Asks whose token it is, and whether it is valid.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenRequestStatus { fn schema() -> &'static Message { &M307 } }
+static M308: Message = Message { name: "io.k8s.api.authentication.v1.TokenReview", description: "Asks whose token it is, and whether it is valid.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "The token.", shape: Shape::One, value: Value::Message(&M308), is_required: true, merging: &PLAIN },
+Field { name: "spec", description: "The token.", shape: Shape::One, value: Value::Message(&M309), is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenReview { fn schema() -> &'static Message { &M307 } }
-static M308: Message = Message { name: "io.k8s.api.authentication.v1.TokenReviewSpec", description: "The token that somebody has shown to a program.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenReview { fn schema() -> &'static Message { &M308 } }
+static M309: Message = Message { name: "io.k8s.api.authentication.v1.TokenReviewSpec", description: "The token that somebody has shown to a program.", atomic: false, fields: &[
 Field { name: "audiences", description: "The names of the program that asks. The token must be for one of them; without any, for the API of this cluster.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "token", description: "The token.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenReviewSpec { fn schema() -> &'static Message { &M308 } }
-static M309: Message = Message { name: "io.k8s.api.authorization.v1.SubjectAccessReview", description: "Asks whether somebody may do something.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authentication::v1::TokenReviewSpec { fn schema() -> &'static Message { &M309 } }
+static M310: Message = Message { name: "io.k8s.api.authorization.v1.SubjectAccessReview", description: "Asks whether somebody may do something.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "Who wants to do what.", shape: Shape::One, value: Value::Message(&M310), is_required: true, merging: &PLAIN },
-Field { name: "status", description: "The answer.", shape: Shape::One, value: Value::Message(&M313), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "Who wants to do what.", shape: Shape::One, value: Value::Message(&M311), is_required: true, merging: &PLAIN },
+Field { name: "status", description: "The answer.", shape: Shape::One, value: Value::Message(&M314), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SubjectAccessReview { fn schema() -> &'static Message { &M309 } }
-static M310: Message = Message { name: "io.k8s.api.authorization.v1.SubjectAccessReviewSpec", description: "Who wants to do what.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SubjectAccessReview { fn schema() -> &'static Message { &M310 } }
+static M311: Message = Message { name: "io.k8s.api.authorization.v1.SubjectAccessReviewSpec", description: "Who wants to do what.", atomic: false, fields: &[
 Field { name: "groups", description: "Their groups.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "nonResourceAttributes", description: "What they want to do with a path that names no kind of object.", shape: Shape::One, value: Value::Message(&M312), is_required: false, merging: &PLAIN },
-Field { name: "resourceAttributes", description: "What they want to do with objects.", shape: Shape::One, value: Value::Message(&M311), is_required: false, merging: &PLAIN },
+Field { name: "nonResourceAttributes", description: "What they want to do with a path that names no kind of object.", shape: Shape::One, value: Value::Message(&M313), is_required: false, merging: &PLAIN },
+Field { name: "resourceAttributes", description: "What they want to do with objects.", shape: Shape::One, value: Value::Message(&M312), is_required: false, merging: &PLAIN },
 Field { name: "uid", description: "Their uid. No role depends on it.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "user", description: "Their name.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SubjectAccessReviewSpec { fn schema() -> &'static Message { &M310 } }
-static M311: Message = Message { name: "io.k8s.api.authorization.v1.ResourceAttributes", description: "What somebody wants to do with objects.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SubjectAccessReviewSpec { fn schema() -> &'static Message { &M311 } }
+static M312: Message = Message { name: "io.k8s.api.authorization.v1.ResourceAttributes", description: "What somebody wants to do with objects.", atomic: false, fields: &[
 Field { name: "group", description: "The API group; empty for the core group.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "name", description: "The name of the object; empty for all.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "namespace", description: "Empty for all namespaces, and for kinds without namespaces.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
@@ -2336,64 +2343,64 @@ Field { name: "subresource", description: "Such as log.", shape: Shape::One, val
 Field { name: "verb", description: "get, list, watch, create, update, patch, delete or deletecollection.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "version", description: "The version of the API group.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::ResourceAttributes { fn schema() -> &'static Message { &M311 } }
-static M312: Message = Message { name: "io.k8s.api.authorization.v1.NonResourceAttributes", description: "What somebody wants to do with a path.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::ResourceAttributes { fn schema() -> &'static Message { &M312 } }
+static M313: Message = Message { name: "io.k8s.api.authorization.v1.NonResourceAttributes", description: "What somebody wants to do with a path.", atomic: false, fields: &[
 Field { name: "path", description: "Such as /version.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "verb", description: "The HTTP method in small letters.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::NonResourceAttributes { fn schema() -> &'static Message { &M312 } }
-static M313: Message = Message { name: "io.k8s.api.authorization.v1.SubjectAccessReviewStatus", description: "Whether somebody may do something.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::NonResourceAttributes { fn schema() -> &'static Message { &M313 } }
+static M314: Message = Message { name: "io.k8s.api.authorization.v1.SubjectAccessReviewStatus", description: "Whether somebody may do something.", atomic: false, fields: &[
 Field { name: "allowed", description: "", shape: Shape::One, value: Value::Flag, is_required: true, merging: &PLAIN },
 Field { name: "denied", description: "Servers only know what is allowed, and never set this.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "evaluationError", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "reason", description: "Which binding allows it.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SubjectAccessReviewStatus { fn schema() -> &'static Message { &M313 } }
-static M314: Message = Message { name: "io.k8s.api.authorization.v1.SelfSubjectRulesReview", description: "Asks for everything that one may do in a namespace.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SubjectAccessReviewStatus { fn schema() -> &'static Message { &M314 } }
+static M315: Message = Message { name: "io.k8s.api.authorization.v1.SelfSubjectRulesReview", description: "Asks for everything that one may do in a namespace.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "The question.", shape: Shape::One, value: Value::Message(&M315), is_required: true, merging: &PLAIN },
-Field { name: "status", description: "The answer.", shape: Shape::One, value: Value::Message(&M316), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "The question.", shape: Shape::One, value: Value::Message(&M316), is_required: true, merging: &PLAIN },
+Field { name: "status", description: "The answer.", shape: Shape::One, value: Value::Message(&M317), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SelfSubjectRulesReview { fn schema() -> &'static Message { &M314 } }
-static M315: Message = Message { name: "io.k8s.api.authorization.v1.SelfSubjectRulesReviewSpec", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SelfSubjectRulesReview { fn schema() -> &'static Message { &M315 } }
+static M316: Message = Message { name: "io.k8s.api.authorization.v1.SelfSubjectRulesReviewSpec", description: "", atomic: false, fields: &[
 Field { name: "namespace", description: "The namespace.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SelfSubjectRulesReviewSpec { fn schema() -> &'static Message { &M315 } }
-static M316: Message = Message { name: "io.k8s.api.authorization.v1.SubjectRulesReviewStatus", description: "What somebody may do in a namespace.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SelfSubjectRulesReviewSpec { fn schema() -> &'static Message { &M316 } }
+static M317: Message = Message { name: "io.k8s.api.authorization.v1.SubjectRulesReviewStatus", description: "What somebody may do in a namespace.", atomic: false, fields: &[
 Field { name: "evaluationError", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "incomplete", description: "", shape: Shape::One, value: Value::Flag, is_required: true, merging: &PLAIN },
-Field { name: "nonResourceRules", description: "", shape: Shape::List, value: Value::Message(&M318), is_required: true, merging: &PLAIN },
-Field { name: "resourceRules", description: "", shape: Shape::List, value: Value::Message(&M317), is_required: true, merging: &PLAIN },
+Field { name: "nonResourceRules", description: "", shape: Shape::List, value: Value::Message(&M319), is_required: true, merging: &PLAIN },
+Field { name: "resourceRules", description: "", shape: Shape::List, value: Value::Message(&M318), is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SubjectRulesReviewStatus { fn schema() -> &'static Message { &M316 } }
-static M317: Message = Message { name: "io.k8s.api.authorization.v1.ResourceRule", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::SubjectRulesReviewStatus { fn schema() -> &'static Message { &M317 } }
+static M318: Message = Message { name: "io.k8s.api.authorization.v1.ResourceRule", description: "", atomic: false, fields: &[
 Field { name: "apiGroups", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "resourceNames", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "resources", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "verbs", description: "", shape: Shape::List, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::ResourceRule { fn schema() -> &'static Message { &M317 } }
-static M318: Message = Message { name: "io.k8s.api.authorization.v1.NonResourceRule", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::ResourceRule { fn schema() -> &'static Message { &M318 } }
+static M319: Message = Message { name: "io.k8s.api.authorization.v1.NonResourceRule", description: "", atomic: false, fields: &[
 Field { name: "nonResourceURLs", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "verbs", description: "", shape: Shape::List, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::NonResourceRule { fn schema() -> &'static Message { &M318 } }
-static M319: Message = Message { name: "io.k8s.api.autoscaling.v1.Scale", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::authorization::v1::NonResourceRule { fn schema() -> &'static Message { &M319 } }
+static M320: Message = Message { name: "io.k8s.api.autoscaling.v1.Scale", description: "", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "", shape: Shape::One, value: Value::Message(&M320), is_required: false, merging: &PLAIN },
-Field { name: "status", description: "", shape: Shape::One, value: Value::Message(&M321), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "", shape: Shape::One, value: Value::Message(&M321), is_required: false, merging: &PLAIN },
+Field { name: "status", description: "", shape: Shape::One, value: Value::Message(&M322), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::Scale { fn schema() -> &'static Message { &M319 } }
-static M320: Message = Message { name: "io.k8s.api.autoscaling.v1.ScaleSpec", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::Scale { fn schema() -> &'static Message { &M320 } }
+static M321: Message = Message { name: "io.k8s.api.autoscaling.v1.ScaleSpec", description: "", atomic: false, fields: &[
 Field { name: "replicas", description: "", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::ScaleSpec { fn schema() -> &'static Message { &M320 } }
-static M321: Message = Message { name: "io.k8s.api.autoscaling.v1.ScaleStatus", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::ScaleSpec { fn schema() -> &'static Message { &M321 } }
+static M322: Message = Message { name: "io.k8s.api.autoscaling.v1.ScaleStatus", description: "", atomic: false, fields: &[
 Field { name: "replicas", description: "", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 Field { name: "selector", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::ScaleStatus { fn schema() -> &'static Message { &M321 } }
-static M322: Message = Message { name: "io.k8s.api.events.v1.Event", description: "Something that has happened to an object.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::autoscaling::v1::ScaleStatus { fn schema() -> &'static Message { &M322 } }
+static M323: Message = Message { name: "io.k8s.api.events.v1.Event", description: "Something that has happened to an object.", atomic: false, fields: &[
 Field { name: "action", description: "What was done or tried.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "deprecatedCount", description: "How often, in Events of the older form.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "deprecatedFirstTimestamp", description: "When it first happened, in Events of the older form.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
@@ -2407,12 +2414,12 @@ Field { name: "regarding", description: "The object.", shape: Shape::One, value:
 Field { name: "related", description: "Another object that has to do with it.", shape: Shape::One, value: Value::Message(&M127), is_required: false, merging: &PLAIN },
 Field { name: "reportingController", description: "The part of the system that says so.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "reportingInstance", description: "Which one of them.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "series", description: "How often it was seen since, and when last.", shape: Shape::One, value: Value::Message(&M323), is_required: false, merging: &PLAIN },
+Field { name: "series", description: "How often it was seen since, and when last.", shape: Shape::One, value: Value::Message(&M324), is_required: false, merging: &PLAIN },
 Field { name: "type", description: "Normal or Warning.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::events::v1::Event { fn schema() -> &'static Message { &M322 } }
-static M323: Message = Message { name: "io.k8s.api.events.v1.EventSeries", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::events::v1::Event { fn schema() -> &'static Message { &M323 } }
+static M324: Message = Message { name: "io.k8s.api.events.v1.EventSeries", description: "", atomic: false, fields: &[
 Field { name: "count", description: "", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 Field { name: "lastObservedTime", description: "", shape: Shape::One, value: Value::MicroTime, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::events::v1::EventSeries { fn schema() -> &'static Message { &M323 } }
+impl crate::schema::Described for crate::generated::k8s::io::api::events::v1::EventSeries { fn schema() -> &'static Message { &M324 } }

@@ -141,7 +141,7 @@ async fn observe(
         }
     }
     let status = job::status(&job);
-    if status.failed > 0 || usize::try_from(status.succeeded) != Ok(PODS) {
+    if status.failed > 0 || !status.node_losses.is_empty() || usize::try_from(status.succeeded) != Ok(PODS) {
         problems.push(format!("pods were lost: {status:?}"));
     }
     if problems.is_empty() {

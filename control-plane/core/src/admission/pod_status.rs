@@ -64,7 +64,7 @@ pub fn transition(snapshot: &Snapshot, old: &Arc<Pod>, mut pod: Pod, now: Time) 
         let job = owner
             .and_then(|owner| snapshot.by_uid(&owner.uid))
             .and_then(Job::from_object);
-        let count = counting::count_and_untrack(job.map(AsRef::as_ref), &mut pod);
+        let count = counting::count_and_untrack(job.map(AsRef::as_ref), &mut pod, snapshot.entry_format());
         let active = i32::from(is_active(old));
         writes.extend(count.map(|count| Write::Count(Count { active, ..count })));
     }

@@ -147,7 +147,7 @@ fn each_controller_decides_the_same_twice_settles_and_then_wants_nothing() {
 }
 
 /// Those of which a test would need thousands of objects to have something to do have tests of their own.
-const OF_MANY: &str = "pod-garbage-collector";
+const OF_MANY: [&str; 2] = ["pod-garbage-collector", "event-garbage-collector"];
 
 /// Who has something to write now; each must decide the same when asked again. Then it is done.
 fn at_work(fixture: &mut Fixture) -> BTreeSet<&'static str> {
@@ -204,7 +204,7 @@ fn every_controller_is_seen_at_work() {
     let idle: Vec<_> = CONTROLLERS
         .iter()
         .map(|controller| controller.name())
-        .filter(|name| *name != OF_MANY && !seen.contains(name))
+        .filter(|name| !OF_MANY.contains(name) && !seen.contains(name))
         .collect();
     assert!(idle.is_empty(), "{idle:?} had nothing to do");
 }

@@ -10,11 +10,11 @@ pub mod daemon_set;
 pub mod deployment;
 pub mod disruption_budget;
 mod early_failure;
-pub mod finished_pods_limit;
 pub mod garbage_collection;
 pub mod job;
 pub mod namespace;
 pub mod node_lifecycle;
+mod object_limit;
 mod ownership;
 pub mod persistent_volume;
 mod pod_changes;
@@ -25,6 +25,7 @@ mod revisions;
 pub mod stateful_set;
 pub mod taint_eviction;
 pub mod ttl;
+mod waiting_limit;
 
 use bosun_proto::core_v1::Namespace;
 use bosun_proto::scalars::Time;
@@ -60,15 +61,14 @@ pub static CONTROLLERS: &[&dyn Controller] = &[
     &job::JobController,
     &namespace::NamespaceController,
     &node_lifecycle::NodeLifecycleController,
-    &finished_pods_limit::FinishedPodsLimitController {
-        finished_pods_max: finished_pods_limit::FINISHED_PODS_MAX,
-    },
+    &object_limit::FINISHED_PODS,
     &NotificationController,
     &persistent_volume::PersistentVolumeController,
     &replica_set::ReplicaSetController,
     &stateful_set::StatefulSetController,
     &taint_eviction::TaintEvictionController,
     &ttl::TtlController,
+    &object_limit::EVENTS,
 ];
 
 /// A number of pods in the type that status fields have.

@@ -8,6 +8,7 @@ use bosun_proto::{Key, Kind, Object, Resource};
 
 use super::Controller;
 use crate::admission::{Propagation, deletion};
+use crate::kinds::event::last_seen;
 use crate::kinds::wrong_time::is_wrong;
 use crate::kinds::{invitation, job};
 use crate::plan::{PLAN_OBJECTS_MAX, Plan};
@@ -126,23 +127,6 @@ fn expire_events(snapshot: &Snapshot, namespace: &str, now: Time) -> Plan {
     };
     plan.requeue_at(now.plus_seconds(EVENT_ROUND_SECONDS));
     plan
-}
-
-fn last_seen(event: &Event) -> Option<Time> {
-    let series = event
-        .series
-        .as_ref()
-        .and_then(|series| series.last_observed_time)
-        .map(Time::from);
-    [
-        event.last_timestamp,
-        series,
-        event.event_time.map(Time::from),
-        event.metadata().creation_timestamp,
-    ]
-    .into_iter()
-    .flatten()
-    .max()
 }
 
 #[cfg(test)]

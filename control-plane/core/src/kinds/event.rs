@@ -10,6 +10,8 @@ use crate::refusal::FieldError;
 
 /// The namespaces of Events about objects without a namespace.
 const NAMESPACE_OF_CLUSTER_EVENTS: [&str; 2] = ["default", "kube-system"];
+/// A warning counts as this much younger, so that a burst of routine Events does not push it out.
+const WARNING_BONUS_SECONDS: i64 = 1_800;
 
 impl Rules for Event {
     fn validate(&self) -> Vec<FieldError> {
@@ -106,6 +108,34 @@ impl Rules for Event {
             self.metadata().name.clone(),
         ]
     }
+}
+
+/// When the Event last happened.
+pub(crate) fn last_seen(event: &Event) -> Option<Time> {
+    let series = event
+        .series
+        .as_ref()
+        .and_then(|series| series.last_observed_time)
+        .map(Time::from);
+    [
+        event.last_timestamp,
+        series,
+        event.event_time.map(Time::from),
+        event.metadata().creation_timestamp,
+    ]
+    .into_iter()
+    .flatten()
+    .max()
+}
+
+/// When there are too many Events, those with the earliest of these times are deleted.
+pub(crate) fn eviction_time(event: &Event) -> Time {
+    let bonus = if event.r#type == "Warning" {
+        WARNING_BONUS_SECONDS
+    } else {
+        0
+    };
+    last_seen(event).unwrap_or_default().plus_seconds(bonus)
 }
 
 fn about(event: &Event) -> ObjectReference {

@@ -7,6 +7,7 @@ use super::omitted_parts::{self, created, stored_at};
 use super::requests::{CompletedRequest, RequestId};
 use super::snapshot::Snapshot;
 use super::write::{Command, Write};
+use crate::kinds::job::node_losses::NODE_LOSSES_FORMAT;
 
 /// The newest version of the rules for reading and applying entries. Raise it with every change that an older program
 /// would apply differently without noticing, for example a new field that is a precondition.
@@ -23,6 +24,7 @@ use super::write::{Command, Write};
 /// CronJobs that others have as well. So a new field in one of these parts (see [`omitted_parts`]) must not be stored before all servers
 /// read the format that has it. An older program would drop it, and later writes would not bring it back.
 /// 6: a pod's status records what happens when its node is lost, and a bind writes that.
+/// Jobs have `status.nodeLosses`, and a count adds to it.
 pub const ENTRY_FORMAT: u32 = 6;
 
 /// From this format on, writes leave out parts of objects.
@@ -243,7 +245,11 @@ fn write_from_wire(wire: log::Write, format: u32) -> Result<Write, UnreadableCom
                 on_node_loss: bind.on_node_loss,
             },
             // The leader always sets `active`, and servers that know only format 3 do not see it.
-            Wire::Count(count) if format < 4 => Write::Count(log::Count { active: 0, ..count }),
+            Wire::Count(count) if format < NODE_LOSSES_FORMAT => Write::Count(log::Count {
+                active: if format < 4 { 0 } else { count.active },
+                scheduled_time: None,
+                ..count
+            }),
             Wire::Count(count) => Write::Count(count),
             Wire::Progress(progress) => Write::Progress(progress),
             Wire::Expect(expect) => Write::Expect {

@@ -2,24 +2,26 @@
 
 use std::sync::Arc;
 
-use bosun_proto::core_v1::{Node, Pod};
+use bosun_proto::core_v1::{Event, Node, Pod};
 use bosun_proto::meta_v1::OwnerReference;
-use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Kind, Name, Object, Resource, SharedList};
 use imbl::{OrdMap, OrdSet};
+use prost::Message;
 use uuid::fmt::Hyphenated;
 use uuid::{Builder, Uuid};
 
 use super::node_offer::NodeOffer;
 use super::object_map::ObjectMap;
 use super::occupancy::Occupancy;
+use super::oldest_first::OldestFirst;
 use super::open_pod::OpenPod;
 use super::placement::PlacementIndex;
 use super::protected_pods::ProtectedPodsByBudget;
 use super::unassigned_pods::UnassignedPods;
+use super::waiting_pods::WaitingPods;
 use crate::kinds::bindings::{RoleHolder, role_holders};
 use crate::kinds::node::unknown_pods;
-use crate::kinds::{self, job, pod};
+use crate::kinds::{self, event, job, pod};
 
 /// Which object, in the form of the indexes: 16 bytes in place of a text of 36 that stands elsewhere.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -55,8 +57,12 @@ pub(super) struct Index {
     /// Pods by controller, without those that it no longer needs: succeeded, counted and not being deleted. Has the
     /// pods themselves, not only keys, because controllers read them with every decision.
     pub(super) open_pods: OrdMap<Uid, ObjectMap<OpenPod>>,
-    /// (creation time, pod): finished pods that are not being deleted.
-    pub(super) finished: OrdSet<(Time, Key)>,
+    /// Pods that wait for a node, by controller.
+    pub(super) waiting: WaitingPods,
+    /// Finished pods that are not being deleted, by creation time.
+    pub(super) finished: OldestFirst,
+    /// Events that are not being deleted, by [`event::eviction_time`].
+    pub(super) events: OldestFirst,
     /// Pods without a controller.
     pub(super) uncontrolled_pods: OrdSet<Key>,
     /// (Job, Job that starts after it)
@@ -85,6 +91,9 @@ impl Index {
         if key.kind == Kind::Job {
             self.update_order(key, old, new);
         }
+        if key.kind == Kind::Event {
+            self.update_events(key, old, new);
+        }
         if key.kind == Kind::Node {
             let node = new.and_then(Node::from_object);
             if node.is_some_and(|node| unknown_pods::is_set(node)) {
@@ -105,6 +114,7 @@ impl Index {
             self.update_control(key, old, new);
             let (old, new) = (old.map(AsRef::as_ref), new.map(AsRef::as_ref));
             self.unassigned.update(key, old, new);
+            self.waiting.update(old, new);
             self.update_claim_users(key, old, new);
             self.occupancy.update(key, old, new);
             self.update_finished(key, old, new);
@@ -121,16 +131,19 @@ impl Index {
                 .and_then(|metadata| metadata.creation_timestamp);
             (pod::is_finished(pod) && !pod::is_terminating(pod)).then(|| made.unwrap_or_default())
         };
-        let (was, is) = (old.and_then(finished), new.and_then(finished));
-        if was == is {
-            return;
-        }
-        if let Some(made) = was {
-            self.finished.remove(&(made, key.clone()));
-        }
-        if let Some(made) = is {
-            self.finished.insert((made, key.clone()));
-        }
+        let new = new.and_then(|pod| Some((finished(pod)?, pod.encoded_len())));
+        self.finished.update(key, old.and_then(finished), new);
+    }
+
+    fn update_events(&mut self, key: &Key, old: Option<&Object>, new: Option<&Object>) {
+        let time = |object: &Object| {
+            let stays = object.metadata().deletion_timestamp.is_none();
+            Event::from_object(object)
+                .filter(|_| stays)
+                .map(|found| event::eviction_time(found))
+        };
+        let new = new.and_then(|object| Some((time(object)?, object.encoded_len())));
+        self.events.update(key, old.and_then(time), new);
     }
 
     fn update_control(&mut self, key: &Key, old: Option<&Arc<Pod>>, new: Option<&Arc<Pod>>) {

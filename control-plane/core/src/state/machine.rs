@@ -170,7 +170,7 @@ fn perform(draft: &mut Snapshot, write: Write, time: Time) -> u64 {
                 .map(|pod| bound(pod, node, on_node_loss, time));
             draft.put(pod, bound)
         }
-        Write::Count(count) => count_finished_pod(draft, &count),
+        Write::Count(count) => count_finished_pod(draft, &count, time),
         Write::Progress(progress) => note_progress(draft, &progress),
         Write::Expect { .. } => 0,
     }
@@ -194,7 +194,7 @@ pub fn bound(pod: &Pod, node: String, on_node_loss: Option<NodeLossPolicy>, time
     pod.into()
 }
 
-fn count_finished_pod(draft: &mut Snapshot, count: &Count) -> u64 {
+fn count_finished_pod(draft: &mut Snapshot, count: &Count, time: Time) -> u64 {
     let key = Key::new(Kind::Job, &count.namespace, &count.job);
     let Some(stored) = draft.find_key::<Job>(&key) else {
         return 0;
@@ -207,7 +207,11 @@ fn count_finished_pod(draft: &mut Snapshot, count: &Count) -> u64 {
         return 0;
     }
     let mut counted = stored.as_ref().clone();
-    job::add_count(counted.status.get_or_insert_default(), count);
+    let status = counted.status.get_or_insert_default();
+    job::add_count(status, count);
+    if let Some(scheduled) = count.scheduled_time {
+        job::node_losses::add(status, &count.lost_node, scheduled, time);
+    }
     draft.put(key, Some(counted.into()))
 }
 

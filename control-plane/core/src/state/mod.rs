@@ -12,6 +12,7 @@ mod machine;
 mod node_offer;
 mod object_map;
 mod occupancy;
+mod oldest_first;
 mod omitted_parts;
 mod open_pod;
 mod persist;
@@ -24,11 +25,13 @@ mod requests_tests;
 mod resource_amounts;
 mod snapshot;
 mod unassigned_pods;
+mod waiting_pods;
 mod write;
 
 pub use codec::{ENTRY_FORMAT, UnreadableCommand, UnreadableEntry};
 pub use history::{Change, History, TooOld};
 pub use machine::{Machine, bound};
+pub(crate) use oldest_first::OldestFirst;
 pub use persist::{DamagedSnapshot, encode_snapshot};
 pub(crate) use precondition::namespace_accepts;
 pub use protected_pods::ProtectedPods;
@@ -36,6 +39,7 @@ pub use requests::{CompletedRequest, NO_REQUEST, RequestId};
 pub(crate) use resource_amounts::NO_AMOUNTS;
 pub use resource_amounts::ResourceAmounts;
 pub use snapshot::Snapshot;
+pub(crate) use waiting_pods::WaitingPods;
 pub use write::{Command, Outcome, Reason, Rejection, Write};
 
 #[cfg(test)]

@@ -6,20 +6,20 @@ use std::sync::Arc;
 use bosun_proto::batch_v1::Job;
 use bosun_proto::core_v1::Pod;
 use bosun_proto::meta_v1::{ObjectMeta, OwnerReference};
-use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Kind, Name, Object, Resource};
-use imbl::OrdSet;
 
 use super::codec::ENTRY_FORMAT;
 use super::history::{Change, History};
 use super::index::{Index, Uid};
 use super::node_offer::NodeOffer;
 use super::object_map::ObjectMap;
+use super::oldest_first::OldestFirst;
 use super::open_pod::OpenPod;
 use super::placement::PlacementIndex;
 use super::protected_pods::ProtectedPodsByBudget;
 use super::requests::{CompletedRequest, RequestId, Requests};
 use super::resource_amounts::ResourceAmounts;
+use super::waiting_pods::WaitingPods;
 use super::write::version_of;
 use crate::cron::TimeZones;
 use crate::kinds;
@@ -320,9 +320,19 @@ impl Snapshot {
         self.index.unassigned.count_untried()
     }
 
-    /// The creation times and keys of finished pods that are not being deleted, oldest first.
-    pub fn finished_pods(&self) -> &OrdSet<(Time, Key)> {
+    /// The pods that wait for a node.
+    pub(crate) fn waiting_pods(&self) -> &WaitingPods {
+        &self.index.waiting
+    }
+
+    /// The finished pods that are not being deleted.
+    pub(crate) fn finished_pods(&self) -> &OldestFirst {
         &self.index.finished
+    }
+
+    /// The Events that are not being deleted.
+    pub(crate) fn events_by_age(&self) -> &OldestFirst {
+        &self.index.events
     }
 
     /// The requests of a node's unfinished pods.

@@ -157,6 +157,13 @@ const RIGHTS: &[Rights] = &[
         counts: false,
     },
     Rights {
+        component: "event-garbage-collector",
+        creates: &[],
+        removes: Some(&[Kind::Event]),
+        changes: &[(Some(Kind::Event), ENDING)],
+        counts: false,
+    },
+    Rights {
         component: "taint-eviction-controller",
         creates: &[],
         removes: Some(&[Kind::Pod]),

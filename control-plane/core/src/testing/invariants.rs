@@ -184,15 +184,15 @@ impl Invariants {
             .iter()
             .flat_map(|policy| &policy.rules)
             .any(|rule| rule.action == "Ignore");
-        let failed_is_right = status.failed == ended.failed || (may_ignore && status.failed < ended.failed);
+        let failed = status.failed + job::node_losses::lost_pods(status);
+        let failed_is_right = failed == ended.failed || (may_ignore && failed < ended.failed);
         if status.succeeded == succeeded && failed_is_right {
             return Ok(());
         }
         Err(format!(
-            "{} has counted {} and {} failed, while {succeeded} have succeeded and {} failed",
+            "{} has counted {} and {failed} failed or lost, while {succeeded} have succeeded and {} failed",
             job.key(),
             status.succeeded,
-            status.failed,
             ended.failed
         ))
     }

@@ -107,11 +107,12 @@ impl Fixture {
         }
     }
 
-    /// Tells the controllers and the scheduler what has changed; everything, at the start.
+    /// Tells the controllers and the scheduler what has changed; everything, at the start and when the history no
+    /// longer has all changes.
     pub(super) fn observe(&mut self) {
         let snapshot = self.snapshot();
         let since = std::mem::replace(&mut self.observed_version, snapshot.version());
-        if since == 0 {
+        let Some(changes) = snapshot.history().since(since).ok().filter(|_| since > 0) else {
             for key in scheduler::keys(&snapshot) {
                 self.to_schedule.enqueue(0, key);
             }
@@ -121,12 +122,8 @@ impl Fixture {
                 }
             }
             return;
-        }
-        for change in snapshot
-            .history()
-            .since(since)
-            .expect("tests make fewer changes than are kept")
-        {
+        };
+        for change in changes {
             for key in scheduler::touched_by(change, &snapshot) {
                 self.to_schedule.enqueue(0, key);
             }

@@ -2,7 +2,9 @@
 //! happened.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
+use bosun_core::kinds::pod;
 use bosun_proto::batch_v1::Job;
 use bosun_proto::core_v1::Pod;
 use bosun_proto::{Kind, Resource};
@@ -34,13 +36,15 @@ pub(super) fn check(_: &Evidence, notes: &Notes) -> Result<(), String> {
                 .filter(|pod| pod.status.as_ref().is_some_and(|status| status.phase == phase))
                 .count()
         };
-        let says = (status.succeeded, status.failed);
+        let lost: i32 = status.node_losses.iter().map(|loss| loss.pods).sum();
+        let says = (status.succeeded, status.failed + lost);
         let is = (of_phase("Succeeded"), of_phase("Failed"));
         if (usize::try_from(says.0), usize::try_from(says.1)) != (Ok(is.0), Ok(is.1)) {
             return Err(format!(
-                "{key} counts {says:?} succeeded and failed pods, there are {is:?}"
+                "{key} counts {says:?} succeeded and failed or lost pods, there are {is:?}"
             ));
         }
+        lost_pods_were_on_their_nodes(job, &pods)?;
         let wanted = job.spec.as_ref().and_then(|spec| spec.completions).unwrap_or(1);
         if says.0 != wanted {
             return Err(format!("{key} is complete with {} of {wanted}", says.0));
@@ -57,4 +61,30 @@ pub(super) fn check(_: &Evidence, notes: &Notes) -> Result<(), String> {
         }
     }
     Ok(())
+}
+
+/// A Job says of no node that it lost more pods than were disrupted there, or have ended without an exit code.
+fn lost_pods_were_on_their_nodes(job: &Job, pods: &[&Arc<Pod>]) -> Result<(), String> {
+    let losses = || job.status.iter().flat_map(|status| &status.node_losses);
+    for node in losses().map(|loss| &loss.node) {
+        let of_node = losses().filter(|loss| loss.node == *node);
+        let says: i32 = of_node.map(|loss| loss.pods).sum();
+        let on_node = pods.iter().filter(|pod| pod::spec(pod).node_name == *node);
+        let disrupted = on_node
+            .filter(|pod| pod::is_disrupted(pod) || has_unknown_end(pod))
+            .count();
+        if !usize::try_from(says).is_ok_and(|says| says <= disrupted) {
+            return Err(format!(
+                "{} has lost {says} pods with {node}, where {disrupted} were disrupted",
+                job.key()
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn has_unknown_end(pod: &Pod) -> bool {
+    let states = pod::container_statuses(pod).filter_map(|container| container.state.as_ref());
+    let mut ends = states.filter_map(|state| state.terminated.as_ref());
+    ends.any(|end| end.reason == "ContainerStatusUnknown")
 }

@@ -5,17 +5,22 @@ use bosun_proto::core_v1::ObjectReference;
 use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::{Kind, Object, Resource};
 use chrono::{DateTime, FixedOffset, TimeDelta, Utc};
+use prost::Message;
 
 use super::CronJobContext;
 use super::due_times::Timetable;
 use crate::admission::Propagation;
 use crate::admission::deletion;
+use crate::controllers::{as_field, waiting_limit};
 use crate::cron::Zone;
 use crate::kinds::cron_job::SCHEDULED_ANNOTATION;
 use crate::kinds::{self, controller_reference, is_controlled_by, job};
 use crate::plan::PLAN_OBJECTS_MAX;
 use crate::stamp::derived_uid;
 use crate::state::Write;
+
+/// A CronJob starts no Job while this many of its unfinished Jobs have no pod on a node.
+const WAITING_JOBS_MAX: usize = 500;
 
 /// The end of a stop signal's path. Older releases accepted any signal, and their CronJobs have to keep running.
 const STOP_SIGNAL: &str = ".lifecycle.stopSignal";
@@ -26,8 +31,8 @@ pub(super) fn due_time_of(job: &Job) -> Option<DateTime<FixedOffset>> {
     DateTime::parse_from_rfc3339(text).ok()
 }
 
-/// Creates the Job that was due at `scheduled`, unless an earlier one runs and `concurrencyPolicy` is `Forbid`. True
-/// when it was created.
+/// Creates the Job that was due at `scheduled`, unless an earlier one runs and `concurrencyPolicy` is `Forbid`, or too
+/// many earlier ones wait. True when it was created.
 pub(super) fn create_unless_forbidden(
     context: &mut CronJobContext<'_>,
     table: &Timetable,
@@ -37,7 +42,29 @@ pub(super) fn create_unless_forbidden(
         context.note_state("JobAlreadyActive", blocked_message(&table.zone, scheduled), false);
         return false;
     }
+    if context.spec().concurrency_policy != "Replace" && has_too_many_waiting_jobs(context) {
+        let message = "no more Jobs are started for now, because too many earlier ones have no pod on a node; `bosun describe \
+                       job` says why";
+        context.note_state("TooManyWaitingJobs", message.to_owned(), true);
+        return false;
+    }
     create_job(context, table, scheduled)
+}
+
+/// Each Job may have a waiting pod whatever [`waiting_limit`] says, so the Jobs need a limit of their own.
+fn has_too_many_waiting_jobs(context: &CronJobContext<'_>) -> bool {
+    let bytes_each = context
+        .spec()
+        .job_template
+        .as_ref()
+        .map_or(0, Message::encoded_len);
+    // Once for the Job, and once for its pod.
+    let most = (waiting_limit::OWNER_BYTES_MAX / (2 * bytes_each).max(1)).min(WAITING_JOBS_MAX);
+    let waits = |job: &Job| {
+        let waiting = context.snapshot.waiting_pods().count_of(&job.metadata().uid);
+        job::outcome_of(job).is_none() && job::status(job).active <= as_field(waiting)
+    };
+    context.jobs.len() >= most && context.jobs.iter().filter(|job| waits(job)).count() >= most
 }
 
 /// The note about a due time at which another Job was active.

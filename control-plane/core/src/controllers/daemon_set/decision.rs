@@ -12,12 +12,12 @@ use bosun_proto::{Kind, Object, Resource};
 use prost::Message as _;
 
 use super::node_pods::{Eligibility, NodePods, add_tolerations, nodes_with_pods};
-use super::status;
+use super::{NAME, status};
 use crate::admission::pod_template::REFUSED_SECONDS;
 use crate::controllers::early_failure::delays_replacement_until;
 use crate::controllers::pod_names::{self, NewNames};
 use crate::controllers::revisions::{self, RevisionOwner, Revisions, revision_of};
-use crate::controllers::{availability, pod_changes};
+use crate::controllers::{availability, pod_changes, waiting_limit};
 use crate::kinds::controller_revision::REVISION_LABEL;
 use crate::kinds::daemon_set::{self, DaemonSetBudget, update_budget};
 use crate::kinds::{named_node, pod};
@@ -156,7 +156,12 @@ impl<'a> DaemonSetDecision<'a> {
             }
             Err(_) => return,
         };
-        let most = objects_in_plan(template.encoded_len());
+        let bytes_each = template.encoded_len();
+        let room = waiting_limit::room(self.snapshot, metadata, bytes_each);
+        if room == 0 && is_first {
+            waiting_limit::tell(&mut self.plan, self.snapshot, self.set.as_ref(), NAME);
+        }
+        let most = objects_in_plan(bytes_each).min(room);
         if self.plan.room() == 0 || self.names.given().len() >= most {
             return;
         }

@@ -26,13 +26,16 @@ use crate::kinds::{self, node};
 use crate::plan::Plan;
 use crate::state::{Change, Snapshot};
 
+/// The source of its Events.
+const NAME: &str = "daemonset-controller";
+
 /// The DaemonSet controller.
 #[derive(Debug)]
 pub struct DaemonSetController;
 
 impl Controller for DaemonSetController {
     fn name(&self) -> &'static str {
-        "daemonset-controller"
+        NAME
     }
 
     fn keys(&self, snapshot: &Snapshot) -> Vec<Key> {

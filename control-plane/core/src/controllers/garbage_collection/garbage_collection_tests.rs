@@ -340,7 +340,8 @@ fn pods_of_a_node_that_was_removed_are_lost_and_counted() {
         ("True", "DeletionByPodGC")
     );
     let job: Job = fixture.job("work");
-    assert_eq!(job.status.map(|status| status.failed), Some(1));
+    let status = job.status.unwrap();
+    assert_eq!((status.failed, status.node_losses[0].pods), (0, 1));
 }
 
 #[test]

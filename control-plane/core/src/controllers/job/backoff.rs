@@ -6,6 +6,7 @@ use bosun_proto::core_v1::Pod;
 use bosun_proto::scalars::Time;
 
 use super::context::JobContext;
+use crate::kinds::job::node_losses;
 use crate::kinds::pod;
 
 /// The wait after the first failure; it doubles with each further one. Source: Kubernetes' Job back-off.
@@ -58,7 +59,7 @@ fn ended_by_itself(pod: &Pod) -> bool {
     let deleted_at = metadata.deletion_timestamp.map(|end| end.plus_seconds(-grace));
     let was_deleted =
         deleted_at.is_some_and(|deletion| pod::finished_at(pod).is_none_or(|end| end >= deletion));
-    !pod::is_disrupted(pod) && !was_deleted
+    !pod::is_disrupted(pod) && !was_deleted && node_losses::scheduled_time_if_lost(pod).is_none()
 }
 
 fn last_success(context: &JobContext<'_>) -> Option<Time> {

@@ -194,7 +194,7 @@ fn prepared(job: &Job, now: Time) -> JobStatus {
 fn without_lost(text: &str, completions: i32) -> Option<Indexes> {
     let indexes = Indexes::parse_lenient(text);
     indexes.last().filter(|last| *last >= completions)?;
-    Some(indexes.iter().filter(|index| *index < completions).collect())
+    Some(indexes.others_below(completions).others_below(completions))
 }
 
 /// A plan for a Job before its status is written.

@@ -8,16 +8,16 @@ use bosun_proto::scalars::Time;
 
 use super::backoff;
 use super::context::JobContext;
-use crate::kinds::job::Indexes;
 use crate::kinds::job::failure_policy::{self, Action};
 use crate::kinds::job::pods::{completion_index, failures_of_index, ignored_failures_of_index};
+use crate::kinds::job::{Indexes, node_losses};
 
 /// How often pods of an index have failed so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Failures {
     /// Failures that count.
     pub(super) counted: i32,
-    /// Failures that the pod failure policy ignores.
+    /// Failures that the pod failure policy ignores, and pods that were lost with their node.
     pub(super) ignored: i32,
 }
 
@@ -74,8 +74,9 @@ fn free(context: &JobContext<'_>) -> impl Iterator<Item = i32> + use<> {
     taken.extend(context.not_yet_replaced().filter_map(completion_index));
     let unfinished = completed.others_below(context.spec.completions.unwrap_or(0));
     unfinished
+        .without(&failed)
         .into_ascending()
-        .filter(move |index| !failed.contains(*index) && !taken.contains(index))
+        .filter(move |index| !taken.contains(index))
 }
 
 /// By index: how often it has failed, and when it last did, if that failure calls for a back-off.
@@ -98,7 +99,8 @@ fn history(context: &JobContext<'_>) -> BTreeMap<i32, (Failures, Option<Time>)> 
 fn failures_with(context: &JobContext<'_>, pod: &Arc<Pod>) -> Failures {
     let (counted, ignored) = (failures_of_index(pod), ignored_failures_of_index(pod));
     let decision = failure_policy::decide(context.job, pod);
-    if decision.is_some_and(|decision| decision.action == Action::Ignore) {
+    let is_ignored = decision.is_some_and(|decision| decision.action == Action::Ignore);
+    if is_ignored || node_losses::is_recorded(context.job, pod) {
         Failures {
             counted,
             ignored: ignored.saturating_add(1),

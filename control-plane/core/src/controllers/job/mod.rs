@@ -15,6 +15,7 @@ mod backoff;
 mod context;
 mod finishing;
 mod indexes;
+mod lost_pods;
 mod new_pods;
 mod pod_deletion;
 mod result;
@@ -40,13 +41,16 @@ use context::JobContext;
 /// and one write is for the Job.
 const PODS_PER_PLAN: usize = PLAN_OBJECTS_MAX / 2 - 1;
 
+/// The source of its Events.
+const NAME: &str = "job-controller";
+
 /// The Job controller.
 #[derive(Debug)]
 pub struct JobController;
 
 impl Controller for JobController {
     fn name(&self) -> &'static str {
-        "job-controller"
+        NAME
     }
 
     fn keys(&self, snapshot: &Snapshot) -> Vec<Key> {

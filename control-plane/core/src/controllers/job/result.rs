@@ -3,9 +3,9 @@
 use bosun_proto::scalars::Time;
 
 use super::context::JobContext;
-use super::start_deadline;
+use super::{lost_pods, start_deadline};
 use crate::kinds::job::failure_policy::{self, Action};
-use crate::kinds::job::{self, Indexes};
+use crate::kinds::job::{self, Indexes, node_losses};
 use crate::kinds::pod;
 use crate::kinds::wrong_time::is_wrong;
 
@@ -102,26 +102,26 @@ fn too_many_failures(context: &JobContext<'_>) -> Option<JobResult> {
         let failed = context.status.failed;
         let pods = if failed == 1 { "pod has" } else { "pods have" };
         let message = format!("{failed} {pods} failed, spec.backoffLimit allows {limit}");
-        return Some(JobResult::failure("BackoffLimitExceeded", message));
+        return Some(JobResult::failure(
+            "BackoffLimitExceeded",
+            lost_pods::explained(context, message),
+        ));
     }
     let template = context.spec.template.as_ref()?.spec.as_ref()?;
     if template.restart_policy != "OnFailure" {
         return None;
     }
     let running = context.active.iter().chain(&context.terminating);
-    let restarts: i32 = running.map(|pod| restarts(pod)).fold(0, i32::saturating_add);
+    let restarts = running
+        .flat_map(|pod| pod::container_statuses(pod))
+        .map(|container| node_losses::counted_restarts(context.job, container))
+        .fold(0, i32::saturating_add);
     if restarts == 0 || restarts < limit {
         return None;
     }
     let message =
         format!("containers were restarted {restarts} times, spec.backoffLimit allows less than {limit}");
     Some(JobResult::failure("BackoffLimitExceeded", message))
-}
-
-fn restarts(pod: &bosun_proto::core_v1::Pod) -> i32 {
-    pod::container_statuses(pod)
-        .map(|container| container.restart_count)
-        .fold(0, i32::saturating_add)
 }
 
 fn deadline_passed(context: &JobContext<'_>) -> Option<JobResult> {
@@ -141,15 +141,16 @@ fn too_many_failed_indexes(context: &JobContext<'_>) -> Option<JobResult> {
         && i32::try_from(failed).unwrap_or(i32::MAX) > limit
     {
         let message = format!("{failed} indexes have failed, spec.maxFailedIndexes allows {limit}");
-        return Some(JobResult::failure("MaxFailedIndexesExceeded", message));
+        return Some(JobResult::failure(
+            "MaxFailedIndexesExceeded",
+            lost_pods::explained(context, message),
+        ));
     }
     let completed = Indexes::parse_lenient(&context.status.completed_indexes).len();
     let all = usize::try_from(context.spec.completions?).unwrap_or(0);
     (failed > 0 && failed + completed >= all).then(|| {
-        JobResult::failure(
-            "FailedIndexes",
-            format!("every index has ended, and {failed} of {all} have failed"),
-        )
+        let message = format!("every index has ended, and {failed} of {all} have failed");
+        JobResult::failure("FailedIndexes", lost_pods::explained(context, message))
     })
 }
 
@@ -159,7 +160,7 @@ fn success_policy_met(context: &JobContext<'_>) -> Option<JobResult> {
     let place = rules.iter().position(|rule| {
         let wanted = rule.succeeded_indexes.as_deref().map(Indexes::parse_lenient);
         let met = match &wanted {
-            Some(wanted) => wanted.iter().filter(|index| completed.contains(*index)).count(),
+            Some(wanted) => wanted.len() - wanted.without(&completed).len(),
             None => completed.len(),
         };
         let needed = match (rule.succeeded_count, &wanted) {

@@ -6,9 +6,12 @@ use prost::Message;
 
 use super::context::{Draft, JobContext};
 use super::pod_deletion::{self, Counted};
-use super::{PODS_PER_PLAN, backoff, indexes, new_pods, result, start_after, start_deadline};
+use super::{
+    NAME, PODS_PER_PLAN, backoff, indexes, lost_pods, new_pods, result, start_after, start_deadline,
+};
 use crate::admission::pod_template;
 use crate::controllers::pod_names::{self, NewNames};
+use crate::controllers::waiting_limit;
 use crate::kinds::job;
 use crate::plan::{Plan, objects_in_plan};
 
@@ -19,6 +22,7 @@ const NAMED_PODS_MAX: usize = 25;
 /// Creates or deletes pods until as many run as should.
 pub(super) fn plan(context: &JobContext<'_>) -> Plan {
     let mut draft = context.draft();
+    lost_pods::tell(context, &mut draft.plan);
     if context.is_suspended() {
         suspend(context, &mut draft);
     } else {
@@ -102,15 +106,19 @@ fn wanted(context: &JobContext<'_>) -> usize {
 
 fn add(context: &JobContext<'_>, draft: &mut Draft) {
     let waits = context.not_yet_replaced().count();
-    let missing = wanted(context)
-        .saturating_sub(context.active.len() + waits)
-        .min(PODS_PER_PLAN)
-        .min(objects_in_plan(
-            context.spec.template.as_ref().map_or(0, Message::encoded_len),
-        ));
+    let missing = wanted(context).saturating_sub(context.active.len() + waits);
     if missing == 0 {
         return;
     }
+    let bytes_each = context.spec.template.as_ref().map_or(0, Message::encoded_len);
+    let room = waiting_limit::room(context.snapshot, context.job.metadata(), bytes_each);
+    if room == 0 {
+        return waiting_limit::tell(&mut draft.plan, context.snapshot, context.job.as_ref(), NAME);
+    }
+    let missing = missing
+        .min(room)
+        .min(PODS_PER_PLAN)
+        .min(objects_in_plan(bytes_each));
     if context.spec.backoff_limit_per_index.is_none()
         && let Some(until) = backoff::wait_until(context)
     {

@@ -138,7 +138,8 @@ fn a_lost_node_loses_all_pods_and_their_job_counts_them_in_the_same_transaction(
     fixture.settle();
     turn(&mut fixture, NodeHealth::Lost);
     let job: Job = fixture.job("work");
-    assert_eq!(job.status.map(|status| status.failed), Some(1));
+    let status = job.status.unwrap();
+    assert_eq!((status.failed, status.node_losses[0].pods), (0, 1));
     fixture.settle();
     assert!(
         fixture

@@ -19,13 +19,16 @@ use super::ownership::{controller_key, may_be_new_orphan};
 use crate::plan::Plan;
 use crate::state::{Change, Snapshot};
 
+/// The source of its Events.
+const NAME: &str = "replicaset-controller";
+
 /// The ReplicaSet controller.
 #[derive(Debug)]
 pub struct ReplicaSetController;
 
 impl Controller for ReplicaSetController {
     fn name(&self) -> &'static str {
-        "replicaset-controller"
+        NAME
     }
 
     fn keys(&self, snapshot: &Snapshot) -> Vec<Key> {

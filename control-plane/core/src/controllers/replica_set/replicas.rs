@@ -9,11 +9,11 @@ use bosun_proto::{Object, Resource};
 use prost::Message as _;
 
 use super::status::{self, ReplicaCounts};
-use super::{adoption, ranking};
+use super::{NAME, adoption, ranking};
 use crate::admission::pod_template::REFUSED_SECONDS;
 use crate::controllers::early_failure::delays_replacement_until;
 use crate::controllers::pod_names::{self, NewNames};
-use crate::controllers::{ownership, pod_changes};
+use crate::controllers::{ownership, pod_changes, waiting_limit};
 use crate::kinds::{pod, replica_set};
 use crate::plan::{Plan, objects_in_plan};
 use crate::state::{Snapshot, Write};
@@ -132,7 +132,13 @@ impl<'a> ReplicaSetDecision<'a> {
                 return self.plan.requeue_at(self.now.plus_seconds(REFUSED_SECONDS));
             }
         };
+        let room = waiting_limit::room(self.snapshot, metadata, template.encoded_len());
+        if room == 0 && missing > 0 {
+            waiting_limit::tell(&mut self.plan, self.snapshot, self.set.as_ref(), NAME);
+            self.counts.obstacle = Some(waiting_limit::MESSAGE.to_owned());
+        }
         let count = missing
+            .min(room)
             .min(self.plan.room())
             .min(objects_in_plan(template.encoded_len()));
         let generate_name = format!("{}-", metadata.name);

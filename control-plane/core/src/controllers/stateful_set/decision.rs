@@ -17,10 +17,9 @@ use super::{NAME, claims, status, update};
 use crate::admission::pod_template::REFUSED_SECONDS;
 use crate::controllers::early_failure::delays_replacement_until;
 use crate::controllers::revisions::{RevisionOwner, Revisions, revision_of};
-use crate::controllers::{availability, pod_changes, pod_names};
-use crate::event;
+use crate::controllers::{availability, pod_changes, pod_names, waiting_limit};
 use crate::kinds::{pod, stateful_set};
-use crate::plan::{Note, PLAN_OBJECTS_MAX, Plan};
+use crate::plan::{PLAN_OBJECTS_MAX, Plan};
 use crate::state::{Snapshot, Write};
 
 /// The plan that brings a StatefulSet closer to its spec.
@@ -181,12 +180,30 @@ impl<'a> StatefulSetDecision<'a> {
                 return false;
             }
         };
+        let most = self.new_pods.most(&pod);
+        if self.created.len() >= most {
+            self.hold_back(ordinal);
+            return false;
+        }
         self.plan.writes.extend(claims);
         self.plan.writes.push(Write::Create(pod.clone().into()));
-        let most = self.new_pods.most(&pod);
         self.pods.insert(ordinal, pod);
         self.created.push(name);
         self.created.len() < most
+    }
+
+    /// Too many pods wait to create this one. Those with other numbers may be the reason, and only their deletion makes room.
+    fn hold_back(&mut self, ordinal: u32) {
+        waiting_limit::tell(&mut self.plan, self.snapshot, self.set.as_ref(), NAME);
+        let later = self.pods.range(ordinal..self.wanted.end);
+        let later: Vec<_> = later.map(|(ordinal, pod)| (*ordinal, pod.clone())).collect();
+        for (ordinal, pod) in later {
+            if self.room() <= self.spec.volume_claim_templates.len() {
+                return;
+            }
+            self.keep(ordinal, &pod);
+        }
+        self.delete_surplus();
     }
 
     /// Deletes pods that are not wanted, from the highest number.
@@ -252,8 +269,7 @@ impl<'a> StatefulSetDecision<'a> {
     /// Says once why a pod cannot be created. Every decision would repeat it.
     fn tell_obstacle(&mut self, message: String) {
         self.warn("FailedCreate", message);
-        let is_recorded = |note: &mut Note| event::is_recorded(self.snapshot, note, NAME);
-        self.plan.notes.pop_if(is_recorded);
+        self.plan.drop_last_note_if_recorded(self.snapshot, NAME);
     }
 
     fn warn(&mut self, reason: &str, message: String) {

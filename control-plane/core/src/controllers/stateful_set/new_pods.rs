@@ -8,12 +8,12 @@ use bosun_proto::core_v1::{Pod, PodTemplateSpec};
 use bosun_proto::scalars::Time;
 use prost::Message;
 
-use crate::controllers::pod_changes;
+use crate::controllers::{pod_changes, waiting_limit};
 use crate::kinds::controller_revision::{self, REVISION_LABEL};
 use crate::kinds::pod;
-use crate::kinds::stateful_set::{identity, spec};
+use crate::kinds::stateful_set::{identity, is_ordered, spec};
 use crate::plan::objects_in_plan;
-use crate::state::Snapshot;
+use crate::state::{Snapshot, WaitingPods};
 
 /// Makes the new pods of one plan.
 pub(super) struct NewPods<'a> {
@@ -55,11 +55,21 @@ impl<'a> NewPods<'a> {
         Ok(pod)
     }
 
-    /// How many of these pods, with their claims, fit into a plan.
+    /// How many of these pods, with their claims, fit into a plan and may wait for a node.
     pub(super) fn most(&self, pod: &Pod) -> usize {
         let claims = spec(self.set).volume_claim_templates.iter();
-        let bytes: usize = claims.map(Message::encoded_len).sum();
-        objects_in_plan(pod.encoded_len() + bytes)
+        let sizes = claims.map(Message::encoded_len).chain([pod.encoded_len()]);
+        let in_plan = objects_in_plan(sizes.clone().sum());
+        // Such a StatefulSet creates no pod while an earlier one waits. A later one may wait for this pod.
+        if is_ordered(spec(self.set)) {
+            return in_plan;
+        }
+        let bytes_each = sizes.map(|size| size.max(WaitingPods::OBJECT_BYTES_MIN)).sum();
+        in_plan.min(waiting_limit::room(
+            self.snapshot,
+            self.set.metadata(),
+            bytes_each,
+        ))
     }
 }
 

@@ -44,12 +44,22 @@ impl Indexes {
     /// Reads what is readable and ignores the rest. For stored text, which only this program writes.
     pub fn parse_lenient(text: &str) -> Self {
         Self::parse(text).unwrap_or_else(|_malformed| {
-            let mut indexes = Self::default();
-            for (first, last) in text.split(',').filter_map(parse_run) {
-                (first..=last).for_each(|index| indexes.insert(index));
-            }
-            indexes
+            let mut runs: Vec<_> = text.split(',').filter_map(parse_run).collect();
+            runs.sort_unstable();
+            Self::joined(runs)
         })
+    }
+
+    /// The set of runs that are ordered by their first index, and may overlap or touch.
+    fn joined(runs: Vec<(i32, i32)>) -> Self {
+        let mut indexes = Self::default();
+        for (first, last) in runs {
+            match indexes.runs.last_mut() {
+                Some((_, before)) if first - 1 <= *before => *before = last.max(*before),
+                _ => indexes.runs.push((first, last)),
+            }
+        }
+        indexes
     }
 
     /// Adds an index. Negative ones do not exist and are not added.
@@ -132,6 +142,15 @@ impl Indexes {
         Self { runs }
     }
 
+    /// The indexes that are not in the other set. The cost grows with the number of runs, not of indexes.
+    #[must_use]
+    pub fn without(&self, other: &Self) -> Self {
+        let mut unwanted = self.others_below(i32::MAX).runs;
+        unwanted.extend(&other.runs);
+        unwanted.sort_unstable();
+        Self::joined(unwanted).others_below(i32::MAX)
+    }
+
     /// The highest index.
     pub fn last(&self) -> Option<i32> {
         self.runs.last().map(|(_, last)| *last)
@@ -187,6 +206,15 @@ mod tests {
         let indexes: Indexes = [8, 1, 4, 3, 7, 5].into_iter().collect();
         assert_eq!(indexes.to_string(), "1,3-5,7,8");
         assert_eq!(indexes.len(), 6);
+    }
+
+    #[test]
+    fn the_work_does_not_grow_with_the_length_of_a_range() {
+        let all = Indexes::parse_lenient("7,x,0-2000000000,2000000001");
+        assert_eq!(all.to_string(), "0-2000000001");
+        let rest = all.without(&Indexes::parse_lenient("0,5-1999999999,2100000000"));
+        assert_eq!(rest.to_string(), "1-4,2000000000,2000000001");
+        assert!(rest.without(&all).is_empty());
     }
 
     #[test]

@@ -7,6 +7,7 @@ pub mod counting;
 pub(super) mod defaults;
 pub mod failure_policy;
 mod indexes;
+pub mod node_losses;
 pub(super) mod only_indexes;
 pub mod pods;
 mod policies;
@@ -46,6 +47,15 @@ static NO_STATUS: LazyLock<JobStatus> = LazyLock::new(JobStatus::default);
 impl Rules for Job {
     fn fill_defaults(&mut self) {
         defaults::fill_spec(self.spec.get_or_insert_default());
+    }
+
+    /// Clients of Kubernetes drop `status.nodeLosses`, which they do not know.
+    fn keep_stored(&mut self, stored: &Self) {
+        let recorded = &status(stored).node_losses;
+        if status(self).node_losses != *recorded {
+            let status = self.status.get_or_insert_default();
+            status.node_losses.clone_from(recorded);
+        }
     }
 
     fn prepare_create(&mut self, _now: Time) {

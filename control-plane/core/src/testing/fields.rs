@@ -45,6 +45,7 @@ const RIGHTS: &[Rights] = &[
                     "status",
                     "metadata.annotations.bosun.dev/schedule-since",
                     "metadata.annotations.bosun.dev/queued",
+                    "metadata.annotations.bosun.dev/schedule-resumes",
                     "metadata.annotations.bosun.dev/last-result",
                 ],
             ),

@@ -2,12 +2,12 @@
 
 use bosun_proto::Resource;
 use bosun_proto::batch_v1::Job;
-use bosun_proto::scalars::Time;
 
-use super::{CronJobContext, due_times};
+use super::CronJobContext;
 use crate::kinds::cron_job::{self, last_result};
 use crate::kinds::job::retry::INSTANTIATE;
 use crate::kinds::job::{self, JobOutcome};
+use crate::kinds::wrong_time::AHEAD_MAX_SECONDS;
 
 pub(super) fn update(context: &mut CronJobContext<'_>) {
     for listed in cron_job::status(context.cron_job).active.clone() {
@@ -25,7 +25,7 @@ pub(super) fn update(context: &mut CronJobContext<'_>) {
         }
         context.status().active.retain(|active| active.uid != listed.uid);
     }
-    let last_possible = Time::from(due_times::last_possible(context));
+    let last_possible = context.now.plus_seconds(AHEAD_MAX_SECONDS);
     for found in context.jobs.clone() {
         if job::outcome_of(found).is_none() && !is_listed(context, found) {
             let name = &found.metadata().name;

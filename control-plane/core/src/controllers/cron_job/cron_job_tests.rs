@@ -127,6 +127,47 @@ fn a_leader_whose_clock_is_hours_behind_repeats_no_run() {
     assert_eq!(jobs(&fixture), 0);
 }
 
+/// As a leader whose clock is 23 hours ahead leaves it.
+fn store_run_of_tomorrow(fixture: &mut Fixture) {
+    let tomorrow = fixture.now().plus_seconds(23 * 3_600);
+    store(fixture, |cron_job| {
+        let record = format!("{tomorrow} UTC * * * * *");
+        let annotations = &mut cron_job.metadata_mut().annotations;
+        annotations.insert("bosun.dev/schedule-since".into(), record);
+        cron_job.status.get_or_insert_default().last_schedule_time = Some(tomorrow);
+    });
+}
+
+#[test]
+fn a_schedule_goes_on_at_once_after_a_clock_was_corrected_if_its_jobs_show_what_has_run() {
+    let mut fixture = Fixture::with_node();
+    apply(&mut fixture, "* * * * *", "");
+    fixture.advance(60);
+    store_run_of_tomorrow(&mut fixture);
+    fixture.change_leader();
+    fixture.advance(120);
+    assert_eq!(active(&fixture), ["c-29453761", "c-29453762", "c-29453763"]);
+    let cron_job = fixture.cron_job("c");
+    assert!(
+        !cron_job
+            .metadata()
+            .annotations
+            .contains_key("bosun.dev/schedule-resumes")
+    );
+}
+
+#[test]
+fn a_schedule_without_such_jobs_goes_on_after_five_minutes() {
+    let mut fixture = Fixture::with_node();
+    apply(&mut fixture, "* * * * *", "");
+    store_run_of_tomorrow(&mut fixture);
+    fixture.advance(299);
+    assert_eq!(jobs(&fixture), 0);
+    fixture.change_leader();
+    fixture.advance(121);
+    assert_eq!(active(&fixture), ["c-29453766", "c-29453767"]);
+}
+
 #[test]
 fn a_deadline_that_reaches_back_beyond_the_calendar_is_no_deadline() {
     for deadline in [i64::MAX, i64::MAX / 1_000, 9_000_000_000_000] {

@@ -3,20 +3,15 @@
 use bosun_proto::Resource;
 use chrono::{DateTime, TimeDelta, Utc};
 
-use super::{CronJobContext, create_job, queue};
+use super::{CronJobContext, clock_set_back, create_job, queue};
 use crate::cron::{self, Schedule, Zone};
 use crate::kinds::cron_job::{self, CAUGHT_UP_MAX, CatchUp, Options, QUEUED_ANNOTATION, since};
-use crate::kinds::wrong_time::AHEAD_MAX_SECONDS;
 
 /// Warn above this number of missed starts. Source: Kubernetes' CronJob controller.
 const MANY_MISSED: u64 = 100;
 /// A CronJob that does not catch up on missed starts still runs one that is at most this late: a new leader needs a
 /// moment to take over.
 const ON_TIME: TimeDelta = TimeDelta::seconds(60);
-/// A stored time that is further in the future than this is by a leader whose clock was ahead. It does not count, because the
-/// CronJob would not run until then. Any other one counts: this leader's clock may be behind, as on a machine that keeps no time
-/// while it is off, and the leader would repeat runs.
-const AHEAD_MAX: TimeDelta = TimeDelta::seconds(AHEAD_MAX_SECONDS);
 /// This many skipped starts get an Event each; earlier ones are only counted.
 const SKIPPED_TOLD_MAX: usize = 10;
 
@@ -29,6 +24,8 @@ pub(super) struct Timetable {
     /// Due times up to this may start. With a jitter it is earlier than the clock, so that every start is delayed by
     /// the same amount.
     pub(super) until: DateTime<Utc>,
+    /// Stored times after this one do not count: a clock was ahead when they were written.
+    pub(super) last_possible: DateTime<Utc>,
     /// The next due time when the controller last decided. `None` if the CronJob was suspended then.
     expected: Option<DateTime<Utc>>,
 }
@@ -45,7 +42,8 @@ pub(super) fn start_due_jobs(context: &mut CronJobContext<'_>) {
     let Some((schedule, zone)) = readable(context) else {
         return;
     };
-    let from = start_of_search(context, &schedule, &zone);
+    let last_possible = clock_set_back::last_possible(context).into();
+    let from = start_of_search(context, &schedule, &zone, last_possible);
     if context.spec().suspend == Some(true) {
         return;
     }
@@ -55,6 +53,7 @@ pub(super) fn start_due_jobs(context: &mut CronJobContext<'_>) {
         schedule,
         zone,
         from,
+        last_possible,
         until: DateTime::<Utc>::from(context.now) - options.delay,
         expected: expected.map(|expected| DateTime::<Utc>::from(expected) - options.delay),
     };
@@ -82,7 +81,7 @@ pub(super) fn start_due_jobs(context: &mut CronJobContext<'_>) {
         }
         return;
     }
-    queue::drop_all(context);
+    queue::drop_all(context, &table);
     if let Some(first) = due.first()
         && create_job::create_unless_forbidden(context, &table, *first)
     {
@@ -211,15 +210,14 @@ fn readable(context: &mut CronJobContext<'_>) -> Option<(Schedule, Zone)> {
     }
 }
 
-/// The latest stored time that counts.
-pub(super) fn last_possible(context: &CronJobContext<'_>) -> DateTime<Utc> {
-    DateTime::<Utc>::from(context.now) + AHEAD_MAX
-}
-
 /// Where the search for due times begins: at the last start or the creation, but not before the schedule got its
 /// present text.
-fn start_of_search(context: &mut CronJobContext<'_>, schedule: &Schedule, zone: &Zone) -> DateTime<Utc> {
-    let last_possible = last_possible(context);
+fn start_of_search(
+    context: &mut CronJobContext<'_>,
+    schedule: &Schedule,
+    zone: &Zone,
+    last_possible: DateTime<Utc>,
+) -> DateTime<Utc> {
     let is_ahead =
         |time: &str| DateTime::parse_from_rfc3339(time).is_ok_and(|time| time.to_utc() > last_possible);
     let created = context.cron_job.metadata().creation_timestamp;

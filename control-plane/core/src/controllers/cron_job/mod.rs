@@ -5,9 +5,10 @@
 //!
 //! [`active_jobs`] updates the status from earlier Jobs, [`old_jobs`] deletes old ones, [`due_times`] finds what is
 //! due, [`queue`] holds starts back while a Job runs, if the CronJob asks for that, and [`create_job`] creates the
-//! Job.
+//! Job. [`clock_set_back`] says which stored times count.
 
 mod active_jobs;
+mod clock_set_back;
 mod create_job;
 mod due_times;
 mod old_jobs;

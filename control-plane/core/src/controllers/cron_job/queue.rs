@@ -20,7 +20,7 @@ pub(super) fn update(
     due: Vec<DateTime<Utc>>,
     depth: usize,
 ) {
-    let mut waiting = waiting(context);
+    let mut waiting = waiting(context, table);
     let waited = waiting.len();
     waiting.extend(due);
     let mut started = 0;
@@ -52,8 +52,8 @@ pub(super) fn update(
 }
 
 /// Drops all waiting due times, because the CronJob asks for no queue any more.
-pub(super) fn drop_all(context: &mut CronJobContext<'_>) {
-    let count = waiting(context).len();
+pub(super) fn drop_all(context: &mut CronJobContext<'_>, table: &Timetable) {
+    let count = waiting(context, table).len();
     if count > 0 {
         let message = format!(
             "{count} starts that waited are skipped: {ON_OVERLAP_ANNOTATION} asks for no queue any more"
@@ -82,8 +82,8 @@ fn is_late(context: &mut CronJobContext<'_>, table: &Timetable, time: DateTime<U
 /// The stored due times that are later than the last start: whatever a user writes into the annotation, no due time
 /// runs twice. If a leader whose clock was far ahead has started the last Job, that time does not count, because all
 /// due times would be earlier.
-fn waiting(context: &CronJobContext<'_>) -> VecDeque<DateTime<Utc>> {
-    let last_possible = Time::from(due_times::last_possible(context));
+fn waiting(context: &CronJobContext<'_>, table: &Timetable) -> VecDeque<DateTime<Utc>> {
+    let last_possible = Time::from(table.last_possible);
     let last = cron_job::status(context.cron_job).last_schedule_time;
     let last = last.filter(|last| *last <= last_possible);
     let text = context.wanted.metadata().annotations.get(QUEUED_ANNOTATION);

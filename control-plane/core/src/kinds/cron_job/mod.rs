@@ -33,8 +33,15 @@ const FAILED_JOBS_KEPT: i32 = 1;
 pub const SCHEDULED_ANNOTATION: &str = "batch.kubernetes.io/cronjob-scheduled-timestamp";
 /// Annotation: the due times that wait for the running Job to end, oldest first. The CronJob controller writes it.
 pub const QUEUED_ANNOTATION: &str = "bosun.dev/queued";
+/// Annotation, while stored times are in the future: from when the schedule disregards them. The CronJob controller writes it.
+pub const RESUMES_ANNOTATION: &str = "bosun.dev/schedule-resumes";
 /// The annotations that clients cannot set.
-const CONTROLLERS_ANNOTATIONS: [&str; 3] = [SINCE_ANNOTATION, QUEUED_ANNOTATION, LAST_RESULT_ANNOTATION];
+const CONTROLLERS_ANNOTATIONS: [&str; 4] = [
+    SINCE_ANNOTATION,
+    QUEUED_ANNOTATION,
+    LAST_RESULT_ANNOTATION,
+    RESUMES_ANNOTATION,
+];
 
 static NO_SPEC: LazyLock<CronJobSpec> = LazyLock::new(CronJobSpec::default);
 static NO_STATUS: LazyLock<CronJobStatus> = LazyLock::new(CronJobStatus::default);

@@ -27,3 +27,6 @@ pub(crate) const NOT_LED: &str = "bosun-not-led";
 /// On the answer to a write of unknown outcome. A client that repeats the write under the same request id learns the
 /// outcome.
 pub(crate) const UNDECIDED: &str = "bosun-undecided";
+
+/// On the answer to a pre-vote: how many milliseconds an fsync takes on the server that answers.
+pub(crate) const SYNC_MS: &str = "bosun-sync-ms";

@@ -104,6 +104,8 @@ impl Server {
         .map_err(ServerError::Cluster)?;
         let (host, guard) = secure(identity.server_id).map_err(ServerError::Keys)?;
         let (replica, membership_loop) = start_raft(&config, &host, data_keys, identity, advertised).await?;
+        // The header `date` tells other servers what the clock of this one shows. Everything else goes by the time of the majority.
+        let (serving_host, host) = (host.clone(), replica.with_majority_time(host));
 
         let early_invitations = keys::early_invitations(keyring.as_ref());
         let sessions = Sessions::default();
@@ -128,7 +130,7 @@ impl Server {
         let service = traced(service, traces.as_ref());
         let audit_log = AuditLog::start(&host, &config.data_directory, &stop);
         let guard = guard.with_members(replica.clone()).with_audit(audit_log.clone());
-        let serving = serve(service, guard, listener, host.clone(), stop.clone());
+        let serving = serve(service, guard, listener, serving_host, stop.clone());
         let (leading, defect) = lead(&config, &replica, sessions, host, early_invitations, &stop);
         tracing::info!(%address, data_directory = %config.data_directory.display(), "serving");
         Ok(Self {
@@ -373,6 +375,7 @@ async fn routes(
         end,
     };
     rest.metrics.watch_disk(&rest.objects_service, &rest.end);
+    rest.metrics.watch_health(&rest.objects_service, &rest.end);
     let mut routes = Routes::builder();
     routes
         .add_service(objects)

@@ -27,6 +27,14 @@ groups:
           summary: The disk of the server {{ $labels.instance }} is nearly full
           description: Free some space. The server stops when it cannot write.
 
+      - alert: BosunWrongClock
+        expr: bosun_server_clock_disagrees == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The clock of the server {{ $labels.instance }} disagrees with the others
+          description: Correct the clock. The log of the server says by how much it is wrong.
+
       - alert: BosunSlowCommits
         expr: histogram_quantile(0.99, rate(bosun_raft_commit_duration_seconds_bucket[5m])) > 0.5
         for: 10m

@@ -11,6 +11,7 @@ tests:
       - {series: 'up{job="bosun",instance="b"}', values: "1x5 0x15"}
       - {series: 'bosun_server_is_leader{job="bosun",instance="a"}', values: "0x20"}
       - {series: 'bosun_server_is_leader{job="bosun",instance="b"}', values: "1x5 _x15"}
+      - {series: 'bosun_server_clock_disagrees{job="bosun",instance="a"}', values: "0x5 1x15"}
       # 100 GiB, of which 9 are left in the end. Of a larger disk, 50 GiB are enough.
       - {series: 'bosun_disk_size_bytes{job="bosun",instance="a"}', values: "107374182400x20"}
       - {series: 'bosun_disk_free_bytes{job="bosun",instance="a"}', values: "21474836480x5 9663676416x15"}
@@ -32,6 +33,14 @@ tests:
             exp_annotations:
               summary: The server b does not answer
               description: If more than half of the servers are down, the others cannot change anything either.
+      - {eval_time: 5m, alertname: BosunWrongClock, exp_alerts: []}
+      - eval_time: 15m
+        alertname: BosunWrongClock
+        exp_alerts:
+          - exp_labels: {severity: warning, job: bosun, instance: a}
+            exp_annotations:
+              summary: The clock of the server a disagrees with the others
+              description: Correct the clock. The log of the server says by how much it is wrong.
       - {eval_time: 5m, alertname: BosunDiskNearlyFull, exp_alerts: []}
       - eval_time: 15m
         alertname: BosunDiskNearlyFull

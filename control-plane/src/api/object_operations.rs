@@ -296,7 +296,7 @@ impl Operations {
                 });
             }
             if self.replica().is_overloaded() {
-                return Err(overloaded());
+                return Err(overloaded(self.replica().node().sync_time()));
             }
             let position = writes.iter().position(|write| write.key() == object.key());
             decisions += 1;
@@ -341,9 +341,16 @@ impl Operations {
     }
 }
 
-fn overloaded() -> Refusal {
-    let message = "the leader cannot store changes as fast as they come: try again in a second";
-    Refusal::Overloaded(message.into())
+fn overloaded(sync_time: std::time::Duration) -> Refusal {
+    let mut message =
+        "the leader cannot store changes as fast as they come: try again in a second".to_owned();
+    if sync_time >= crate::raft::SLOW_SYNC {
+        message = format!(
+            "{message}. Its disk is slow: an fsync takes {} ms",
+            sync_time.as_millis()
+        );
+    }
+    Refusal::Overloaded(message)
 }
 
 /// The answer to a request that was already carried out: the object as that write left it or, if the history no longer

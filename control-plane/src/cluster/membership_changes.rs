@@ -157,5 +157,7 @@ async fn change(
 }
 
 fn no_quorum() -> MembershipError {
-    MembershipError::TryLater("too few servers answer to agree on anything".into())
+    MembershipError::TryLater(
+        "the servers have not agreed in time: too few of them answer, or their disks are slow".into(),
+    )
 }

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use bosun_host::Network;
 use futures::future::join_all;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::server_client;
 use crate::raft::Member;
-use crate::replica::{Outage, Replica, Voter};
+use crate::replica::{LATE_TIMER, Outage, Replica, Voter};
 
 /// The pause between two looks whether there is a leader, and between two rounds of questions.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -19,13 +19,15 @@ const PAUSE: Duration = Duration::from_millis(500);
 pub(super) async fn watch_outages(replica: Replica, network: Arc<dyn Network>, cluster_id: String) {
     let (mut is_out, mut was_led) = (false, true);
     loop {
+        let asleep = Instant::now();
         sleep(PAUSE).await;
+        let is_late = asleep.elapsed() >= PAUSE + LATE_TIMER;
         let is_led = replica.node().is_led();
         // An election takes less than a pause.
         let outage = if is_led || was_led {
             None
         } else {
-            find_outage(&replica, &network, &cluster_id).await
+            find_outage(&replica, &network, &cluster_id, is_late).await
         };
         was_led = is_led;
         match &outage {
@@ -39,15 +41,30 @@ pub(super) async fn watch_outages(replica: Replica, network: Arc<dyn Network>, c
 }
 
 /// Asks all servers that vote. Returns `None` if a leader was found meanwhile, or if this server does not know any server that votes,
-/// because it has just joined.
-async fn find_outage(replica: &Replica, network: &Arc<dyn Network>, cluster_id: &str) -> Option<Outage> {
+/// because it has just joined. `is_late` says that this server is overloaded itself.
+async fn find_outage(
+    replica: &Replica,
+    network: &Arc<dyn Network>,
+    cluster_id: &str,
+    is_late: bool,
+) -> Option<Outage> {
     let members = replica.node().members();
     let own = replica.node().node_id();
     let voters = members.voters().map(|member| async move {
+        let (is_prompt, sync_time) = if member.node_id == own {
+            (!is_late, Some(replica.node().sync_time()))
+        } else {
+            tokio::join!(
+                answers(network, cluster_id, member),
+                replica.node().sync_time_of(member)
+            )
+        };
         Voter {
             node_id: member.node_id,
             server: member.server.to_string(),
-            answers: member.node_id == own || answers(network, cluster_id, member).await,
+            answers: is_prompt || sync_time.is_some(),
+            is_overloaded: !is_prompt && sync_time.is_some(),
+            sync_time: sync_time.unwrap_or_default(),
         }
     });
     let voters = join_all(voters).await;

@@ -34,6 +34,8 @@ mod removed;
 mod restored;
 #[path = "stop_tests.rs"]
 mod stopped;
+#[path = "timing_tests.rs"]
+mod timing;
 #[path = "upgrade_tests.rs"]
 mod upgraded;
 
@@ -45,6 +47,7 @@ const LOOK: Duration = Duration::from_millis(10);
 /// Servers by name, and their disks, which outlive them.
 struct World {
     network: TestNetwork,
+    clocks: timing::WallClocks,
     disks: BTreeMap<String, SimulatedDisk>,
     running: BTreeMap<String, Server>,
     written: u32,
@@ -65,6 +68,7 @@ impl World {
     fn new() -> Self {
         Self {
             network: TestNetwork::default(),
+            clocks: timing::WallClocks::new(),
             disks: BTreeMap::new(),
             running: BTreeMap::new(),
             written: 0,
@@ -112,6 +116,7 @@ impl World {
         config: Config,
     ) -> impl Future<Output = Result<Server, ServerError>> + use<> {
         let (mut host, fresh) = bosun_host_testing::host(self.disks.len() as u64, WallTime::UNIX_EPOCH);
+        host.clock = self.clocks.of(disk);
         let disk = self.disks.entry(disk.to_owned()).or_insert(fresh);
         host.disk = Arc::new(disk.clone());
         let advertised = config.advertised(config.listen).unwrap();

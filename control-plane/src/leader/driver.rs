@@ -11,7 +11,9 @@ use std::time::Duration;
 use bosun_core::access;
 use bosun_core::admission::priority;
 use bosun_core::controllers::queue::{Item, WorkQueue};
-use bosun_core::controllers::{CONTROLLERS, garbage_collection, namespace};
+use bosun_core::controllers::{
+    CONTROLLERS, Controller, cron_job, garbage_collection, job, namespace, taint_eviction, ttl,
+};
 use bosun_core::plan::Plan;
 use bosun_core::scheduler;
 use bosun_core::state::{Outcome, Snapshot};
@@ -39,6 +41,14 @@ const SLEEP_MAX: Duration = Duration::from_secs(1);
 
 /// A calendar that was set back by less delays due work by less.
 const SET_BACK_SECONDS: i64 = 1;
+
+/// The controllers that start, fail or delete objects by the time of day. They wait while this server does not know that time.
+static BY_TIME_OF_DAY: [&dyn Controller; 4] = [
+    &cron_job::CronJobController,
+    &job::JobController,
+    &taint_eviction::TaintEvictionController,
+    &ttl::TtlController,
+];
 
 /// Runs until the caller drops it. Returns only when the server stops. A new cluster begins with these invitations.
 pub(super) async fn run(
@@ -143,6 +153,8 @@ struct Driver {
     observed: Option<u64>,
     /// When the calendar was last checked.
     checked: Time,
+    /// Keys were left out because the time of day was not known.
+    waits_for_time: bool,
     in_flight: FuturesUnordered<BoxFuture<'static, FinishedWork>>,
     scheduling: bool,
 }
@@ -151,6 +163,7 @@ impl Driver {
     fn new(replica: Replica, host: Host, routine_events: RoutineEvents) -> Self {
         Self {
             checked: replica.now(),
+            waits_for_time: false,
             replica,
             host,
             routine_events,
@@ -163,11 +176,13 @@ impl Driver {
     }
 
     /// If the calendar was set back, all keys are decided again. Their due times come from the calendar as it was, and would come a
-    /// year too late if that was a year ahead.
+    /// year too late if that was a year ahead. The same holds when the time has become known.
     fn check_calendar(&mut self) {
-        let now = self.replica.now();
-        if now.plus_seconds(SET_BACK_SECONDS) < self.checked {
+        let (now, verdict) = self.replica.node().clocks().now();
+        if now.plus_seconds(SET_BACK_SECONDS) < self.checked || (self.waits_for_time && verdict.knows_time())
+        {
             self.observed = None;
+            self.waits_for_time = false;
         }
         self.checked = now;
     }
@@ -201,12 +216,21 @@ impl Driver {
 
     /// Returns true if it has taken as many keys as it may, so that others may be left.
     fn control(&mut self, snapshot: &Snapshot) -> bool {
-        let now = self.replica.now();
+        let (now, verdict) = self.replica.node().clocks().now();
         let room = PLANS_IN_FLIGHT_MAX.saturating_sub(self.in_flight.len());
         let items = self.queue.take(now, snapshot.version(), room);
         let keys_are_left = items.len() == room;
         for item in items {
             let controller = CONTROLLERS[item.controller];
+            if !verdict.knows_time()
+                && BY_TIME_OF_DAY
+                    .iter()
+                    .any(|timed| timed.name() == controller.name())
+            {
+                self.waits_for_time = true;
+                self.queue.settled(&item, None);
+                continue;
+            }
             let plan = controller.reconcile(snapshot, &item.key, now);
             let requeue_at = plan.requeue_at;
             if plan.is_empty() {

@@ -11,6 +11,7 @@ mod node_timeouts;
 mod pace;
 mod routine_events;
 mod silent_servers;
+mod wrong_clock;
 
 use std::sync::Arc;
 
@@ -62,6 +63,7 @@ pub(crate) async fn run(
             () = node_monitor::run(&replica, &sessions, &host, &routine_events, &settings) => {}
             () = driver::run(&replica, &host, &routine_events, &sessions.right_of_way, &invitations) => {}
             () = recording => {}
+            () = wrong_clock::hand_over(&replica) => {}
             () = default_roles::run(&replica, &host) => {}
             () = notifications::run(&replica, &host, webhooks.as_ref()) => {}
         }

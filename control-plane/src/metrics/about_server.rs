@@ -9,6 +9,7 @@ use bosun_proto::Kind;
 
 use super::process;
 use crate::nodes::Sessions;
+use crate::raft::ClockVerdict;
 use crate::replica::Replica;
 use crate::traces::Traces;
 
@@ -33,6 +34,7 @@ impl AboutServer {
         let leads = self.replica.leadership().borrow().leader;
         self.write_about_server(&mut text);
         self.write_about_disk(&mut text);
+        self.write_about_times(&mut text);
         process::write(&*self.host.disk, &mut text);
         if leads {
             self.write_about_members(&mut text);
@@ -91,6 +93,24 @@ impl AboutServer {
         if let Some(traces) = &self.traces {
             traces.write_metrics(text);
         }
+    }
+
+    fn write_about_times(&self, text: &mut MetricsText) {
+        let node = self.replica.node();
+        text.gauge(
+            "bosun_disk_fsync_seconds",
+            "How long an fsync of the log takes at present.",
+            node.sync_time().as_secs_f64(),
+        );
+        let disagrees = matches!(
+            node.clocks().now().1,
+            ClockVerdict::Wrong { .. } | ClockVerdict::Disputed
+        );
+        text.gauge(
+            "bosun_server_clock_disagrees",
+            "Whether the clock of the server disagrees with those of the others.",
+            i32::from(disagrees),
+        );
     }
 
     fn write_about_disk(&self, text: &mut MetricsText) {

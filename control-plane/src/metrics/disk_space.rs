@@ -69,7 +69,13 @@ impl Metrics {
             free_mebibytes = free,
             "the disk of this server is nearly full: free some space, because the server stops when it cannot write"
         );
-        let event = event::about_server(&server.name, "DiskNearlyFull", message, server.replica.now());
+        self.record_warning("DiskNearlyFull", message, objects).await;
+    }
+
+    /// Stores an Event about this server, if a leader takes it.
+    pub(super) async fn record_warning(&self, reason: &str, message: String, objects: ForwardedObjects) {
+        let server = &*self.server;
+        let event = event::about_server(&server.name, reason, message, server.replica.now());
         let itself = Caller::Server(server.replica.node().node_id());
         let requester = Requester::new(itself, &HeaderMap::new(), AuditedRequest::default());
         let request = CreateRequest {
@@ -78,7 +84,7 @@ impl Metrics {
         };
         let mut objects = ObjectsClient::new(CallsFor::new(requester, objects));
         if let Err(status) = Box::pin(objects.create(request)).await {
-            tracing::debug!(%status, "the warning about the disk is only in the log");
+            tracing::debug!(%status, reason, "the warning is only in the log");
         }
     }
 }

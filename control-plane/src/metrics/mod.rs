@@ -5,6 +5,7 @@ mod about_server;
 mod disk_space;
 mod duration_counts;
 mod process;
+mod server_health;
 
 use std::convert::Infallible;
 use std::sync::Arc;

@@ -1,9 +1,9 @@
 //! Sends the leader's heartbeats. Their answers are its contact with the majority.
 //!
 //! The library would send them as well, but takes an answer for lost after three quarters of its heartbeat interval. On a
-//! busy machine, all answers take longer than that now and then, and the leader would lose its contact although
+//! busy machine or from a far server, answers take longer than that, and the leader would lose its contact although
 //! every server answers. So the library gets a longer interval than the one between heartbeats
-//! ([`super::settings::RaftSettings::library_config`]).
+//! ([`super::settings::RaftSettings::library_config`]). Followers whose answers are late also get [`super::probes`].
 
 use std::time::Duration;
 

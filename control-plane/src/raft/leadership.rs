@@ -9,6 +9,7 @@ use openraft::{Instant, RaftMetrics, ServerState};
 use tokio::sync::watch;
 
 use super::leader_contact::{ClockReadings, LastContact, QuorumContact, Seen};
+use super::probes::AcceptedProbes;
 use super::types::{MetricsWatch, NodeId, ServerAddress, ServerMetricsWatch, Types};
 
 /// The shortest pause between two checks of the library's reports while the leadership does not change. Each entry causes several
@@ -43,8 +44,8 @@ pub struct Leadership {
 }
 
 impl Leadership {
-    /// What `metrics` mean now, with a lease of the given length.
-    fn from_metrics(metrics: &RaftMetrics<Types>, lease: Duration) -> Self {
+    /// What `metrics` and the answers of the majority mean now, with a lease of the given length.
+    fn from_metrics(metrics: &RaftMetrics<Types>, quorum: Option<Seen>, lease: Duration) -> Self {
         let membership = metrics.membership_config.membership();
         let current = metrics.current_leader.and_then(|node_id| {
             let server = membership.get_node(&node_id)?.clone();
@@ -56,10 +57,8 @@ impl Leadership {
             .last_applied
             .is_some_and(|applied| applied.leader_id == metrics.vote.leader_id);
         let alone = membership.voter_ids().eq([metrics.id]);
-        let heard = metrics
-            .last_quorum_acked
-            .as_ref()
-            .is_some_and(|heard| heard.elapsed() < lease);
+        let acknowledged = quorum.and_then(|quorum| quorum.acknowledged);
+        let heard = acknowledged.is_some_and(|sent| sent.elapsed() < lease);
         let elected = leads && caught_up;
         Self {
             elected,
@@ -79,20 +78,24 @@ pub(crate) async fn change_before(leadership: &mut watch::Receiver<Leadership>, 
     }
 }
 
-/// What the library knows of this leader's majority; `None` when this server does not lead.
-fn seen_quorum(metrics: &RaftMetrics<Types>, now: tokio::time::Instant) -> Option<Seen> {
+/// What the library and the probes know of this leader's majority; `None` when this server does not lead.
+fn seen_quorum(
+    metrics: &RaftMetrics<Types>,
+    probes: &AcceptedProbes,
+    now: tokio::time::Instant,
+) -> Option<Seen> {
     if metrics.state != ServerState::Leader || metrics.running_state.is_err() {
         return None;
     }
-    let voters = metrics.membership_config.membership().voter_ids();
+    let membership = metrics.membership_config.membership();
+    // The library's own instants cannot be had; so read, it is never later than it was.
+    let of_library = metrics.last_quorum_acked.as_ref();
+    let of_library = of_library.and_then(|heard| now.checked_sub(heard.elapsed()));
+    let of_probes = probes.by_majority(metrics.current_term, metrics.id, membership.get_joint_config());
     Some(Seen {
         term: metrics.current_term,
-        alone: voters.eq([metrics.id]),
-        // The library's own instants cannot be had; so read, it is never later than it was.
-        acknowledged: metrics
-            .last_quorum_acked
-            .as_ref()
-            .and_then(|heard| now.checked_sub(heard.elapsed())),
+        alone: membership.voter_ids().eq([metrics.id]),
+        acknowledged: of_library.max(of_probes),
     })
 }
 
@@ -110,6 +113,7 @@ pub(super) struct LeadershipSenders {
 pub(super) async fn follow(
     mut metrics: MetricsWatch,
     mut news: ServerMetricsWatch,
+    mut probes: watch::Receiver<AcceptedProbes>,
     senders: LeadershipSenders,
     clock: Arc<dyn Clock>,
     heartbeat: Duration,
@@ -127,10 +131,8 @@ pub(super) async fn follow(
         clocks.note(boot_now, now, lease);
         let (mut seen, of_quorum) = {
             let metrics = metrics.borrow_and_update();
-            (
-                Leadership::from_metrics(&metrics, lease),
-                seen_quorum(&metrics, now),
-            )
+            let of_quorum = seen_quorum(&metrics, &probes.borrow_and_update(), now);
+            (Leadership::from_metrics(&metrics, of_quorum, lease), of_quorum)
         };
         let contact = of_quorum.and_then(|seen| {
             let acknowledged = seen.acknowledged.and_then(|at| clocks.boot_instant(at));
@@ -161,21 +163,36 @@ pub(super) async fn follow(
                 "leadership"
             );
         }
-        // A leader that has not caught up yet does so with one of the next entries.
-        if seen.elected == of_quorum.is_some() {
-            drop(tokio::time::timeout(LOOK_PAUSE, news.changed()).await);
-        }
-        // A lease runs out without a report.
-        if let Ok(Err(_)) = tokio::time::timeout(heartbeat, metrics.changed()).await {
-            leadership.send_modify(|known| {
-                known.elected = false;
-                known.leader = false;
-                known.since = None;
-            });
-            quorum.send_replace(None);
-            return;
+        let has_ended = async {
+            // A leader that has not caught up yet does so with one of the next entries.
+            if seen.elected == of_quorum.is_some() {
+                drop(tokio::time::timeout(LOOK_PAUSE, news.changed()).await);
+            }
+            // A lease runs out without a report.
+            matches!(
+                tokio::time::timeout(heartbeat, metrics.changed()).await,
+                Ok(Err(_))
+            )
+        };
+        tokio::select! {
+            biased;
+            // Little of the lease is left when the answer of a far server arrives.
+            Ok(()) = probes.changed() => {}
+            has_ended = has_ended => if has_ended {
+                return end_lead(&leadership, &quorum);
+            },
         }
     }
+}
+
+/// Says that this server does not lead, after the library has stopped.
+fn end_lead(leadership: &watch::Sender<Leadership>, quorum: &watch::Sender<Option<QuorumContact>>) {
+    leadership.send_modify(|known| {
+        known.elected = false;
+        known.leader = false;
+        known.since = None;
+    });
+    quorum.send_replace(None);
 }
 
 #[cfg(test)]

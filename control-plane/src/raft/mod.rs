@@ -16,6 +16,7 @@ mod backup_file;
 mod backup_file_tests;
 mod candidacy;
 mod catch_up;
+mod clocks;
 mod cluster_id;
 #[cfg(test)]
 mod damage_tests;
@@ -41,6 +42,7 @@ mod node_tests;
 mod opening;
 mod pacing;
 mod peer_silence;
+mod probes;
 mod progress_timeout;
 mod recovering;
 mod renewal;
@@ -53,9 +55,12 @@ mod snapshots;
 #[cfg(test)]
 mod storage_suite_tests;
 mod stored_servers;
+mod sync_times;
 #[cfg(test)]
 mod test_machine;
+mod timing;
 mod types;
+mod voting;
 
 use std::fmt::Debug;
 use std::io::{self, Read, Write};
@@ -64,6 +69,7 @@ use bosun_proto::log::Entry;
 
 pub use backup_file::BackupWriter;
 pub(crate) use backup_file::{StoredState, has_wrong_key, open_backup};
+pub use clocks::{ClockVerdict, Clocks};
 pub use error::{ProposeError, ReadError, StartError};
 pub use leader_contact::{
     CLOCK_DRIFT_PERCENT, ClockReadings, LastContact, LeaderContact, QuorumContact, Seen as SeenQuorum,
@@ -81,6 +87,7 @@ pub use service::RaftService;
 pub use settings::{RaftSettings, StorageLimits};
 pub use snapshots::{read_message, write_message};
 pub(crate) use stored_servers::stored_servers;
+pub(crate) use sync_times::SLOW_SYNC;
 pub use types::{NodeId, ServerAddress};
 
 /// The largest entry that may be proposed, in bytes: the log would write a larger one and could not read it back.

@@ -3,6 +3,8 @@
 //! Every call is bounded in time. A connection is given up when a call on it fails, or when it was silent for too long
 //! ([`PeerSilence`]), so that nothing waits for one that a partition has cut. Heartbeats and snapshots have connections of their own.
 
+mod own_calls;
+
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -30,6 +32,7 @@ use tonic::Status;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Channel;
 
+pub(super) use self::own_calls::PeerAnswer;
 use super::cluster_id::SendClusterId;
 use super::error::StartError;
 use super::leadership::Leader;
@@ -48,7 +51,7 @@ use crate::server_channel;
 const APPEND_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long the leader may take to name the index for a consistent read. It needs answers from a majority first.
-const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(1);
+const READ_INDEX_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// Entries go many to a message, as long as they are small; the largest one that the log takes must fit behind them.
 pub(super) const MESSAGE_BYTES_MAX: usize = RECORD_BYTES_MAX + (16 << 20);
@@ -431,19 +434,10 @@ impl RaftNetworkV2<Types> for RaftPeer {
         request: VoteRequest<Types>,
         option: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        // The pre-vote has opened this connection.
+        self.connection_use = ConnectionUse::Heartbeat;
         let mut client = self.client()?;
         let call = client.vote(rpc_messages::vote_to_wire(self.target, &request));
-        let answer = self.bounded(option.soft_ttl(), call).await?.into_inner();
-        Ok(rpc_messages::vote_response_from_wire(answer).map_err(|error| NetworkError::new(&error))?)
-    }
-
-    async fn pre_vote(
-        &mut self,
-        request: VoteRequest<Types>,
-        option: RPCOption,
-    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        let mut client = self.client()?;
-        let call = client.pre_vote(rpc_messages::vote_to_wire(self.target, &request));
         let answer = self.bounded(option.soft_ttl(), call).await?.into_inner();
         Ok(rpc_messages::vote_response_from_wire(answer).map_err(|error| NetworkError::new(&error))?)
     }

@@ -9,21 +9,19 @@ use bosun_host::Host;
 use bosun_proto::log::Entry;
 use bosun_proto::raft::raft_server::RaftServer;
 use futures::FutureExt;
+use openraft::Raft;
 use openraft::errors::{ClientWriteError, ForwardToLeader, LinearizableReadError, RaftError};
 use openraft::rt::WatchReceiver;
-use openraft::{Raft, ReadPolicy};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tonic::service::interceptor::InterceptedService;
 
-use super::candidacy;
 use super::cluster_id::CheckClusterId;
 use super::encryption::Encryption;
 use super::error::{ProposeError, ReadError, StartError, reason_of};
-use super::heartbeats;
 use super::housekeeping::{Housekeeping, SnapshotDue};
 use super::leader_contact::{LastContact, LeaderContact, QuorumContact};
-use super::leadership::{self, Leader, Leadership};
+use super::leadership::{Leader, Leadership};
 use super::log::Log;
 use super::machine::OpenraftMachine;
 use super::membership;
@@ -33,6 +31,7 @@ use super::runtime::HostRuntime;
 use super::service::RaftService;
 use super::settings::RaftSettings;
 use super::snapshots::Snapshots;
+use super::timing::{Timing, confirmed_read};
 use super::types::{NodeId, Outcomes, ServerAddress, Types};
 use super::{ENTRY_BYTES_MAX, StateMachine};
 
@@ -67,7 +66,7 @@ pub(super) struct Inner {
     proposals: Semaphore,
     leadership: watch::Receiver<Leadership>,
     pub(super) peers: Peers,
-    quorum: watch::Receiver<Option<QuorumContact>>,
+    pub(super) timing: Timing,
     last_contact: LastContact,
     /// How long a leader relies on earlier answers when there are no new ones.
     patience: Duration,
@@ -131,28 +130,9 @@ impl<M: StateMachine> RaftNode<M> {
             .map_err(refused)?;
         form_or_resume(&settings, &raft).await?;
 
-        let (sender, leadership) = watch::channel(Leadership::default());
-        let (quorum_sender, quorum) = watch::channel(None);
-        let last_contact = LastContact::starting_at(host.clock.instant());
-        let told = leadership::LeadershipSenders {
-            leadership: sender,
-            quorum: quorum_sender,
-            last: last_contact.clone(),
-        };
         let mut tasks = JoinSet::new();
-        bosun_host::spawn_in(&mut tasks, heartbeats::send(raft.clone(), settings.heartbeat));
-        bosun_host::spawn_in(&mut tasks, candidacy::run(raft.clone(), Arc::clone(&host.clock)));
-        bosun_host::spawn_in(
-            &mut tasks,
-            leadership::follow(
-                raft.metrics(),
-                raft.server_metrics(),
-                told,
-                Arc::clone(&host.clock),
-                settings.heartbeat,
-                settings.election_timeout_max,
-            ),
-        );
+        let (timing, leadership, last_contact) =
+            Timing::start(&settings, &host, (&raft, &log, &peers), &mut tasks);
         let housekeeping = Housekeeping {
             host: host.clone(),
             raft: raft.clone(),
@@ -181,7 +161,7 @@ impl<M: StateMachine> RaftNode<M> {
             proposals: Semaphore::new(settings.proposals_in_flight_max),
             leadership,
             peers,
-            quorum,
+            timing,
             last_contact,
             patience: settings.election_timeout_max,
             _tasks: tasks,
@@ -209,6 +189,7 @@ impl<M: StateMachine> RaftNode<M> {
             raft.clone(),
             snapshots.clone(),
             last_contact.clone(),
+            self.inner.timing.voting.clone(),
         );
         InterceptedService::new(service, CheckClusterId::new(cluster_id))
     }
@@ -226,6 +207,10 @@ impl<M: StateMachine> RaftNode<M> {
         let _permit = permit.map_err(|_| ProposeError::Stopped {
             reason: self.reason(),
         })?;
+        // Without a majority, the entry would wait in the log, and its outcome be unknown.
+        if self.certain_contact().is_none() && self.inner.raft.is_leader() {
+            return Err(ProposeError::NoLeader);
+        }
         match self.inner.raft.client_write(proposal).await {
             Ok(response) => Ok(Outcomes::take(response.data)),
             Err(RaftError::APIError(ClientWriteError::ForwardToLeader(forward))) => {
@@ -245,7 +230,7 @@ impl<M: StateMachine> RaftNode<M> {
     /// Returns once this server's state holds everything that was acknowledged, by anyone, before the call: reads made
     /// after it are linearizable. Fails if this server does not lead.
     pub async fn barrier(&self) -> Result<(), ReadError> {
-        match self.inner.raft.ensure_linearizable(ReadPolicy::ReadIndex).await {
+        match self.inner.raft.ensure_linearizable(confirmed_read()).await {
             Ok(_) => Ok(()),
             Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {
                 Err(leader(forward).map_or(ReadError::NoLeader, ReadError::ForwardToLeader))
@@ -271,7 +256,7 @@ impl<M: StateMachine> RaftNode<M> {
     /// holds for a process that has just been continued, or a machine that has just woken up.
     pub fn certain_contact(&self) -> Option<QuorumContact> {
         let now = self.inner.host.clock.boot_instant();
-        let contact = *self.inner.quorum.borrow();
+        let contact = *self.inner.timing.voting.quorum.borrow();
         contact.filter(|contact| contact.holds(now))
     }
 
@@ -364,6 +349,7 @@ impl<M: StateMachine> RaftNode<M> {
 
     /// Hands the lead to another voter. Returns when asked, not when done: watch the leadership.
     pub async fn transfer_leader(&self, target: NodeId) -> Result<(), ReadError> {
+        self.inner.timing.end_probes();
         let asked = self.inner.raft.trigger().transfer_leader(target).await;
         asked.map_err(|_| ReadError::Stopped {
             reason: self.reason(),

@@ -9,10 +9,10 @@ use bosun_proto::raft::raft_server::{Raft as RaftCalls, RaftServer};
 use bosun_proto::raft::snapshot_part::Part;
 use bytes::Bytes;
 use futures::StreamExt;
-use futures::stream::BoxStream;
+use futures::stream::{self, BoxStream};
 use openraft::errors::Fatal;
 use openraft::raft::StreamAppendError;
-use openraft::{Raft, ReadPolicy, Snapshot};
+use openraft::{Raft, Snapshot};
 use tokio::sync::{Mutex, mpsc, oneshot};
 use tonic::{Request, Response, Status, Streaming};
 
@@ -22,7 +22,10 @@ use super::messages::{required, snapshot_meta_from_wire, vote_from_wire, vote_to
 use super::network::MESSAGE_BYTES_MAX;
 use super::rpc_messages;
 use super::snapshots::{Draft, SnapshotFile, Snapshots};
+use super::timing::confirmed_read;
 use super::types::{NodeId, SnapshotMeta, Types};
+use super::voting::Voting;
+use crate::headers::SYNC_MS;
 
 /// Parts of a snapshot that wait for the disk; more hold up the sender.
 const SNAPSHOT_PARTS_WAITING_MAX: usize = 4;
@@ -38,6 +41,7 @@ pub struct RaftService {
     receiving: Arc<Mutex<()>>,
     /// When this server last had contact with a leader.
     last_contact: LastContact,
+    voting: Voting,
 }
 
 impl RaftService {
@@ -47,6 +51,7 @@ impl RaftService {
         raft: Raft<Types, OpenraftMachine>,
         snapshots: Snapshots,
         last_contact: LastContact,
+        voting: Voting,
     ) -> RaftServer<Self> {
         RaftServer::new(Self {
             node_id,
@@ -55,6 +60,7 @@ impl RaftService {
             snapshots,
             receiving: Arc::default(),
             last_contact,
+            voting,
         })
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX)
@@ -163,9 +169,23 @@ impl RaftCalls for RaftService {
             }
             futures::future::ready(request.is_ok())
         });
-        let results = self
-            .raft
-            .stream_append(requests.filter_map(|request| futures::future::ready(request.ok())));
+        let voting = self.voting.clone();
+        let requests = requests.filter_map(|request| futures::future::ready(request.ok()));
+        let mut requests = requests
+            .inspect(move |request| voting.note_call(&request.vote))
+            .boxed()
+            .fuse();
+        // A heartbeat is the only request of its stream. Its answer does not wait for the entries that are being written.
+        let mut first = requests.next().await;
+        let at_once = first.take_if(|request| self.voting.acknowledges_at_once(request));
+        let at_once = at_once.map(|request| {
+            let (raft, matched) = (self.raft.clone(), request.prev_log_id);
+            // The library still has to learn who leads and what is committed.
+            bosun_host::spawn(async move { drop(raft.append_entries(request).await) });
+            Ok(Ok(matched))
+        });
+        let results =
+            stream::iter(at_once).chain(self.raft.stream_append(stream::iter(first).chain(requests)));
         let (last_contact, clock) = (self.last_contact.clone(), Arc::clone(&self.host.clock));
         let answers = results.map(move |result| match result {
             Ok(result) => {
@@ -186,7 +206,15 @@ impl RaftCalls for RaftService {
     ) -> Result<Response<wire::VoteResponse>, Status> {
         let request = request.into_inner();
         self.check_target(request.target)?;
-        let answer = self.raft.vote(rpc_messages::vote_from_request(request)?).await;
+        let mut request = rpc_messages::vote_from_request(request)?;
+        if !request.leadership_transfer && self.voting.has_leader() {
+            return Ok(Response::new(rpc_messages::vote_response_to_wire(
+                &self.voting.refusal(),
+            )));
+        }
+        // With this mark the library disregards its own lease, which is much longer.
+        request.leadership_transfer = true;
+        let answer = self.raft.vote(request).await;
         let answer = answer.map_err(|error| Status::unavailable(error.to_string()))?;
         Ok(Response::new(rpc_messages::vote_response_to_wire(&answer)))
     }
@@ -197,12 +225,16 @@ impl RaftCalls for RaftService {
     ) -> Result<Response<wire::VoteResponse>, Status> {
         let request = request.into_inner();
         self.check_target(request.target)?;
+        if !self.voting.is_running() {
+            return Err(stopped(&Fatal::Stopped));
+        }
         let answer = self
-            .raft
-            .pre_vote(rpc_messages::vote_from_request(request)?)
-            .await;
-        let answer = answer.map_err(|error| Status::unavailable(error.to_string()))?;
-        Ok(Response::new(rpc_messages::vote_response_to_wire(&answer)))
+            .voting
+            .answer_pre_vote(&rpc_messages::vote_from_request(request)?);
+        let mut response = Response::new(rpc_messages::vote_response_to_wire(&answer));
+        let sync_ms = u64::try_from(self.voting.log.sync_times().usual().as_millis()).unwrap_or(u64::MAX);
+        response.metadata_mut().insert(SYNC_MS, sync_ms.into());
+        Ok(response)
     }
 
     async fn install_snapshot(
@@ -250,7 +282,7 @@ impl RaftCalls for RaftService {
         request: Request<wire::ReadIndexRequest>,
     ) -> Result<Response<wire::ReadIndexResponse>, Status> {
         self.check_target(request.into_inner().target)?;
-        let reading = self.raft.get_read_linearizer(ReadPolicy::ReadIndex).await;
+        let reading = self.raft.get_read_linearizer(confirmed_read()).await;
         let reading = reading.map_err(|error| Status::unavailable(error.to_string()))?;
         Ok(Response::new(wire::ReadIndexResponse {
             index: reading.read_log_id().index(),

@@ -12,6 +12,11 @@ use super::error::StartError;
 use super::log::LogLimits;
 use super::types::{NodeId, ServerAddress};
 
+/// How long a disk or a vote may take before the server counts as failed. Several times as long as the slowest fsync that is supported.
+pub(super) const STALL_MAX: Duration = Duration::from_secs(5);
+/// How long the library waits for the answer to a heartbeat. After three quarters of this, a second, the connection is given up.
+const HEARTBEAT_TIMEOUT: Duration = Duration::from_millis(1_340);
+
 /// How much is kept, and when it is cut: what a server needs of memory and disk follows from this.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StorageLimits {
@@ -53,9 +58,9 @@ pub struct RaftSettings {
     pub data_keys: watch::Receiver<DataKeys>,
     /// How often the leader sends a heartbeat.
     pub heartbeat: Duration,
-    /// The shortest time without a heartbeat after which a server starts an election.
+    /// The shortest time after the end of a leader's lease at which a server starts an election.
     pub election_timeout_min: Duration,
-    /// The longest such silence; also how long a leader's lease runs.
+    /// The longest such time; also how long a leader's lease runs.
     pub election_timeout_max: Duration,
     /// Proposals that may be under way at once; more wait in line.
     pub proposals_in_flight_max: usize,
@@ -101,10 +106,13 @@ impl RaftSettings {
         let config = openraft::Config {
             cluster_name: "bosun".to_owned(),
             // How long a heartbeat may take. They are sent by heartbeats.rs.
-            heartbeat_interval: milliseconds(self.heartbeat * 2),
+            heartbeat_interval: milliseconds(HEARTBEAT_TIMEOUT),
             enable_heartbeat: false,
-            election_timeout_min: milliseconds(self.election_timeout_min),
-            election_timeout_max: milliseconds(self.election_timeout_max),
+            // Elections are started by candidacy.rs. To the library, these times only say how long a vote may take, and how long its own
+            // lease runs. Nothing relies on that lease: see leader_contact.rs and voting.rs.
+            enable_elect: false,
+            election_timeout_min: milliseconds(STALL_MAX),
+            election_timeout_max: milliseconds(STALL_MAX) + 1,
             // Ours go by bytes as well, and keep the log back to the last snapshot but one: see housekeeping.rs.
             snapshot_policy: SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: u64::MAX,
@@ -113,7 +121,6 @@ impl RaftSettings {
             max_payload_entries: 256,
             // How long a snapshot may stand still on its way, and how long its installation may take; not the whole transfer.
             install_snapshot_timeout: 120_000,
-            enable_pre_vote: Some(true),
             // A restarted leader must be elected again: its state machine may be behind what it once answered.
             enable_leader_restore: Some(false),
             ..openraft::Config::default()

@@ -20,7 +20,7 @@ use tokio::sync::watch;
 
 pub(crate) use history_mark::HistoryMark;
 pub(crate) use machine::ReplicatedState;
-pub(crate) use outage::{Outage, Voter};
+pub(crate) use outage::{LATE_TIMER, Outage, Voter};
 use proposer::Proposer;
 use reads::Reads;
 pub(crate) use shared_value::SharedValue;
@@ -41,7 +41,6 @@ pub(crate) struct Replica {
     /// False while writes are refused.
     accepting: watch::Sender<bool>,
     outage: watch::Sender<Option<Outage>>,
-    host: Host,
 }
 
 impl Replica {
@@ -60,7 +59,6 @@ impl Replica {
             history_mark,
             accepting: watch::Sender::new(true),
             outage: watch::Sender::new(None),
-            host: host.clone(),
         })
     }
 
@@ -160,9 +158,15 @@ impl Replica {
         &self.node
     }
 
-    /// The time by this server's clock, in the type that objects use.
+    /// The time by this server's clock, or that of the majority if this clock is wrong.
     pub(crate) fn now(&self) -> Time {
-        Time::from(self.host.clock.wall())
+        self.node.clocks().now().0
+    }
+
+    /// The same host, whose wall clock shows [`Self::now`].
+    pub(crate) fn with_majority_time(&self, host: Host) -> Host {
+        let clock = std::sync::Arc::new(self.node.clocks().clone());
+        Host { clock, ..host }
     }
 
     /// Whether so many changes wait to be stored that clients have to slow down.

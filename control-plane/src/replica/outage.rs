@@ -1,8 +1,12 @@
 //! Why a cluster without a leader can do nothing, in words: how many servers answer, how many are needed, and the way out.
 
 use std::fmt;
+use std::time::Duration;
 
-use crate::raft::NodeId;
+use crate::raft::{NodeId, SLOW_SYNC};
+
+/// A server whose timer is this late is overloaded, or was stopped.
+pub(crate) const LATE_TIMER: Duration = Duration::from_secs(1);
 
 /// The servers of a cluster that has had no leader for a while. `cluster/outage_watch.rs` asks them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -20,6 +24,10 @@ pub(crate) struct Voter {
     pub(crate) server: String,
     /// Whether it answers the server that has asked. That one answers itself.
     pub(crate) answers: bool,
+    /// It runs, but answers late. If it is the server that has asked, it may have missed the answers of others.
+    pub(crate) is_overloaded: bool,
+    /// How long an fsync takes there; zero if that is not known.
+    pub(crate) sync_time: Duration,
 }
 
 impl Outage {
@@ -44,6 +52,20 @@ impl Outage {
         Some(voter.answers)
     }
 
+    /// A sentence for each slow disk and each overloaded server. Each begins with the period that ends the sentence before.
+    fn causes(&self) -> String {
+        let causes = self.voters.iter().flat_map(|voter| {
+            let (server, millis) = (&voter.server, voter.sync_time.as_millis());
+            let slow = (voter.sync_time >= SLOW_SYNC)
+                .then(|| format!(". The disk of {server} is slow: an fsync takes {millis} ms"));
+            let overloaded = voter
+                .is_overloaded
+                .then(|| format!(". Server {server} is overloaded"));
+            slow.into_iter().chain(overloaded)
+        });
+        causes.collect()
+    }
+
     /// The numbers alone, without names and addresses. For clients that have not said who they are.
     pub(crate) fn counts(&self) -> String {
         let (answering, total, needed) = (self.answering(), self.voters.len(), self.needed());
@@ -55,11 +77,12 @@ impl Outage {
 
 impl fmt::Display for Outage {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let counts = self.counts();
-        if !self.lacks_majority() {
+        let (counts, causes) = (self.counts(), self.causes());
+        // Under overload, servers that run may seem silent.
+        if !self.lacks_majority() || self.voters.iter().any(|voter| voter.is_overloaded) {
             return write!(
                 formatter,
-                "no server leads just now ({counts}): try again shortly"
+                "no server leads just now ({counts}): try again shortly{causes}"
             );
         }
         let silent = self.voters.iter().filter(|voter| !voter.answers);
@@ -67,7 +90,7 @@ impl fmt::Display for Outage {
         write!(
             formatter,
             "no server leads: {counts}. No answer from {}. Start them again; if they are lost for good, `bosun servers recover` says how to \
-             go on without them",
+             go on without them{causes}",
             silent.join(", ")
         )
     }
@@ -77,13 +100,15 @@ impl fmt::Display for Outage {
 mod tests {
     use super::*;
 
-    /// Servers a, b and so on, with + for one that answers.
+    /// Servers a, b and so on, with - for one that is silent, o for an overloaded one, s for a slow disk, and + for the others.
     fn outage(answers: &str) -> Outage {
         let servers = (1..).zip('a'..).zip(answers.chars());
         let voters = servers.map(|((node_id, name), sign)| Voter {
             node_id,
             server: format!("{name} ({name}:7600)"),
-            answers: sign == '+',
+            answers: sign != '-',
+            is_overloaded: sign == 'o',
+            sync_time: Duration::from_millis(if sign == 's' { 900 } else { 5 }),
         });
         Outage {
             voters: voters.collect(),
@@ -103,6 +128,21 @@ mod tests {
             assert_eq!(outage.counts(), counts);
             assert_eq!(outage.lacks_majority(), lacks_majority, "{answers}");
             assert!(outage.to_string().contains(counts), "{outage}");
+        }
+    }
+
+    #[test]
+    fn it_names_slow_disks_and_overload_and_advises_no_recovery_for_them() {
+        for (answers, end) in [
+            (
+                "+s-",
+                "try again shortly. The disk of b (b:7600) is slow: an fsync takes 900 ms",
+            ),
+            ("o--", "try again shortly. Server a (a:7600) is overloaded"),
+            ("+++", "try again shortly"),
+        ] {
+            let text = outage(answers).to_string();
+            assert!(text.ends_with(end) && !text.contains("recover"), "{text}");
         }
     }
 

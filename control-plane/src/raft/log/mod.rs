@@ -30,6 +30,7 @@ use self::contents::{Contents, Stored};
 pub(super) use self::format::RECORD_BYTES_MAX;
 use self::writer::{Request, Writer};
 use super::messages::{entry_from_wire, entry_to_wire, log_id_to_wire, required, vote_to_wire};
+use super::sync_times::SyncTimes;
 use super::types::{Entry, LogId, Payload, Vote};
 
 /// Requests that may wait for the writer; more hold up the sender.
@@ -47,6 +48,7 @@ struct Shared {
     contents: Mutex<Contents>,
     /// Why the disk cannot be written to, once that has happened.
     failure: watch::Sender<Option<String>>,
+    sync_times: SyncTimes,
 }
 
 impl Shared {
@@ -118,6 +120,16 @@ impl Log {
         }
     }
 
+    /// The vote that is on the disk. Only the mark that its candidate has won may not be durable yet.
+    pub(super) fn vote(&self) -> Option<Vote> {
+        self.shared.lock().vote
+    }
+
+    /// How long the disk takes.
+    pub(super) fn sync_times(&self) -> &SyncTimes {
+        &self.shared.sync_times
+    }
+
     /// Bytes of the log from the entry with this index on.
     pub(super) fn bytes_from(&self, index: u64) -> u64 {
         self.shared.lock().bytes_from(index)
@@ -173,8 +185,19 @@ impl Log {
         receiver.await.map_err(|_| self.stopped())?
     }
 
+    /// The mark that the stored candidate has won needs no sync of its own. It promises nothing new, and is durable with the first entry
+    /// of that leader. So an election takes three syncs in a row instead of five.
     async fn write_vote(&self, vote: &Vote) -> io::Result<()> {
-        self.write(Record::Vote(vote_to_wire(vote))).await?;
+        let record = Record::Vote(vote_to_wire(vote));
+        if self
+            .vote()
+            .is_some_and(|stored| stored.leader_id == vote.leader_id)
+        {
+            let records = vec![record];
+            self.send(Request::Write { records, done: None }).await?;
+        } else {
+            self.sync_times().time_vote(self.write(record)).await?;
+        }
         self.shared.lock().vote = Some(*vote);
         Ok(())
     }
@@ -223,6 +246,7 @@ fn open_blocking(host: Host, directory: PathBuf, limits: LogLimits) -> io::Resul
     let shared = Arc::new(Shared {
         contents: Mutex::new(recovered.contents),
         failure: watch::channel(None).0,
+        sync_times: SyncTimes::default(),
     });
     let writer = Writer::open(
         host,

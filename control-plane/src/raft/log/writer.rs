@@ -194,7 +194,10 @@ impl Writer {
     }
 
     async fn sync(&mut self) -> io::Result<()> {
-        self.active.file.sync_in_time().await?;
+        // On a real disk, the call itself blocks.
+        let file = &self.active.file;
+        let sync = async { file.sync_in_time().await };
+        self.shared.sync_times.time_sync(sync).await?;
         self.synced = self.active.position();
         Ok(())
     }

@@ -61,8 +61,8 @@ pub(crate) struct Notes {
     pub(crate) answered: Vec<(Duration, Duration)>,
     /// Until then the calendars of all servers were right.
     pub(crate) in_time_until: Duration,
-    /// The calendar of a server was off by a year for a while.
-    pub(crate) is_year_wrong: bool,
+    /// If the servers are only slow: when the operator asked for the leader, and whether one answered.
+    pub(crate) looks_for_leader: Option<Vec<(Duration, bool)>>,
     /// Nothing went wrong but that servers were away.
     pub(crate) is_only_outage: bool,
     /// The clients whom the operator has let in.

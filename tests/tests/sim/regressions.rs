@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use crate::faults::{Fault, Plan, Planned};
+use crate::faults::{Fault, Jump, Plan, Planned, Slowness};
 use crate::run::{run, run_with};
+use crate::settings::{SERVERS, names};
 
 fn check(seed: u64, faults: impl IntoIterator<Item = (u64, u64, Fault)>) {
     let planned = faults.into_iter().map(|(from, to, fault)| Planned {
@@ -17,6 +18,36 @@ fn check(seed: u64, faults: impl IntoIterator<Item = (u64, u64, Fault)>) {
     };
     if let Err(broken) = run_with(seed, plan) {
         panic!("seed {seed}: {broken}");
+    }
+}
+
+/// A vote had 150 ms, and a heartbeat 100 ms. No leader was elected, ever.
+#[test]
+fn slow_servers_elect_a_leader() {
+    for slowness in [Slowness::Disks(1_000), Slowness::Distance(200)] {
+        let plan = Plan::slow_failover(slowness, &names("server", SERVERS));
+        if let Err(broken) = run_with(1, plan) {
+            panic!("{slowness:?}: {broken}");
+        }
+    }
+}
+
+/// The leader failed running Jobs, deleted finished ones, and started CronJobs early.
+#[test]
+fn a_leader_whose_clock_is_hours_ahead_does_nothing_early() {
+    let jump = Jump {
+        machine: "server-1".to_owned(),
+        is_ahead: true,
+        hours: 23,
+        from: Duration::from_secs(3),
+        lasts: Duration::from_secs(6),
+    };
+    let plan = Plan {
+        jump: Some(jump),
+        ..Plan::default()
+    };
+    if let Err(broken) = run_with(1, plan) {
+        panic!("{broken}");
     }
 }
 

@@ -82,7 +82,7 @@ pub(crate) fn run_with(seed: u64, plan: Plan) -> Result<Sum, String> {
     let evidence = Arc::new(Evidence::default());
     let mut sim = populate(seed, &world, &plan, &evidence);
 
-    let (in_time_until, is_year_wrong) = (plan.in_time_until(&servers), plan.is_year_wrong(&servers));
+    let in_time_until = plan.in_time_until(&servers);
     evidence.notes().is_only_outage = plan.is_only_outage();
     let mut nemesis = Nemesis::new(plan);
     let mut checked = Duration::ZERO;
@@ -114,7 +114,6 @@ pub(crate) fn run_with(seed: u64, plan: Plan) -> Result<Sum, String> {
     notes.lives = world.lives.all();
     notes.end = end;
     notes.in_time_until = in_time_until;
-    notes.is_year_wrong = is_year_wrong;
     notes.plain_files = plain_files(&world, &servers);
     judge(&evidence, &notes)?;
     Ok(world.trace.sum())

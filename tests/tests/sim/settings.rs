@@ -17,6 +17,10 @@ pub(crate) const HEALED: Duration = Duration::from_secs(150);
 
 /// How often the CronJob is due.
 pub(crate) const CRON_PERIOD: Duration = Duration::from_secs(2);
+/// The name of a CronJob whose period is [`LONGER_THAN_A_RUN`].
+pub(crate) const RARE_CRON_JOB: &str = "rare";
+/// Also the deadline of each Job, and its time to live. Only a wrong clock lets so much time pass.
+pub(crate) const LONGER_THAN_A_RUN: Duration = Duration::from_mins(30);
 
 pub(crate) const SERVERS: usize = 3;
 pub(crate) const NODES: usize = 3;

@@ -2,6 +2,8 @@
 
 mod nemesis;
 mod plan;
+mod timing;
 
 pub(crate) use nemesis::Nemesis;
 pub(crate) use plan::{Change, Fault, Jump, Plan, Planned};
+pub(crate) use timing::Slowness;

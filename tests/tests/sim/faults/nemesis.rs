@@ -130,6 +130,9 @@ impl Nemesis {
                 let most = Duration::from_millis(*milliseconds);
                 sim.set_link_max_message_latency(one.as_str(), other.as_str(), most);
             }
+            Fault::Far(one, other, milliseconds) => {
+                sim.set_link_latency(one.as_str(), other.as_str(), Duration::from_millis(*milliseconds));
+            }
             Fault::Skew(name, milliseconds) => world.machine(name).set_calendar(*milliseconds),
             Fault::SlowDisk(name, milliseconds) => world.machine(name).slow_down(*milliseconds),
             Fault::FullDisk(name, bytes) => world.machine(name).leave_free(Some(*bytes)),
@@ -193,6 +196,7 @@ impl Nemesis {
                 }
                 Fault::Kill(_)
                 | Fault::Slow(..)
+                | Fault::Far(..)
                 | Fault::Skew(..)
                 | Fault::SlowDisk(..)
                 | Fault::FullDisk(..) => {}
@@ -216,6 +220,7 @@ fn stopped(fault: &Fault) -> Option<&str> {
         | Fault::CutOneWay(..)
         | Fault::Isolate(_)
         | Fault::Slow(..)
+        | Fault::Far(..)
         | Fault::Skew(..)
         | Fault::SlowDisk(..)
         | Fault::FullDisk(..) => None,
@@ -227,6 +232,10 @@ fn end(sim: &mut Sim<'_>, world: &World, fault: &Fault) {
     match fault {
         Fault::PowerCut(name) | Fault::Kill(name) | Fault::NewDisk(name) => sim.bounce(name.as_str()),
         Fault::Slow(one, other, _) => {
+            sim.set_link_max_message_latency(one.as_str(), other.as_str(), LATENCY_MAX);
+        }
+        Fault::Far(one, other, _) => {
+            sim.set_link_latency(one.as_str(), other.as_str(), Duration::from_millis(1));
             sim.set_link_max_message_latency(one.as_str(), other.as_str(), LATENCY_MAX);
         }
         Fault::SlowDisk(name, _) => world.machine(name).slow_down(0),

@@ -30,6 +30,8 @@ pub(crate) enum Fault {
     Isolate(String),
     /// A message takes so many milliseconds.
     Slow(String, String, u64),
+    /// Each message takes exactly so many milliseconds.
+    Far(String, String, u64),
     /// The machine's calendar is off by so many milliseconds from now on, for good.
     Skew(String, i64),
     /// Each sync of the machine's disk takes so many milliseconds more.
@@ -58,12 +60,13 @@ pub(crate) enum Change {
     Replace,
 }
 
-/// A calendar that is wrong by a year for a while.
+/// A calendar that is wrong by hours or by a year for a while.
 #[derive(Clone, Debug)]
 pub(crate) struct Jump {
     pub(crate) machine: String,
     /// Whether the calendar is ahead; otherwise it is behind.
     pub(crate) is_ahead: bool,
+    pub(crate) hours: u64,
     /// It begins then, or as soon as all nodes have joined.
     pub(crate) from: Duration,
     pub(crate) lasts: Duration,
@@ -83,6 +86,8 @@ pub(crate) struct Plan {
     pub(crate) farewell: Duration,
     /// The answer by which this node learns that it has joined is lost, so it asks again.
     pub(crate) unheard: Option<String>,
+    /// Nothing goes wrong but that the servers are slow, and one of them is away.
+    pub(crate) is_only_slow: bool,
 }
 
 impl Plan {
@@ -104,6 +109,7 @@ impl Plan {
             rotation: (draw.below(2) == 0).then(|| draw.task_time()),
             farewell: draw.task_time(),
             unheard: (draw.below(3) == 0).then(|| draw.one_of(nodes)),
+            is_only_slow: false,
         };
         if draw.below(4) == 0 {
             plan.faults.extend(draw.outage());
@@ -112,7 +118,7 @@ impl Plan {
             plan.faults.push(draw.long(Fault::Isolate(draw.one_of(nodes))));
         }
         plan.faults.sort_by_key(|planned| planned.from);
-        plan
+        plan.with_timing_faults(seed, servers)
     }
 
     /// Whether nothing happens but that servers are away.
@@ -130,12 +136,6 @@ impl Plan {
             .map(|planned| planned.from)
             .chain(jumped.map(|jump| jump.from));
         wrong.min().unwrap_or(Duration::MAX)
-    }
-
-    /// Whether the calendar of one of these machines jumps by a year.
-    pub(crate) fn is_year_wrong(&self, machines: &[String]) -> bool {
-        let jump = self.jump.as_ref();
-        jump.is_some_and(|jump| machines.contains(&jump.machine))
     }
 }
 
@@ -206,6 +206,7 @@ impl Draw<'_> {
         Jump {
             machine: self.machine(),
             is_ahead: self.below(2) == 0,
+            hours: 365 * 24,
             from: self.time(),
             lasts: Duration::from_millis(50 + self.below(4_000)),
         }

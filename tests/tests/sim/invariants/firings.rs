@@ -9,7 +9,7 @@ use bosun_proto::batch_v1::{CronJob, Job};
 use bosun_proto::{Kind, Resource};
 
 use crate::evidence::{Evidence, Notes};
-use crate::settings::{CRON_PERIOD, SAFETY};
+use crate::settings::{CRON_PERIOD, RARE_CRON_JOB, SAFETY};
 use crate::world::epoch;
 
 /// The annotation of a Job with the time it was made for.
@@ -24,6 +24,9 @@ const PROMPT: Duration = Duration::from_millis(150);
 pub(super) fn check(_: &Evidence, notes: &Notes) -> Result<(), String> {
     for cron_job in notes.at_the_end(Kind::CronJob).filter_map(CronJob::from_object) {
         let key = cron_job.key();
+        if cron_job.metadata().name == RARE_CRON_JOB {
+            continue;
+        }
         let created = cron_job
             .metadata()
             .creation_timestamp
@@ -31,10 +34,7 @@ pub(super) fn check(_: &Evidence, notes: &Notes) -> Result<(), String> {
         let created = since_epoch(created.into());
         let fired = fired(notes, cron_job)?;
         let out_of_step = |time: &&i64| **time <= created || (**time - created) % period() != 0;
-        // A leader that is a year off counts from the time that it has, and so does the next one.
-        if !notes.is_year_wrong
-            && let Some(time) = fired.iter().find(out_of_step)
-        {
+        if let Some(time) = fired.iter().find(out_of_step) {
             return Err(format!("{key}, made at {created} s, fired for {time} s"));
         }
         // While a calendar is wrong, nobody can say what was due when.

@@ -13,11 +13,13 @@ mod once;
 mod one_node;
 mod outages;
 mod replicas;
+mod slow_leader;
 mod unknown_keys;
 mod versions;
 mod volume_data;
 mod volume_nodes;
 mod volume_removal;
+mod wrong_clock;
 
 use crate::evidence::{Evidence, Notes};
 
@@ -35,6 +37,8 @@ pub(crate) const ALL: &[(&str, Check)] = &[
     ("a deleted person is not served", ended_access::check),
     ("what clients write is encrypted", encrypted::check),
     ("an outage of servers costs no work", outages::check),
+    ("a wrong clock does nothing early", wrong_clock::check),
+    ("slow servers elect a leader", slow_leader::check),
     ("a pod has one node", one_node::check),
     ("everything converges", convergence::check),
     ("a deleted volume leaves no data", volume_removal::check),

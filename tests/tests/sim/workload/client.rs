@@ -16,7 +16,7 @@ use super::manifests::{self, register_key, value_of};
 use super::owner;
 use crate::evidence::{Evidence, Submitted};
 use crate::programs::addresses;
-use crate::settings::{CRON_PERIOD, SAFETY};
+use crate::settings::{CRON_PERIOD, LONGER_THAN_A_RUN, RARE_CRON_JOB, SAFETY};
 use crate::world::{Machine, elapsed, key_of};
 
 /// The names of the registers.
@@ -77,6 +77,9 @@ pub(crate) async fn work(machine: Machine, number: usize, evidence: Arc<Evidence
         player.create(&manifests::secret()).await;
         player
             .create(&manifests::cron_job("cron", CRON_PERIOD.as_secs()))
+            .await;
+        player
+            .create(&manifests::cron_job(RARE_CRON_JOB, LONGER_THAN_A_RUN.as_secs()))
             .await;
         player.create(&manifests::replica_set("web", 3)).await;
         player.create(&manifests::deployment("shop", 2)).await;

@@ -6,6 +6,7 @@ use bosun_proto::{Key, Kind, Object};
 use serde_json::{Value, json};
 
 use crate::evidence::Submitted;
+use crate::settings::LONGER_THAN_A_RUN;
 use crate::world::{JOB, MEMBER, key_of};
 
 /// A word that clients write into labels and into a Secret. No server may store it in plain text.
@@ -188,6 +189,8 @@ pub(super) fn job(name: &str, submitted: &Submitted, milliseconds: u64, has_clai
             "completions": submitted.completions,
             "parallelism": submitted.parallelism,
             "completionMode": if submitted.indexed { "Indexed" } else { "NonIndexed" },
+            "activeDeadlineSeconds": LONGER_THAN_A_RUN.as_secs(),
+            "ttlSecondsAfterFinished": LONGER_THAN_A_RUN.as_secs(),
             // Lost nodes count against it.
             "backoffLimit": 1_000,
             "template": template,
@@ -257,7 +260,7 @@ pub(super) fn is_pod_of(metadata: &ObjectMeta, name: &str) -> bool {
     metadata.labels.get(APP).is_some_and(|app| app == name)
 }
 
-/// A CronJob that is due every few seconds.
+/// A CronJob that is due every so many seconds.
 pub(super) fn cron_job(name: &str, seconds: u64) -> Object {
     let command = json!(["work", "100", "0"]);
     object(json!({

@@ -10,6 +10,7 @@ use bosun_client::{ApiError, Client, Query, RetryTimeout};
 use bosun_host::Host;
 use bosun_proto::meta_v1::DeleteOptions;
 use bosun_proto::{Key, Kind, Object};
+use futures::future::OptionFuture;
 use tokio::time::{sleep, timeout};
 
 use super::GUEST;
@@ -27,8 +28,6 @@ pub(super) const ANSWER_MAX: Duration = Duration::from_millis(1_500);
 const ROTATION_MAX: Duration = Duration::from_secs(10);
 /// The pause between two looks.
 const LOOK: Duration = Duration::from_millis(100);
-/// By how much a calendar jumps, in milliseconds: 365 days.
-const YEAR: i64 = 365 * 24 * 3_600 * 1_000;
 
 /// The tasks of the operator in one run. The plan says when their time comes.
 pub(crate) struct Tasks {
@@ -36,6 +35,7 @@ pub(crate) struct Tasks {
     jump: Option<(Jump, Machine)>,
     rotation: Option<Duration>,
     farewell: Duration,
+    is_only_slow: bool,
 }
 
 impl Tasks {
@@ -47,6 +47,7 @@ impl Tasks {
             jump: jump.map(|jump| (jump.clone(), machine(&jump.machine))),
             rotation: plan.rotation,
             farewell: plan.farewell,
+            is_only_slow: plan.is_only_slow,
         }
     }
 }
@@ -60,6 +61,7 @@ pub(crate) async fn operate(machine: Machine, tasks: Tasks, evidence: Arc<Eviden
         rotate_data_key(&host, tasks.rotation),
         let_calendar_jump(&host, tasks.jump),
         renew_claim(&host, &evidence),
+        OptionFuture::from(tasks.is_only_slow.then(|| look_for_leader(&host, &evidence))),
     );
     evidence.notes().at_work -= 1;
     Ok(())
@@ -165,7 +167,7 @@ async fn rotate_data_key(host: &Host, at: Option<Duration>) {
     }
 }
 
-/// Puts a calendar wrong by a year, and right again. Not before all nodes have joined: their invitation would expire, and they would
+/// Puts a calendar wrong, and right again. Not before all nodes have joined: their invitation would expire, and they would
 /// need a new one.
 async fn let_calendar_jump(host: &Host, jump: Option<(Jump, Machine)>) {
     let Some((jump, machine)) = jump else { return };
@@ -177,10 +179,27 @@ async fn let_calendar_jump(host: &Host, jump: Option<(Jump, Machine)>) {
     }
     let left = SAFETY.saturating_sub(elapsed());
     if !left.is_zero() {
-        machine.set_calendar(if jump.is_ahead { YEAR } else { -YEAR });
+        let milliseconds = i64::try_from(jump.hours * 3_600_000).expect("a year at most");
+        machine.set_calendar(if jump.is_ahead {
+            milliseconds
+        } else {
+            -milliseconds
+        });
         sleep(jump.lasts.min(left)).await;
         machine.set_calendar(0);
     }
+}
+
+/// Asks the last server again and again whether a leader with a majority answers.
+async fn look_for_leader(host: &Host, evidence: &Evidence) {
+    let client = Client::new(host, &addresses()[SERVERS - 1..]).expect("an address");
+    let mut looks = Vec::new();
+    while elapsed() < SAFETY {
+        let (asked, answer) = (elapsed(), timeout(ANSWER_MAX, client.servers()).await);
+        looks.push((asked, matches!(answer, Ok(Ok(known)) if known.from_leader)));
+        sleep(LOOK).await;
+    }
+    evidence.notes().looks_for_leader = Some(looks);
 }
 
 /// Whether every server is there and counts.

@@ -1,0 +1,20 @@
+//! Slow servers elect a leader, and keep it: if nothing else goes wrong, one leads all the time from some seconds after the loss of the last.
+
+use std::time::Duration;
+
+use crate::evidence::{Evidence, Notes};
+use crate::settings::SAFETY;
+
+/// For how long before the end of the faults there must be a leader. That leaves five seconds for the election.
+const LED_FOR: Duration = Duration::from_millis(1_500);
+
+pub(super) fn check(_: &Evidence, notes: &Notes) -> Result<(), String> {
+    let Some(looks) = &notes.looks_for_leader else {
+        return Ok(());
+    };
+    let mut last = looks.iter().filter(|(at, _)| *at + LED_FOR >= SAFETY).peekable();
+    if last.peek().is_some() && last.all(|(_, is_led)| *is_led) {
+        return Ok(());
+    }
+    Err(format!("whether a server led: {looks:?}"))
+}

@@ -154,7 +154,14 @@ impl Cluster {
             (Material::Processes(_), Needs::Calendars) => {
                 self.servers.iter().all(|server| server.calendar().is_some())
             }
-            (Material::Containers(_), Needs::Processes | Needs::Places | Needs::Calendars) => false,
+            // Root may trace any process.
+            (Material::Processes(network), Needs::Tracer) => {
+                network.has_links() && crate::slow_disk::SlowDisk::is_possible()
+            }
+            (
+                Material::Containers(_),
+                Needs::Processes | Needs::Places | Needs::Calendars | Needs::Tracer,
+            ) => false,
         }
     }
 

@@ -9,9 +9,12 @@ use crate::calendar;
 use crate::cluster::{Cluster, NODES, SERVERS};
 use crate::random::Random;
 use crate::run::pass;
+use crate::slow_disk::SlowDisk;
 
 /// How long a server that was replaced or killed before may take until it votes.
 const VOTE_MAX: Duration = Duration::from_mins(1);
+/// How long servers with slow disks may take to elect a leader, also on a busy machine.
+const ELECTION_MAX: Duration = Duration::from_secs(30);
 
 /// One kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,6 +57,8 @@ pub(crate) enum Fault {
     SlowServer,
     /// The disk of one server is full.
     FullDisk,
+    /// kill -9 of the leader, while each fsync of the others takes up to a second.
+    SlowDisks,
     /// A server dies with its disk, and another one comes under its name.
     ReplaceServer,
     /// The leader's calendar is set wrong, and right again.
@@ -81,6 +86,7 @@ impl Fault {
         Self::DeafenNode,
         Self::SlowServer,
         Self::FullDisk,
+        Self::SlowDisks,
         Self::ReplaceServer,
         Self::MisdateLeader,
     ];
@@ -97,6 +103,7 @@ impl Fault {
             Self::CutOffLeader | Self::CutOffNode => Needs::Network,
             Self::KillAgent | Self::PauseAgent | Self::ReplaceServer => Needs::Processes,
             Self::MisdateLeader => Needs::Calendars,
+            Self::SlowDisks => Needs::Tracer,
             Self::KillLeader
             | Self::KillServer
             | Self::KillAllServers
@@ -113,7 +120,11 @@ impl Fault {
     fn seconds(self) -> (u64, u64) {
         match self {
             Self::KillLeader | Self::KillServer | Self::KillAllServers => (0, 5),
-            Self::RestartStorm | Self::SlowServer | Self::FullDisk | Self::MisdateLeader => (4, 8),
+            Self::RestartStorm
+            | Self::SlowServer
+            | Self::FullDisk
+            | Self::SlowDisks
+            | Self::MisdateLeader => (4, 8),
             Self::LongOutage => (11, 20),
             Self::KillAgent | Self::ReplaceServer => (0, 3),
             Self::PauseLeader
@@ -139,6 +150,8 @@ pub(crate) enum Needs {
     Places,
     /// Calendars of their own.
     Calendars,
+    /// Programs that strace can attach to.
+    Tracer,
 }
 
 /// The faults in the order in which they are made, without end: every kind once, then every kind again in another order.
@@ -241,6 +254,7 @@ impl Faults {
             }
             Fault::SlowServer => cluster.servers[server].slow()?,
             Fault::FullDisk => cluster.on_small_disk("cat /dev/zero > filler || true")?,
+            Fault::SlowDisks => return self.slow_disks(cluster, server, length).await,
             Fault::ReplaceServer => replace(cluster, server).await?,
             Fault::MisdateLeader => {
                 let seconds = i64::try_from(1 + self.random.below(calendar::OFF_MAX_SECONDS))?;
@@ -254,6 +268,34 @@ impl Faults {
         }
         pass(length).await;
         Ok(())
+    }
+
+    /// The other servers have to elect a leader.
+    async fn slow_disks(&mut self, cluster: &mut Cluster, leader: usize, length: Duration) -> Result<()> {
+        if !cluster.all_vote(VOTE_MAX).await {
+            bail!("not all servers vote within {VOTE_MAX:?}");
+        }
+        let delay = self
+            .random
+            .span(Duration::from_millis(130), Duration::from_secs(1));
+        cluster.servers[leader].kill();
+        let mut disks = Vec::new();
+        for server in cluster
+            .servers
+            .iter_mut()
+            .filter_map(crate::machine::Machine::pid)
+        {
+            disks.extend(SlowDisk::under(server, delay)?);
+        }
+        let deadline = Instant::now() + ELECTION_MAX;
+        pass(length).await;
+        while cluster.leader().await.is_none_or(|elected| elected == leader) {
+            if Instant::now() >= deadline {
+                bail!("no leader within {ELECTION_MAX:?} while each fsync takes {delay:?}");
+            }
+            pass(Duration::from_millis(100)).await;
+        }
+        disks.into_iter().try_for_each(SlowDisk::end)
     }
 
     async fn restart_storm(&mut self, cluster: &mut Cluster, length: Duration) -> Result<()> {
@@ -323,6 +365,7 @@ async fn end(fault: Fault, cluster: &mut Cluster, server: usize, node: usize) ->
         | Fault::KillAgent
         | Fault::KillNode
         | Fault::KillLeaderAndNode
+        | Fault::SlowDisks
         | Fault::ReplaceServer
         | Fault::MisdateLeader => {}
     }

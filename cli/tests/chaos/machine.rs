@@ -104,6 +104,14 @@ impl Machine {
         }
     }
 
+    /// The process id of its program, if that runs outside of a container.
+    pub(crate) fn pid(&mut self) -> Option<u32> {
+        match self {
+            Self::Processes(machine) => machine.pid(),
+            Self::Container(_) => None,
+        }
+    }
+
     /// Its own calendar, if it has one.
     pub(crate) fn calendar(&self) -> Option<&Calendar> {
         match self {

@@ -20,6 +20,7 @@ mod processes;
 mod random;
 mod run;
 mod settings;
+mod slow_disk;
 
 use bosun_host_testing::skipped;
 use cluster::Cluster;

@@ -121,6 +121,12 @@ impl Processes {
         self.process.is_some()
     }
 
+    /// The process id of its program, if that runs.
+    pub(crate) fn pid(&mut self) -> Option<u32> {
+        let runs = self.runs();
+        self.process.as_ref().filter(|_| runs).map(Child::id)
+    }
+
     /// Sends a signal to its program alone.
     pub(crate) fn signal(&mut self, signal: Signal) {
         if let Some(process) = &self.process {

@@ -53,6 +53,10 @@ pub struct ServerEntry {
     pub leader: bool,
     /// How long ago it last answered the leader.
     pub heard: Option<Duration>,
+    /// Whether it has lost a part of its log, and waits to join again.
+    pub has_damaged_log: bool,
+    /// Whether its state differs from that of the server that has sent the list.
+    pub differs: bool,
     /// How many entries it lags behind the leader, if that is known.
     pub behind: Option<u64>,
     /// While no server leads: whether it answers the server that has sent the list.
@@ -107,6 +111,8 @@ impl Client {
             voter: server.voter,
             leader: server.leader,
             heard: server.heard_ms_ago.map(Duration::from_millis),
+            has_damaged_log: server.has_damaged_log,
+            differs: server.differs,
             behind: server.matched_index.map(|_| server.entries_behind),
             answers: server.answers,
         };

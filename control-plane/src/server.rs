@@ -36,8 +36,8 @@ use crate::cluster::data_keys::ServerDataKeys;
 use crate::cluster::keys;
 use crate::cluster::membership_loop::{MembershipLoop, ServerStop};
 use crate::cluster::restore;
-use crate::cluster::start_raft::start_raft;
-use crate::cluster::startup;
+use crate::cluster::start_raft::start_as_member;
+use crate::cluster::startup::StartingServer;
 use crate::config::{Config, ServerError};
 use crate::job_records::{JobRecords, JobRecordsService};
 use crate::leader;
@@ -92,18 +92,15 @@ impl Server {
         let guard = Guard::new(&config, &advertised);
         let secure = |number| keys::secure(keyring.as_ref(), number, &config, &host, &guard);
         let (joining_host, joining_guard) = secure(0).map_err(ServerError::Keys)?;
-        let identity = startup::determine_identity(
-            &config,
-            &joining_host,
-            &listener,
-            &joining_guard,
-            &data_keys,
-            &advertised,
-        )
-        .await
-        .map_err(ServerError::Cluster)?;
-        let (host, guard) = secure(identity.server_id).map_err(ServerError::Keys)?;
-        let (replica, membership_loop) = start_raft(&config, &host, data_keys, identity, advertised).await?;
+        let starting = StartingServer {
+            config: &config,
+            host: &joining_host,
+            answering: (&listener, &joining_guard),
+            data_keys: &data_keys,
+            address: &advertised,
+        };
+        let (host, guard, membership_loop) = start_as_member(starting, secure).await?;
+        let replica = membership_loop.replica.clone();
         // The header `date` tells other servers what the clock of this one shows. Everything else goes by the time of the majority.
         let (serving_host, host) = (host.clone(), replica.with_majority_time(host));
 
@@ -186,8 +183,8 @@ impl Server {
         }
     }
 
-    /// Waits until somebody has asked this server to go on alone. It does so when it is stopped and started again with the same
-    /// configuration.
+    /// Waits until this server has to be stopped and started again with the same configuration: because somebody has asked it to go on
+    /// alone, because it has lost a part of its log, or because its state differs.
     pub fn restart_requested(&self) -> BoxFuture<'static, ()> {
         let mut ending = self.ending.clone();
         let requested = async move {

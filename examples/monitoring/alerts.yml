@@ -19,6 +19,13 @@ groups:
           summary: The server {{ $labels.instance }} does not answer
           description: If more than half of the servers are down, the others cannot change anything either.
 
+      - alert: BosunServerDiffers
+        expr: max by (server) (last_over_time(bosun_server_differs[2m])) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: The state of the server {{ $labels.server }} differs
+          description: It may have the only copy of acknowledged changes. Keep its data directory, and see `bosun servers`.
+
       - alert: BosunDiskNearlyFull
         expr: bosun_disk_free_bytes < 0.1 * bosun_disk_size_bytes and bosun_disk_free_bytes < 10 * 2 ^ 30
         for: 5m

@@ -12,6 +12,7 @@ tests:
       - {series: 'bosun_server_is_leader{job="bosun",instance="a"}', values: "0x20"}
       - {series: 'bosun_server_is_leader{job="bosun",instance="b"}', values: "1x5 _x15"}
       - {series: 'bosun_server_clock_disagrees{job="bosun",instance="a"}', values: "0x5 1x15"}
+      - {series: 'bosun_server_differs{job="bosun",instance="b",server="c",number="5"}', values: "0x2 1x2"}
       # 100 GiB, of which 9 are left in the end. Of a larger disk, 50 GiB are enough.
       - {series: 'bosun_disk_size_bytes{job="bosun",instance="a"}', values: "107374182400x20"}
       - {series: 'bosun_disk_free_bytes{job="bosun",instance="a"}', values: "21474836480x5 9663676416x15"}
@@ -41,6 +42,14 @@ tests:
             exp_annotations:
               summary: The clock of the server a disagrees with the others
               description: Correct the clock. The log of the server says by how much it is wrong.
+      - {eval_time: 2m, alertname: BosunServerDiffers, exp_alerts: []}
+      - eval_time: 4m
+        alertname: BosunServerDiffers
+        exp_alerts:
+          - exp_labels: {severity: critical, server: c}
+            exp_annotations:
+              summary: The state of the server c differs
+              description: It may have the only copy of acknowledged changes. Keep its data directory, and see `bosun servers`.
       - {eval_time: 5m, alertname: BosunDiskNearlyFull, exp_alerts: []}
       - eval_time: 15m
         alertname: BosunDiskNearlyFull

@@ -92,7 +92,24 @@ async fn show(context: &CommandContext, client: &Client) -> Result<()> {
     if let Some(warning) = warning(&servers) {
         context.terminal.warning(&warning);
     }
+    for warning in servers.servers.iter().filter_map(data_warning) {
+        context.terminal.warning(&warning);
+    }
     Ok(())
+}
+
+/// What is wrong with the data of a server, if anything is.
+fn data_warning(server: &ServerEntry) -> Option<String> {
+    let name = &server.name;
+    if server.differs {
+        return Some(format!(
+            "the state of server {name} differs from that of the others, and it may have the only copy of acknowledged changes. Keep its \
+             data directory, and see \"Servers differ\" in docs/operations.md"
+        ));
+    }
+    server.has_damaged_log.then(|| {
+        format!("server {name} has lost a part of its log. It joins again by itself as soon as the others have a leader")
+    })
 }
 
 /// How many servers answer and how many are needed, if some do not answer.
@@ -139,9 +156,12 @@ fn row(server: &ServerEntry, from_leader: bool) -> Vec<String> {
         (Some(ago), true) if ago.as_secs() == 0 => "now".to_owned(),
         (Some(ago), true) => format!("{} s ago", ago.as_secs()),
     };
-    let behind = server
-        .behind
-        .map_or_else(|| "unknown".to_owned(), |entries| entries.to_string());
+    let behind = match server.behind {
+        _ if server.differs => "differs".to_owned(),
+        _ if server.has_damaged_log => "damaged".to_owned(),
+        Some(entries) => entries.to_string(),
+        None => "unknown".to_owned(),
+    };
     vec![
         server.name.clone(),
         server.server_id.to_string(),
@@ -164,6 +184,8 @@ mod tests {
             voter: true,
             leader: false,
             heard: Some(Duration::from_millis(40)),
+            has_damaged_log: false,
+            differs: false,
             behind: Some(0),
             answers: None,
         }
@@ -206,6 +228,17 @@ mod tests {
             ]
         );
         assert!(table(&listed(servers, false)).lines(true)[1].contains("unknown"));
+    }
+
+    #[test]
+    fn a_server_that_differs_is_not_shown_as_up_to_date() {
+        assert_eq!(data_warning(&server("b", 3)), None);
+        let differing = ServerEntry {
+            differs: true,
+            ..server("b", 3)
+        };
+        assert!(row(&differing, true).contains(&"differs".to_owned()));
+        assert!(data_warning(&differing).unwrap().contains("server b differs"));
     }
 
     #[test]

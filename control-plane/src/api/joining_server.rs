@@ -23,6 +23,13 @@ use super::rest;
 pub(crate) fn service(
     description: api::DescribeResponse,
 ) -> BoxCloneService<CallerRequest, HttpResponse<Body>, Infallible> {
+    let problem = if description.differs {
+        "the state of this server differs from that of its cluster"
+    } else if description.has_damaged_log {
+        "this server has lost a part of its log, and waits to join again"
+    } else {
+        "this server is not part of a cluster yet"
+    };
     let routes = Routes::new(ClusterServer::new(JoiningServer { description }));
     BoxCloneService::new(deliver(tower::service_fn(move |request: HttpRequest<Body>| {
         let routes = routes.clone();
@@ -31,8 +38,7 @@ pub(crate) fn service(
             if uri.path().split('/').nth(1) == Some(SERVICE_NAME) {
                 return routes.oneshot(request).await;
             }
-            let health = rest::health(uri, Some("this server is not part of a cluster yet"))
-                .map(|health| health.map(Body::new));
+            let health = rest::health(uri, Some(("leader", problem))).map(|health| health.map(Body::new));
             Ok(health.unwrap_or_else(|| Protocol::of(uri.path()).refused(not_yet())))
         }
     })))

@@ -119,10 +119,9 @@ impl ServerIdentity {
         };
         Self::decode(&content).map(Some).map_err(|why| {
             damaged(format!(
-                "{} cannot be used: {why}. Restore it from a copy or, if other servers of the cluster are alive, move \
-                 {} away and start again, so that this server joins again",
-                path.display(),
-                directory.display()
+                "{} cannot be used: {why}. Move this file away and start again: a server with peers then joins again, and \
+                 one without goes on with its log",
+                path.display()
             ))
         })
     }

@@ -11,6 +11,7 @@ use bosun_proto::access_v1::Invitation;
 use bosun_proto::meta_v1::ObjectMeta;
 
 use super::identity::ServerIdentity;
+use super::peers;
 use super::startup::{FOUNDER, raft_directory};
 use crate::api::guard::Guard;
 use crate::config::{Config, Keys};
@@ -116,6 +117,10 @@ fn read_identity(disk: &dyn Disk, config: &Config) -> Result<Option<ServerIdenti
 
 /// Whether the cluster that this server has formed has other servers.
 fn has_others(host: &Host, config: &Config) -> Result<bool, String> {
+    // The log may be damaged.
+    if peers::are_recorded(&*host.disk, &config.data_directory) {
+        return Ok(true);
+    }
     let servers = stored_servers(host, &raft_directory(&config.data_directory));
     Ok(servers.map_err(|error| error.to_string())? > 1)
 }

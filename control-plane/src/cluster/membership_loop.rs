@@ -1,7 +1,8 @@
 //! Keeps the membership up to date while a server runs. The leader completes changes that were begun. Every other
 //! server checks that it is still a member, and that the others know its address and what it can read.
 
-use std::path::PathBuf;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,8 +20,10 @@ use super::outage_watch::watch_outages;
 use super::replaced_cluster::{find_replacement, replaced_message};
 use super::server_client::{self, JoinError};
 use super::silent_servers::SilentServers;
-use super::startup;
-use crate::raft::ServerAddress;
+use super::state_comparison::StateComparison;
+use super::stopped_servers::watch_stopped_servers;
+use super::{peers, quarantine, rejoin, startup, text_file};
+use crate::raft::{LogFault, ServerAddress};
 use crate::replica::Replica;
 
 /// How often the leader checks whether a learner has caught up.
@@ -33,6 +36,8 @@ const CHECK_IN_SOON: Duration = Duration::from_millis(200);
 /// The state of the loop.
 pub(crate) struct MembershipLoop {
     pub(crate) replica: Replica,
+    /// The version of the program.
+    pub(crate) version: String,
     pub(crate) host: Host,
     pub(crate) identity: ServerIdentity,
     /// This server's name, current address, and what it can read.
@@ -50,9 +55,9 @@ pub(crate) struct MembershipLoop {
 /// Why a server must not go on as it is.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ServerStop {
-    /// The cluster has removed it, or another cluster has its place. Contains the message for the user.
+    /// The cluster has removed it, another cluster has its place, or it cannot save a fault of its data. Contains the message for the user.
     Removed(String),
-    /// It has to start again, to go on alone.
+    /// It has to start again: to go on alone, to join again, or to serve nothing.
     Restart,
 }
 
@@ -75,8 +80,24 @@ impl MembershipLoop {
             Arc::clone(&self.host.network),
             self.identity.cluster_id.clone(),
         );
+        let comparison = StateComparison {
+            replica: self.replica.clone(),
+            host: self.host.clone(),
+            cluster_id: self.identity.cluster_id.clone(),
+            version: self.version.clone(),
+        };
+        let stopped_servers = watch_stopped_servers(self.replica.clone(), Arc::clone(&self.host.network));
+        let (replica, directory) = (self.replica.clone(), self.data_directory.clone());
         tokio::select! {
             biased;
+            fault = replica.node().log_fault() => match fault {
+                LogFault::Lost(evidence) => self.restart_with(&rejoin::marker(&directory), evidence).await,
+                LogFault::Contradicted(evidence) => self.restart_with(&quarantine::marker(&directory), evidence).await,
+            },
+            evidence = Box::pin(comparison.until_outvoted()) => {
+                self.restart_with(&quarantine::marker(&directory), evidence).await;
+            }
+            () = stopped_servers => {}
             Some(address) = replacement => {
                 let message = replaced_message(&self.identity, &self.data_directory, &address);
                 self.ending.send_replace(Some(ServerStop::Removed(message)));
@@ -95,6 +116,7 @@ impl MembershipLoop {
         let mut seen_before = None;
         let mut silent = SilentServers::default();
         let mut check_in_at = Instant::now();
+        let mut saved_peers = None;
         loop {
             let leadership = self.replica.leadership().borrow().clone();
             if leadership.leader {
@@ -121,6 +143,7 @@ impl MembershipLoop {
             // The leader has just added a data key.
             let has_new_key = self.data_keys.numbers() != self.server.data_keys;
             if has_new_key || Instant::now() >= check_in_at {
+                self.save_peers(&mut saved_peers).await;
                 self.update_data_keys().await;
                 if self.confirm_membership().await == Some(JoinOutcome::Removed) {
                     let message = startup::removed_message(&self.identity, &self.data_directory);
@@ -137,6 +160,21 @@ impl MembershipLoop {
                 check_in_at = Instant::now() + pause;
             }
             tokio::time::sleep(LOOK_INTERVAL).await;
+        }
+    }
+
+    /// Saves the addresses of the other voters, unless they are those in `saved`.
+    async fn save_peers(&self, saved: &mut Option<BTreeSet<String>>) {
+        let (members, own) = (self.replica.node().members(), self.identity.server_id);
+        let others = members.voters().filter(|voter| voter.node_id != own);
+        let peers: BTreeSet<String> = others.map(|voter| voter.server.address.clone()).collect();
+        // A server that has just joined does not know the members yet.
+        if members.servers.is_empty() || saved.as_ref() == Some(&peers) {
+            return;
+        }
+        match peers::save(&self.host, &self.data_directory, &peers).await {
+            Ok(()) => *saved = Some(peers),
+            Err(error) => tracing::warn!(%error, "cannot save the addresses of the other servers"),
         }
     }
 
@@ -244,6 +282,19 @@ impl MembershipLoop {
                 self.replica.node().learn_address(described.server_id, address);
             }
         }
+    }
+
+    /// Has this server started again, after writing the evidence to the file that tells the next start what is wrong with the data.
+    async fn restart_with(&self, marker: &Path, evidence: String) {
+        tracing::error!(
+            evidence,
+            "this server stops serving, because its data contradicts its cluster"
+        );
+        let stop = match text_file::write(&self.host, marker, format!("{evidence}\n")).await {
+            Ok(()) => ServerStop::Restart,
+            Err(error) => ServerStop::Removed(format!("{evidence}, and {error}")),
+        };
+        self.ending.send_replace(Some(stop));
     }
 
     /// Ends this server, and notes why it must not simply start again.

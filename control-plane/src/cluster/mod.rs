@@ -8,6 +8,9 @@
 //! When too few servers answer, [`outage_watch`] finds out which ones. After a loss, [`recovery`] forms a cluster with what one server
 //! has, and [`restore`] one with a backup. [`replaced_cluster`] keeps the servers of the lost one away. [`left_cluster`] ends a server that
 //! went on alone beside a cluster that works.
+//!
+//! A server that has lost a part of its log joins again ([`rejoin`]), through the servers in [`peers`]. [`state_comparison`] finds servers
+//! whose state differs, [`quarantine`] keeps them from serving, and [`stopped_servers`] lets the leader know of both kinds.
 
 pub(crate) mod data_keys;
 mod formation;
@@ -19,11 +22,17 @@ pub(crate) mod membership_changes;
 pub(crate) mod membership_loop;
 mod membership_rules;
 mod outage_watch;
+mod peers;
+mod quarantine;
 pub(crate) mod recovery;
 mod recovery_rules;
+mod rejoin;
 mod replaced_cluster;
 pub(crate) mod restore;
 pub(crate) mod server_client;
 mod silent_servers;
 pub(crate) mod start_raft;
 pub(crate) mod startup;
+mod state_comparison;
+mod stopped_servers;
+mod text_file;

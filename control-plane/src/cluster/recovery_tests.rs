@@ -8,7 +8,7 @@ use super::*;
 use crate::server_channel;
 
 /// Asks a server to go on alone or, without `name`, what that means.
-async fn recover(world: &World, server: &str, name: &str) -> Result<api::RecoverResponse, Status> {
+pub(super) async fn recover(world: &World, server: &str, name: &str) -> Result<api::RecoverResponse, Status> {
     let request = api::RecoverRequest {
         name: name.to_owned(),
         force: false,
@@ -42,15 +42,15 @@ impl World {
         (survivor, others.try_into().unwrap())
     }
 
-    async fn until_alone(&self, name: &str) {
+    pub(super) async fn until_alone(&self, name: &str) {
         self.until("the server knows that it is alone", |world| {
             world.running[name].replica.outage().borrow().is_some()
         })
         .await;
     }
 
-    /// Stops a server that has to start again to go on alone.
-    async fn stop_for_restart(&mut self, name: &str) {
+    /// Stops a server that has to start again.
+    pub(super) async fn stop_for_restart(&mut self, name: &str) {
         let requested = self.running[name].restart_requested();
         timeout(PATIENCE, requested).await.unwrap();
         self.stop(name).await;

@@ -20,6 +20,8 @@ use crate::raft::{Leadership, ProposeError};
 
 #[path = "contact_gap_tests.rs"]
 mod contact_gap;
+#[path = "damaged_disk_tests.rs"]
+mod damaged_disks;
 #[path = "data_key_tests.rs"]
 mod data_keys;
 #[path = "job_record_tests.rs"]
@@ -373,7 +375,7 @@ async fn a_directory_belongs_to_its_server() {
     disk.remove_directory("/data/raft/log".as_ref()).unwrap();
     let refused = refusal(world.begin("a", "a").await);
     assert!(
-        refused.contains("missing") && refused.contains("joins again"),
+        refused.contains("missing") && refused.contains("--restore"),
         "{refused}"
     );
 }

@@ -1,4 +1,6 @@
-//! Starts raft for a server that has an identity, and the loop that keeps its membership up to date.
+//! Starts raft for a server, and the loop that keeps its membership up to date.
+
+use std::path::Path;
 
 use bosun_host::Host;
 use tokio::sync::watch;
@@ -6,36 +8,50 @@ use tokio::sync::watch;
 use super::data_keys::ServerDataKeys;
 use super::identity::{ServerIdentity, Stage};
 use super::membership_loop::MembershipLoop;
-use super::startup;
+use super::startup::{self, StartingServer};
+use super::{rejoin, text_file};
+use crate::api::guard::Guard;
 use crate::config::{Config, ServerError};
-use crate::raft::{RaftSettings, holds_log};
+use crate::raft::{RaftSettings, StartError, damage, holds_log, is_damage};
 use crate::replica::Replica;
 
+/// Determines the identity of a server and starts raft. If its data is damaged, the server joins again first. `secure` gives the host and the
+/// guard for a server with a number; those of the final number are returned.
+pub(crate) async fn start_as_member(
+    server: StartingServer<'_>,
+    secure: impl Fn(u64) -> Result<(Host, Guard), String>,
+) -> Result<(Host, Guard, MembershipLoop), ServerError> {
+    let mut identity = startup::determine_identity(&server)
+        .await
+        .map_err(ServerError::Cluster)?;
+    let mut has_joined_again = false;
+    loop {
+        let (host, guard) = secure(identity.server_id).map_err(ServerError::Keys)?;
+        let (data_keys, address) = (server.data_keys.clone(), server.address.to_owned());
+        let damage = match start_raft(server.config, &host, data_keys, identity.clone(), address).await {
+            Err(ServerError::Raft(StartError::Storage(error))) if is_damage(&error) && !has_joined_again => {
+                error.to_string()
+            }
+            started => return Ok((host, guard, started?)),
+        };
+        let joined = Box::pin(rejoin::join_again(&server, identity, &damage)).await;
+        identity = joined.map_err(ServerError::Cluster)?;
+        has_joined_again = true;
+    }
+}
+
 /// Starts raft as the server that `identity` describes.
-pub(crate) async fn start_raft(
+async fn start_raft(
     config: &Config,
     host: &Host,
     data_keys: ServerDataKeys,
     mut identity: ServerIdentity,
     address: String,
-) -> Result<(Replica, MembershipLoop), ServerError> {
+) -> Result<MembershipLoop, ServerError> {
     let directory = &config.data_directory;
     let raft_directory = startup::raft_directory(directory);
     let server = identity.as_member(address, data_keys.numbers());
-    if matches!(identity.stage, Stage::Gathering | Stage::Member)
-        && !holds_log(host, &raft_directory)
-            .await
-            .map_err(ServerError::Cluster)?
-    {
-        return Err(ServerError::Cluster(format!(
-            "data directory {}: the log of server {} (number {}) is missing, and with it its votes, so it cannot go on under that \
-             number. Restore it from a copy or, if other servers of the cluster are alive, move the directory away, so \
-             that this server joins again",
-            directory.display(),
-            identity.name,
-            identity.server_id
-        )));
-    }
+    check_log(host, directory, &identity).await?;
     let settings = RaftSettings {
         cluster_id: identity.cluster_id.clone(),
         data_keys: data_keys.subscribe(),
@@ -69,8 +85,9 @@ pub(crate) async fn start_raft(
     startup::save_stage(host, directory, &mut identity, next)
         .await
         .map_err(ServerError::Cluster)?;
-    let membership_loop = MembershipLoop {
-        replica: replica.clone(),
+    Ok(MembershipLoop {
+        replica,
+        version: config.version.clone(),
         host: host.clone(),
         identity,
         server,
@@ -79,6 +96,25 @@ pub(crate) async fn start_raft(
         data_directory: directory.clone(),
         refused_because: String::new(),
         ending: watch::Sender::new(None),
+    })
+}
+
+/// Fails with damage if the log is missing, or is known to have lost entries.
+async fn check_log(host: &Host, directory: &Path, identity: &ServerIdentity) -> Result<(), ServerError> {
+    let lost = text_file::read(host, &rejoin::marker(directory)).await;
+    let has_log = holds_log(host, &startup::raft_directory(directory)).await;
+    let needs_log = matches!(identity.stage, Stage::Gathering | Stage::Member);
+    let what = match (
+        lost.map_err(ServerError::Cluster)?,
+        has_log.map_err(ServerError::Cluster)?,
+    ) {
+        (Some(evidence), _) => evidence.trim_end().to_owned(),
+        (None, false) if needs_log => format!(
+            "the log of server {} (number {}) is missing, and with it its votes",
+            identity.name, identity.server_id
+        ),
+        (None, _) => return Ok(()),
     };
-    Ok((replica, membership_loop))
+    let damage = damage(format!("data directory {}: {what}", directory.display()));
+    Err(StartError::Storage(damage).into())
 }

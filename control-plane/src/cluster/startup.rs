@@ -16,9 +16,9 @@ use tokio_util::sync::CancellationToken;
 use super::data_keys::ServerDataKeys;
 use super::formation::{FormationStep, ServerAnswer, decide};
 use super::identity::{ServerIdentity, Stage, check_name};
-use super::left_cluster;
 use super::recovery::go_on_alone;
 use super::server_client::{self, JoinError};
+use super::{left_cluster, peers, quarantine, rejoin};
 use crate::api::guard::Guard;
 use crate::api::joining_server;
 use crate::config::Config;
@@ -36,41 +36,102 @@ const REFUSED_FOR_MAX: Duration = Duration::from_secs(5);
 /// How long other servers have to close their connections before this one serves as a member.
 const HANG_UP_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// A server that has no number yet, or does not know whether it may use its number.
+#[derive(Clone, Copy)]
+pub(crate) struct StartingServer<'a> {
+    pub(crate) config: &'a Config,
+    pub(crate) host: &'a Host,
+    pub(crate) answering: (&'a Arc<dyn Listener>, &'a Guard),
+    pub(crate) data_keys: &'a ServerDataKeys,
+    /// Where the other servers reach it.
+    pub(crate) address: &'a str,
+}
+
+impl StartingServer<'_> {
+    /// What it says about itself while its data is unusable. It names no cluster, so nobody counts it as a member.
+    pub(super) fn description(&self) -> api::DescribeResponse {
+        api::DescribeResponse {
+            version: self.config.version.clone(),
+            name: self.config.name.clone().unwrap_or_default(),
+            address: self.address.to_owned(),
+            ..api::DescribeResponse::default()
+        }
+    }
+}
+
 /// Determines the identity of this server. Returns when it has one, which can take as long as other servers are
 /// missing. Meanwhile the server describes itself to those that ask. The returned identity is durable.
-pub(crate) async fn determine_identity(
-    config: &Config,
-    host: &Host,
-    listener: &Arc<dyn Listener>,
-    guard: &Guard,
-    data_keys: &ServerDataKeys,
-    address: &str,
-) -> Result<ServerIdentity, String> {
+pub(super) async fn determine_identity(server: &StartingServer<'_>) -> Result<ServerIdentity, String> {
+    let StartingServer {
+        config,
+        host,
+        answering,
+        data_keys,
+        address,
+    } = *server;
     let directory = &config.data_directory;
+    Box::pin(quarantine::hold_if_marked(server)).await?;
     if let Some(identity) = read(host, directory).await? {
         let identity = resume(config, identity)?;
         let identity = Box::pin(left_cluster::resume(config, host, identity)).await?;
-        let answering = (listener, guard);
         return Box::pin(go_on_alone(config, host, answering, data_keys, identity, address)).await;
     }
     let name = config.name.clone();
     if let Some(name) = &name {
         check_name(name)?;
     }
-    let alone = config.servers.iter().all(|server| server == address);
-    let identity = if holds_log(host, &raft_directory(directory)).await? {
-        // From a version that had no such file. Its clusters had one server.
-        found_cluster(host, name, Stage::Member)
-    } else if alone {
+    let had_peers = peers::recorded(host, directory)
+        .await?
+        .is_some_and(|peers| !peers.is_empty());
+    if had_peers || holds_log(host, &raft_directory(directory)).await? {
+        return Box::pin(replace_lost_identity(server)).await;
+    }
+    let identity = if config.servers.iter().all(|server| server == address) {
         found_cluster(host, name, Stage::Forming)
     } else {
         let name = name.ok_or(
             "--name is missing: with --servers each server needs a name of its own, for example --name server-2",
         )?;
-        join_or_found(config, host, (listener, guard), data_keys, &name, address).await?
+        join_or_found(config, host, answering, data_keys, &name, address).await?
     };
     write(host, directory, &identity).await?;
     Ok(identity)
+}
+
+/// The identity of a server that has data, but no file `identity`. Only a server without peers goes on with its log, as a new cluster.
+async fn replace_lost_identity(server: &StartingServer<'_>) -> Result<ServerIdentity, String> {
+    let StartingServer {
+        config,
+        host,
+        data_keys,
+        address,
+        ..
+    } = *server;
+    let directory = &config.data_directory;
+    let members = peers::in_log(config, host, data_keys).await;
+    if peers::find(config, host, data_keys, address).await?.is_empty() {
+        let mut identity = found_cluster(host, config.name.clone(), Stage::Member);
+        // A server that has gone on alone has kept its number.
+        if let [only] = members?.as_slice() {
+            identity.server_id = only.node_id;
+        }
+        write(host, directory, &identity).await?;
+        return Ok(identity);
+    }
+    let damage = format!(
+        "data directory {}: the file identity is missing",
+        directory.display()
+    );
+    let mut members = members.unwrap_or_default().into_iter();
+    let own = members.find(|member| member.server.address == address);
+    let name = config.name.clone().or(own.map(|member| member.server.name));
+    let name =
+        name.ok_or_else(|| format!("{damage}; start this server with its --name, so that it joins again"))?;
+    let unknown = ServerIdentity {
+        cluster_id: String::new(),
+        ..found_cluster(host, Some(name), Stage::Joining)
+    };
+    rejoin::join_again(server, unknown, &damage).await
 }
 
 /// Saves that a server has reached another stage.
@@ -184,7 +245,8 @@ async fn find_place(
             FormationStep::Form => return Ok(found_cluster(host, Some(name.to_owned()), Stage::Forming)),
             FormationStep::Refuse(why) => return Err(why),
             FormationStep::Wait(why) => format!("waiting for {why}"),
-            FormationStep::Join => match join(host, data_keys, name, address, &answers).await {
+            FormationStep::Join => match join(host, data_keys, ("", name), address, &members(&answers)).await
+            {
                 Ok(identity) => return Ok(identity),
                 Err(JoinError::TryLater(why)) => format!("cannot join yet: {why}"),
                 Err(JoinError::Refused(why)) => {
@@ -209,6 +271,9 @@ pub(super) async fn ask_all(host: &Host, servers: &[String], address: &str) -> V
     join_all(others.map(|server| async move {
         let answer = match server_client::describe(&host.network, server).await {
             Err(why) => ServerAnswer::Silent(why),
+            Ok(described) if described.has_damaged_log || described.differs => {
+                ServerAnswer::Silent(format!("{server} has data of a cluster, but cannot use it"))
+            }
             Ok(described) if described.cluster_id.is_empty() => ServerAnswer::Empty {
                 name: described.name,
                 servers: described.servers,
@@ -222,30 +287,35 @@ pub(super) async fn ask_all(host: &Host, servers: &[String], address: &str) -> V
     .await
 }
 
-async fn join(
-    host: &Host,
-    data_keys: &ServerDataKeys,
-    name: &str,
-    address: &str,
-    answers: &[(String, ServerAnswer)],
-) -> Result<ServerIdentity, JoinError> {
+/// The addresses of the servers that belong to a cluster.
+fn members(answers: &[(String, ServerAnswer)]) -> Vec<String> {
     let members = answers
         .iter()
         .filter(|(_, answer)| matches!(answer, ServerAnswer::Member { .. }));
-    let members: Vec<String> = members.map(|(server, _)| server.clone()).collect();
+    members.map(|(server, _)| server.clone()).collect()
+}
+
+/// Asks the servers at `members` for a new number. With an empty `cluster_id`, any cluster will do.
+pub(super) async fn join(
+    host: &Host,
+    data_keys: &ServerDataKeys,
+    (cluster_id, name): (&str, &str),
+    address: &str,
+    members: &[String],
+) -> Result<ServerIdentity, JoinError> {
     // The keyring that this server was given may be older than the latest rotation.
-    for member in &members {
+    for member in members {
         data_keys.fetch(&host.network, member, Vec::new()).await;
     }
     let request = api::JoinServerRequest {
-        cluster_id: String::new(),
+        cluster_id: cluster_id.to_owned(),
         server_id: 0,
         name: name.to_owned(),
         address: address.to_owned(),
         entry_format: ENTRY_FORMAT,
         data_keys: data_keys.numbers(),
     };
-    let joined = server_client::join(&host.network, &members, &request).await?;
+    let joined = server_client::join(&host.network, members, &request).await?;
     Ok(ServerIdentity {
         cluster_id: joined.cluster_id,
         server_id: joined.server_id,

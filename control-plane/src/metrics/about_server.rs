@@ -143,6 +143,17 @@ impl AboutServer {
                 }
             }
         }
+        let help = "Whether the state of a server differs from that of the leader.";
+        if let Some(mut samples) = text.metric("bosun_server_differs", MetricType::Gauge, help) {
+            for member in &members.servers {
+                let number = member.node_id.to_string();
+                let labels = [("server", &*member.server.name), ("number", &*number)];
+                samples.add(
+                    &labels,
+                    i32::from(self.replica.comparison().differs(member.node_id)),
+                );
+            }
+        }
         let help = "Entries of the log that a server does not have yet.";
         if let Some(mut samples) = text.metric("bosun_server_entries_behind", MetricType::Gauge, help) {
             for member in &members.servers {

@@ -70,7 +70,7 @@ async fn send(replica: &Replica, host: &Host, client: &Arc<dyn WebhookClient>) {
     }
 }
 
-/// Records which servers do not answer, if somebody wants to know.
+/// Records which servers do not answer or differ, if somebody wants to know.
 async fn watch_servers(replica: &Replica) {
     loop {
         sleep(SERVERS_INTERVAL).await;
@@ -82,8 +82,11 @@ async fn watch_servers(replica: &Replica) {
         drop(snapshot);
         if is_wanted {
             let silences = silences(replica);
+            let members = replica.node().members().servers.into_iter();
+            let differing = members.filter(|member| replica.comparison().differs(member.node_id));
+            let differing = differing.map(|member| member.server.name).collect();
             write(replica, |snapshot| {
-                servers::record(snapshot, &silences, replica.now())
+                servers::record(snapshot, &silences, &differing, replica.now())
             })
             .await;
         }

@@ -3,9 +3,12 @@
 use std::time::Duration;
 
 use openraft::metrics::WaitError;
+use openraft::rt::WatchReceiver;
 
 use super::StateMachine;
 use super::error::ReadError;
+use super::leadership::Leader;
+use super::log_check::LogFault;
 use super::node::RaftNode;
 use super::types::NodeId;
 
@@ -22,12 +25,16 @@ impl<M: StateMachine> RaftNode<M> {
             Err(ReadError::ForwardToLeader(_)) => return Err(ReadError::NoLeader),
             other => return other,
         };
+        let applied_before = self.inner.raft.metrics().borrow_watched().last_applied;
         let index = tokio::select! {
             index = self.inner.peers.read_index(&leader) => index,
             // A leader that has died may leave the question unanswered for long.
             () = self.led_by_another(leader.node_id) => return Err(ReadError::NoLeader),
         };
         let wanted = index.map_err(|reason| ReadError::Unanswered { reason })?;
+        if let Some(applied) = applied_before.filter(|applied| applied.index > wanted) {
+            return Err(self.ahead_of(&leader, applied.index).await);
+        }
         let applied = self.inner.raft.wait(Some(APPLY_WAIT_MAX));
         match applied
             .applied_index_at_least(Some(wanted), "a current read")
@@ -39,6 +46,22 @@ impl<M: StateMachine> RaftNode<M> {
                 reason: self.reason(),
             }),
         }
+    }
+
+    /// The leader has committed less than this server had applied before it asked. That happens if the leader's disk went back and it has won
+    /// the same term again: then its entries have the ids of this server's, and other content. Asks once more before the server stops for it.
+    async fn ahead_of(&self, leader: &Leader, applied: u64) -> ReadError {
+        let reason = format!(
+            "this server has applied entry {applied}, which the leader (server {}) has not committed",
+            leader.node_id
+        );
+        let again = self.inner.peers.read_index(leader).await;
+        if again.is_ok_and(|committed| committed < applied) {
+            self.inner
+                .log_check
+                .report(LogFault::Contradicted(reason.clone()));
+        }
+        ReadError::Unanswered { reason }
     }
 
     /// Returns once that server is not known to lead any more.

@@ -10,7 +10,7 @@ use bosun_host_testing::{Crash, SimulatedDisk, host_with};
 use bosun_identity::DataKeys;
 
 use super::test_machine::{DIRECTORY, TestMachine, entry, settings};
-use super::{RaftNode, StartError};
+use super::{RaftNode, StartError, is_damage};
 
 /// Acknowledged commands; enough for two snapshots, several segments, and a purge.
 const COMMANDS: u64 = 120;
@@ -82,7 +82,7 @@ async fn a_server_on_damaged_files_has_all_that_was_acknowledged_or_refuses() {
     let (mut recovered, mut refused) = (0, 0);
     for path in files(&disk) {
         let length = disk.read(&path).unwrap().len();
-        let places = (0..HEAD).chain((HEAD..length).step_by(STRIDE));
+        let places = (0..HEAD.min(length)).chain((HEAD..length).step_by(STRIDE));
         for byte in places {
             let cut = disk.fork();
             cut.tamper(&path, |content| content.truncate(byte)).unwrap();
@@ -97,6 +97,12 @@ async fn a_server_on_damaged_files_has_all_that_was_acknowledged_or_refuses() {
                     Err(error) => {
                         refused += 1;
                         let told = error.to_string();
+                        // Otherwise a server with peers would not join again.
+                        assert!(
+                            matches!(&error, StartError::Storage(error) if is_damage(error)),
+                            "{} at byte {byte}: {told}",
+                            path.display()
+                        );
                         assert!(
                             told.contains(DIRECTORY),
                             "{} at byte {byte}: {told}",

@@ -33,15 +33,20 @@ type LibrarySnapshot = Snapshot<LeaderId, NodeId, ServerAddress, SnapshotFile>;
 /// Any [`StateMachine`]. Behind this trait, all of them have one type for the raft library. So the library is not
 /// compiled again for the state machine of the tests.
 trait AnyMachine: Send {
-    fn apply(&mut self, entry: bosun_proto::log::Entry) -> io::Result<Outcomes>;
+    fn apply(&mut self, index: u64, entry: bosun_proto::log::Entry) -> io::Result<Outcomes>;
     fn publish(&mut self);
     fn snapshot(&self) -> SnapshotEncoder;
     fn restore(&mut self, content: &mut dyn Read) -> io::Result<()>;
 }
 
 impl<M: StateMachine> AnyMachine for M {
-    fn apply(&mut self, entry: bosun_proto::log::Entry) -> io::Result<Outcomes> {
-        StateMachine::apply(self, entry).map(Outcomes::new)
+    fn apply(&mut self, index: u64, entry: bosun_proto::log::Entry) -> io::Result<Outcomes> {
+        let is_mark = entry.commands.is_empty();
+        let outcomes = StateMachine::apply(self, entry)?;
+        if is_mark {
+            self.mark(index);
+        }
+        Ok(Outcomes::new(outcomes))
     }
 
     fn publish(&mut self) {
@@ -96,17 +101,18 @@ impl OpenraftMachine {
     }
 
     async fn apply_entry(&mut self, entry: Entry) -> io::Result<Outcomes> {
+        let index = entry.log_id.index;
         let outcomes = match entry.payload {
             Payload::Blank => Outcomes::none(),
             Payload::Normal(proposal) => {
                 let applied = if proposal.bytes.len() > QUICK_ENTRY_BYTES_MAX {
                     let (state, encryption) = (Arc::clone(&self.state), self.encryption.clone());
-                    let apply = move || lock(&state).apply(encryption.commands_of(&proposal)?);
+                    let apply = move || lock(&state).apply(index, encryption.commands_of(&proposal)?);
                     self.is_thread_involved = true;
                     self.thread.run(&*self.host.workers, apply).await?
                 } else {
                     let commands = self.encryption.commands_of(&proposal);
-                    commands.and_then(|commands| lock(&self.state).apply(commands))
+                    commands.and_then(|commands| lock(&self.state).apply(index, commands))
                 };
                 applied.map_err(|error| unreadable(&entry.log_id, &error))?
             }

@@ -18,6 +18,7 @@ mod candidacy;
 mod catch_up;
 mod clocks;
 mod cluster_id;
+mod damage;
 #[cfg(test)]
 mod damage_tests;
 mod encryption;
@@ -30,6 +31,8 @@ mod housekeeping;
 mod leader_contact;
 mod leadership;
 mod log;
+mod log_check;
+mod log_evidence;
 mod machine;
 #[cfg(test)]
 mod machine_tests;
@@ -70,6 +73,7 @@ use bosun_proto::log::Entry;
 pub use backup_file::BackupWriter;
 pub(crate) use backup_file::{StoredState, has_wrong_key, open_backup};
 pub use clocks::{ClockVerdict, Clocks};
+pub(crate) use damage::{damage, is_damage};
 pub use error::{ProposeError, ReadError, StartError};
 pub use leader_contact::{
     CLOCK_DRIFT_PERCENT, ClockReadings, LastContact, LeaderContact, QuorumContact, Seen as SeenQuorum,
@@ -78,6 +82,7 @@ pub(crate) use leadership::change_before;
 pub use leadership::{Leader, Leadership};
 #[cfg(feature = "testing")]
 pub use log::recovered;
+pub use log_check::LogFault;
 pub use membership::{ChangeError, Member, Members, MembershipChange};
 pub use node::{RaftNode, RaftStatus};
 pub(crate) use opening::holds_log;
@@ -86,7 +91,7 @@ pub(crate) use restoring::create_with_state;
 pub use service::RaftService;
 pub use settings::{RaftSettings, StorageLimits};
 pub use snapshots::{read_message, write_message};
-pub(crate) use stored_servers::stored_servers;
+pub(crate) use stored_servers::{stored_members, stored_servers};
 pub(crate) use sync_times::SLOW_SYNC;
 pub use types::{NodeId, ServerAddress};
 
@@ -105,6 +110,10 @@ pub trait StateMachine: Send + Sync + 'static {
     /// Applies one agreed entry and says what became of each of its commands, in their order. An error means that this
     /// version cannot read it, and stops the node: to go on without it would be to hold another state than the others.
     fn apply(&mut self, entry: Entry) -> io::Result<Vec<Self::Outcome>>;
+
+    /// Called after an entry without commands, which has this index. A leader proposes such an entry so that all servers can compare their
+    /// states at the same index. Must be cheap.
+    fn mark(&mut self, _index: u64) {}
 
     /// Lets readers see what was applied. Called after each run of entries, before the callers that proposed them get
     /// the outcomes. So a client that got an answer can read what it wrote. Also called after

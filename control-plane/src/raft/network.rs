@@ -37,6 +37,7 @@ use super::cluster_id::SendClusterId;
 use super::error::StartError;
 use super::leadership::Leader;
 use super::log::RECORD_BYTES_MAX;
+use super::log_evidence::LogEvidence;
 use super::messages::vote_from_wire;
 use super::pacing::{FollowerProgress, one_at_a_time};
 use super::peer_silence::PeerSilence;
@@ -73,6 +74,7 @@ enum ConnectionUse {
 pub(super) struct Peers {
     host: Host,
     cluster: SendClusterId,
+    evidence: LogEvidence,
     shared: Arc<Mutex<PeerState>>,
 }
 
@@ -94,13 +96,14 @@ struct PeerConnection {
 }
 
 impl Peers {
-    pub(super) fn new(host: Host, cluster_id: &str) -> Result<Self, StartError> {
+    pub(super) fn new(host: Host, cluster_id: &str, evidence: LogEvidence) -> Result<Self, StartError> {
         let cluster = cluster_id.parse().map_err(|_| StartError::Settings {
             reason: format!("the cluster id {cluster_id:?} cannot be sent"),
         })?;
         Ok(Self {
             host,
             cluster: SendClusterId(cluster),
+            evidence,
             shared: Arc::default(),
         })
     }
@@ -283,13 +286,14 @@ impl RaftPeer {
             // A heartbeat is the only request of its stream, and the library waits for the end of that.
             ConnectionUse::Heartbeat | ConnectionUse::Snapshot | ConnectionUse::Reads => input.right_stream(),
         };
+        let evidence = self.peers.evidence.clone();
         let requests = futures::stream::iter([first])
             .chain(further)
             .chain(end)
             .take_until(given_up.cancelled_owned())
             .map(move |request| {
                 counted.count.fetch_add(1, Ordering::Relaxed);
-                rpc_messages::append_to_wire(target, request)
+                evidence.append_to_wire(target, request)
             });
         let mut client = self.client()?;
         let messages = self.bounded(patience, client.append(requests)).await?;
@@ -340,6 +344,7 @@ impl RaftPeer {
                     match rpc_messages::append_result_from_wire(answer) {
                         Ok(result) => {
                             answers.received += 1;
+                            self.peers.evidence.note(self.target, &result);
                             answers.pause = result.as_ref().ok().map(|matched| self.pause_after(*matched));
                             return Some((Ok(result), Some(answers)));
                         }
@@ -449,7 +454,8 @@ impl RaftNetworkV2<Types> for RaftPeer {
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         option: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
-        let parts = rpc_messages::snapshot_parts(&self.peers.host, self.target, &vote, snapshot)
+        let changes = self.peers.evidence.leader_changes();
+        let parts = rpc_messages::snapshot_parts(&self.peers.host, self.target, &vote, snapshot, &changes)
             .map_err(|error| NetworkError::new(&error))?;
         let (step, steps) = watch::channel(0);
         let parts = parts.inspect(move |_| step.send_modify(|taken| *taken += 1));

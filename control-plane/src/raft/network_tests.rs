@@ -73,7 +73,11 @@ async fn a_silent_stream_stays_open_only_while_nothing_is_expected_on_it() {
             address: ADDRESS.to_owned(),
             ..ServerAddress::default()
         };
-        let peers = Peers::new(host, "cluster").unwrap();
+        let settings = crate::raft::RaftSettings::new(1, "/log");
+        host.disk.create_directory(&settings.directory).unwrap();
+        let log =
+            crate::raft::log::Log::open(host.clone(), settings.directory.clone(), settings.log_limits());
+        let peers = Peers::new(host, "cluster", LogEvidence::new(log.await.unwrap())).unwrap();
         let peer = peers.peer(2, &server, ConnectionUse::Entries);
         let request = || AppendEntriesRequest {
             vote: Vote::new_committed(1, 1),

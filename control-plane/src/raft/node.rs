@@ -23,6 +23,8 @@ use super::housekeeping::{Housekeeping, SnapshotDue};
 use super::leader_contact::{LastContact, LeaderContact, QuorumContact};
 use super::leadership::{Leader, Leadership};
 use super::log::Log;
+use super::log_check::LogCheck;
+use super::log_evidence::LogEvidence;
 use super::machine::OpenraftMachine;
 use super::membership;
 use super::network::Peers;
@@ -61,6 +63,7 @@ pub(super) struct Inner {
     host: Host,
     pub(super) raft: Raft<Types, OpenraftMachine>,
     pub(super) log: Log,
+    pub(super) log_check: LogCheck,
     snapshots: Snapshots,
     pub(super) encryption: Encryption,
     proposals: Semaphore,
@@ -123,7 +126,7 @@ impl<M: StateMachine> RaftNode<M> {
         let config = Arc::new(settings.library_config()?);
         let encryption = Encryption::new(settings.data_keys.clone(), Arc::clone(&host.entropy));
         let (log, snapshots, machine) = open(&settings, &host, &encryption, machine).await?;
-        let peers = Peers::new(host.clone(), &settings.cluster_id)?;
+        let peers = Peers::new(host.clone(), &settings.cluster_id, LogEvidence::new(log.clone()))?;
         let starting = Raft::new(settings.node_id, config, peers.clone(), log.clone(), machine);
         let raft = HostRuntime::scope(Arc::clone(&host.entropy), starting)
             .await
@@ -146,15 +149,15 @@ impl<M: StateMachine> RaftNode<M> {
         };
         bosun_host::spawn_in(&mut tasks, housekeeping.run(raft.metrics()));
         let book = peers.clone();
-        let following = membership::follow_addresses(raft.server_metrics(), move |addresses| {
-            book.set_addresses(addresses);
-        });
+        let following =
+            membership::follow_addresses(raft.server_metrics(), move |new| book.set_addresses(new));
         bosun_host::spawn_in(&mut tasks, following);
         let inner = Inner {
             node_id: settings.node_id,
             cluster_id: settings.cluster_id,
             host,
             raft,
+            log_check: LogCheck::new(log.clone()),
             log,
             snapshots,
             encryption,
@@ -188,6 +191,7 @@ impl<M: StateMachine> RaftNode<M> {
             host.clone(),
             raft.clone(),
             snapshots.clone(),
+            self.inner.log_check.clone(),
             last_contact.clone(),
             self.inner.timing.voting.clone(),
         );

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bosun_host::{Disk, Host};
 
 use super::StateMachine;
+use super::damage::damage;
 use super::encryption::Encryption;
 use super::error::StartError;
 use super::log::Log;
@@ -61,6 +62,7 @@ pub(super) async fn open(
     let log = Log::open(host.clone(), log_directory, settings.log_limits()).await?;
     let covered = newest.as_ref().and_then(|newest| newest.meta.last_log_id);
     if log.extent().purged > covered {
+        log.close().await;
         return Err(inconsistent(
             &settings.directory,
             "the log begins after what the snapshots cover",
@@ -98,12 +100,8 @@ pub(super) fn make_directories(disk: &dyn Disk, directory: &Path, inner: &[&Path
 }
 
 fn inconsistent(directory: &Path, what: &str) -> io::Error {
-    io::Error::new(
-        io::ErrorKind::InvalidData,
-        format!(
-            "data directory {}: {what}, so part of it is missing. Restore it from a copy or, if other servers of the \
-             cluster are alive, move it away and let this server join again",
-            directory.display()
-        ),
-    )
+    damage(format!(
+        "data directory {}: {what}, so part of it is missing",
+        directory.display()
+    ))
 }

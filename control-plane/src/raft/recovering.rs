@@ -19,7 +19,7 @@ use super::snapshots::Snapshots;
 use super::types::{LogId, Membership, NodeId, Payload, ServerAddress};
 use super::{SnapshotEncoder, StateMachine};
 
-/// The newest change is looked for among this many entries at the end of the log. Each new leader adds one without a change.
+/// The newest change is looked for among this many entries at the end of the log. Each new leader adds some without a change.
 const LATEST_ENTRIES: u64 = 64;
 
 /// How the log of a node ends.
@@ -82,7 +82,7 @@ pub(crate) fn begin_alone(
 }
 
 /// Only who they are: nobody has heard from them.
-fn members_of(membership: &Membership) -> Vec<Member> {
+pub(super) fn members_of(membership: &Membership) -> Vec<Member> {
     let voters: BTreeSet<NodeId> = membership.voter_ids().collect();
     let member = |(node_id, server): (&NodeId, &ServerAddress)| Member {
         node_id: *node_id,
@@ -120,7 +120,9 @@ impl<M: StateMachine> RaftNode<M> {
         for entry in latest.iter().rev() {
             if let Payload::Normal(proposal) = &entry.payload {
                 let decoded = self.inner.encryption.decode_entry(&proposal.bytes)?;
-                return Ok(decoded.commands.last().and_then(|command| command.time));
+                if let Some(command) = decoded.commands.last() {
+                    return Ok(command.time);
+                }
             }
         }
         Ok(None)

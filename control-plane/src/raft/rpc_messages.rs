@@ -22,7 +22,7 @@ use super::messages::{
     snapshot_meta_to_wire, vote_from_wire, vote_to_wire as vote_message,
 };
 use super::snapshots::SnapshotFile;
-use super::types::{LeaderId, NodeId, ServerAddress, Types, Vote};
+use super::types::{LeaderId, LogId, NodeId, ServerAddress, Types, Vote};
 
 /// Bytes of a snapshot per message.
 const SNAPSHOT_PART_BYTES: usize = 1 << 20;
@@ -37,6 +37,7 @@ pub(super) fn append_to_wire(target: NodeId, request: AppendEntriesRequest<Types
         previous: request.prev_log_id.as_ref().map(log_id_to_wire),
         entries: request.entries.iter().map(entry_to_wire).collect(),
         leader_commit: request.leader_commit.as_ref().map(log_id_to_wire),
+        acknowledged: None,
     }
 }
 
@@ -182,11 +183,13 @@ pub(super) fn snapshot_parts(
     target: NodeId,
     vote: &Vote,
     snapshot: Snapshot<LeaderId, NodeId, ServerAddress, SnapshotFile>,
+    leader_changes: &[LogId],
 ) -> io::Result<impl Stream<Item = wire::SnapshotPart> + Send + 'static> {
     let head = wire::SnapshotHead {
         target,
         vote: Some(vote_message(vote)),
         metadata: Some(snapshot_meta_to_wire(&snapshot.meta)),
+        leader_changes: leader_changes.iter().map(log_id_to_wire).collect(),
     };
     let (sender, receiver) = mpsc::channel(SNAPSHOT_PARTS_AHEAD);
     let work = async move {

@@ -17,8 +17,9 @@ use tokio::sync::{Mutex, mpsc, oneshot};
 use tonic::{Request, Response, Status, Streaming};
 
 use super::leader_contact::LastContact;
+use super::log_check::LogCheck;
 use super::machine::OpenraftMachine;
-use super::messages::{required, snapshot_meta_from_wire, vote_from_wire, vote_to_wire};
+use super::messages::{log_id_from_wire, required, snapshot_meta_from_wire, vote_from_wire, vote_to_wire};
 use super::network::MESSAGE_BYTES_MAX;
 use super::rpc_messages;
 use super::snapshots::{Draft, SnapshotFile, Snapshots};
@@ -37,6 +38,7 @@ pub struct RaftService {
     host: Host,
     raft: Raft<Types, OpenraftMachine>,
     snapshots: Snapshots,
+    log_check: LogCheck,
     /// One snapshot is received at a time: they share one draft.
     receiving: Arc<Mutex<()>>,
     /// When this server last had contact with a leader.
@@ -50,6 +52,7 @@ impl RaftService {
         host: Host,
         raft: Raft<Types, OpenraftMachine>,
         snapshots: Snapshots,
+        log_check: LogCheck,
         last_contact: LastContact,
         voting: Voting,
     ) -> RaftServer<Self> {
@@ -58,6 +61,7 @@ impl RaftService {
             host,
             raft,
             snapshots,
+            log_check,
             receiving: Arc::default(),
             last_contact,
             voting,
@@ -66,9 +70,10 @@ impl RaftService {
         .max_encoding_message_size(MESSAGE_BYTES_MAX)
     }
 
-    /// Refuses requests for another server.
+    /// Refuses requests for another server, and all requests once the log has a fault.
     fn check_target(&self, target: NodeId) -> Result<(), Status> {
-        check_target(self.node_id, target)
+        check_target(self.node_id, target)?;
+        self.log_check.check_intact()
     }
 
     async fn receive(
@@ -157,10 +162,15 @@ impl RaftCalls for RaftService {
         request: Request<Streaming<wire::AppendRequest>>,
     ) -> Result<Response<Self::AppendStream>, Status> {
         let node_id = self.node_id;
+        let answer_check = self.log_check.stream();
+        let request_check = answer_check.clone();
         let requests = request.into_inner().map(move |request| {
             let request = request?;
             check_target(node_id, request.target)?;
-            Ok::<_, Status>(rpc_messages::append_from_wire(request)?)
+            let acknowledged = request.acknowledged.map(|entry| entry.index);
+            let request = rpc_messages::append_from_wire(request)?;
+            request_check.check_request(&request, acknowledged)?;
+            Ok::<_, Status>(request)
         });
         // The library expects a stream without errors. So a stream that fails just ends, and the leader starts a new one.
         let requests = requests.take_while(|request| {
@@ -189,6 +199,7 @@ impl RaftCalls for RaftService {
         let (last_contact, clock) = (self.last_contact.clone(), Arc::clone(&self.host.clock));
         let answers = results.map(move |result| match result {
             Ok(result) => {
+                answer_check.check_answer(&result)?;
                 // Recorded before the leader gets the answer, because the leader relies on this server from then on.
                 if !matches!(result, Err(StreamAppendError::HigherVote(_))) {
                     last_contact.note(clock.instant());
@@ -248,6 +259,9 @@ impl RaftCalls for RaftService {
         self.check_target(head.target)?;
         let vote = vote_from_wire(&required(head.vote, "a snapshot without vote")?);
         let meta = snapshot_meta_from_wire(required(head.metadata, "a snapshot without metadata")?)?;
+        let entries = head.leader_changes.iter().map(log_id_from_wire);
+        self.log_check
+            .check_leader(&vote, entries.chain(meta.last_log_id))?;
         let _receiving = self.receiving.lock().await;
         let snapshot = self.receive(parts, meta.clone()).await?;
         let answer = self

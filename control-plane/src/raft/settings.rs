@@ -123,6 +123,8 @@ impl RaftSettings {
             install_snapshot_timeout: 120_000,
             // A restarted leader must be elected again: its state machine may be behind what it once answered.
             enable_leader_restore: Some(false),
+            // A follower whose log went back notices that and joins again (log_check.rs). One of an older release is refilled instead.
+            allow_log_reversion: Some(true),
             ..openraft::Config::default()
         };
         config.validate().map_err(|error| StartError::Settings {

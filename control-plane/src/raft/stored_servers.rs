@@ -1,4 +1,4 @@
-//! How many servers a cluster has, according to the files of one of them. For the time before raft starts.
+//! Which servers a cluster has, according to the files of one of them. For the time before raft starts.
 
 use std::io;
 use std::path::Path;
@@ -10,24 +10,37 @@ use tokio::sync::watch;
 
 use super::encryption::Encryption;
 use super::log;
+use super::membership::Member;
+use super::recovering::members_of;
 use super::snapshots::Snapshots;
 
-/// The number of servers according to the log and the snapshots in a directory that [`super::RaftSettings::directory`] may name. 0 if there are
-/// none. Blocks, and reads all of the log. For a server without data keys, whose snapshots are plain.
+/// The number of [`stored_members`], for a server without data keys, whose snapshots are plain.
 pub(crate) fn stored_servers(host: &Host, directory: &Path) -> io::Result<usize> {
-    let count = || -> io::Result<usize> {
-        if let Some(in_log) = log::stored_servers(&*host.disk, &directory.join("log"))? {
-            return Ok(in_log);
+    let no_keys = watch::channel(DataKeys::default()).1;
+    Ok(stored_members(host, directory, no_keys)?.len())
+}
+
+/// The servers according to the log and the snapshots in a directory that [`super::RaftSettings::directory`] may name. Blocks, and reads
+/// all of the log.
+pub(crate) fn stored_members(
+    host: &Host,
+    directory: &Path,
+    data_keys: watch::Receiver<DataKeys>,
+) -> io::Result<Vec<Member>> {
+    let read = || -> io::Result<Vec<Member>> {
+        if let Some(in_log) = log::stored_membership(&*host.disk, &directory.join("log"))? {
+            return Ok(members_of(&in_log));
         }
-        let no_keys = watch::channel(DataKeys::default()).1;
-        let encryption = Encryption::new(no_keys, Arc::clone(&host.entropy));
+        let encryption = Encryption::new(data_keys, Arc::clone(&host.entropy));
         let snapshots = Snapshots::new(Arc::clone(&host.disk), directory.join("snapshots"), encryption);
         let newest = snapshots.newest()?;
-        Ok(newest.map_or(0, |newest| newest.meta.last_membership.nodes().count()))
+        Ok(newest.map_or_else(Vec::new, |newest| {
+            members_of(newest.meta.last_membership.membership())
+        }))
     };
-    match count() {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(0),
-        counted => counted,
+    match read() {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+        members => members,
     }
 }
 

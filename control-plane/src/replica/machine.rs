@@ -7,7 +7,7 @@ use bosun_core::state::{Machine, Outcome, Snapshot, encode_snapshot};
 use bosun_proto::log::Entry;
 use tokio::sync::watch;
 
-use super::{HistoryMark, SharedValue};
+use super::{Comparison, HistoryMark, SharedValue};
 use crate::raft::{SnapshotEncoder, StateMachine};
 
 /// Core's state machine, driven by raft.
@@ -16,6 +16,7 @@ pub(crate) struct ReplicatedState {
     time_zones: TimeZones,
     published: watch::Sender<SharedValue<Snapshot>>,
     pub(super) history_mark: HistoryMark,
+    pub(super) comparison: Comparison,
 }
 
 impl ReplicatedState {
@@ -29,6 +30,7 @@ impl ReplicatedState {
             time_zones,
             published,
             history_mark: HistoryMark::default(),
+            comparison: Comparison::default(),
         };
         (state, snapshots)
     }
@@ -40,6 +42,10 @@ impl StateMachine for ReplicatedState {
     fn apply(&mut self, entry: Entry) -> io::Result<Vec<Outcome>> {
         self.machine.keep_history_after(self.history_mark.get());
         self.machine.apply(entry).map_err(io::Error::other)
+    }
+
+    fn mark(&mut self, index: u64) {
+        self.comparison.findings().marked = Some((index, Box::new(self.machine.snapshot())));
     }
 
     fn publish(&mut self) {

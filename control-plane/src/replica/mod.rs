@@ -4,6 +4,7 @@
 //! latest index and waits until it has applied that entry. Writes go through raft. Commands that arrive during a write
 //! to disk share the next one.
 
+mod comparison;
 mod history_mark;
 mod machine;
 mod outage;
@@ -18,6 +19,7 @@ use bosun_host::Host;
 use bosun_proto::Time;
 use tokio::sync::watch;
 
+pub(crate) use comparison::{Comparison, ServerFault};
 pub(crate) use history_mark::HistoryMark;
 pub(crate) use machine::ReplicatedState;
 pub(crate) use outage::{LATE_TIMER, Outage, Voter};
@@ -38,6 +40,7 @@ pub(crate) struct Replica {
     reads: Reads,
     snapshots: watch::Receiver<SharedValue<Snapshot>>,
     history_mark: HistoryMark,
+    comparison: Comparison,
     /// False while writes are refused.
     accepting: watch::Sender<bool>,
     outage: watch::Sender<Option<Outage>>,
@@ -48,6 +51,7 @@ impl Replica {
     pub(crate) async fn start(settings: RaftSettings, host: &Host) -> Result<Self, StartError> {
         let (state, snapshots) = ReplicatedState::new(time_zones::newest(&*host.disk));
         let history_mark = state.history_mark.clone();
+        let comparison = state.comparison.clone();
         let node = RaftNode::start(settings, host.clone(), state).await?;
         let proposer = Proposer::start(node.clone(), snapshots.clone());
         let reads = Reads::start(node.clone());
@@ -57,6 +61,7 @@ impl Replica {
             reads,
             snapshots,
             history_mark,
+            comparison,
             accepting: watch::Sender::new(true),
             outage: watch::Sender::new(None),
         })
@@ -87,6 +92,11 @@ impl Replica {
     /// For the one reader whose changes are kept for longer.
     pub(crate) fn history_mark(&self) -> HistoryMark {
         self.history_mark.clone()
+    }
+
+    /// What this server knows about differences between the servers.
+    pub(crate) fn comparison(&self) -> &Comparison {
+        &self.comparison
     }
 
     /// The state with everything that any server acknowledged before the call.

@@ -34,6 +34,23 @@ pub struct DescribeResponse {
     /// The release of the time zone database it goes by while it leads, and where that is from, for people to read.
     #[prost(string, tag = "11")]
     pub time_zones: ::prost::alloc::string::String,
+    /// It has lost a part of its log, and serves nothing until it has joined again under a new number.
+    #[prost(bool, tag = "20")]
+    pub has_damaged_log: bool,
+    /// Its state differs from that of its cluster. It serves nothing until an operator has decided about its data.
+    #[prost(bool, tag = "21")]
+    pub differs: bool,
+    /// The latest digest of its state; absent if it has computed none since it started.
+    #[prost(message, optional, tag = "22")]
+    pub state_digest: ::core::option::Option<StateDigest>,
+}
+/// A checksum of the state of one server at one entry of the log. Only those of the same release can be compared.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StateDigest {
+    #[prost(uint64, tag = "1")]
+    pub index: u64,
+    #[prost(uint32, tag = "2")]
+    pub checksum: u32,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListServersRequest {
@@ -81,6 +98,12 @@ pub struct ServerInfo {
     /// Entries it is behind the leader.
     #[prost(uint64, tag = "8")]
     pub entries_behind: u64,
+    /// It has lost a part of its log, and waits to join again.
+    #[prost(bool, tag = "20")]
+    pub has_damaged_log: bool,
+    /// Its state differs from that of the server that answered, or it has stopped because its state differs.
+    #[prost(bool, tag = "21")]
+    pub differs: bool,
     /// While no server leads: whether it answers the server that was asked for the list.
     #[prost(bool, optional, tag = "9")]
     pub answers: ::core::option::Option<bool>,

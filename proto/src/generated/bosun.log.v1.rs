@@ -223,6 +223,11 @@ pub struct StateHeader {
     /// The format of the last entry that was applied. 0 from programs that know only formats up to 5.
     #[prost(uint32, tag = "4")]
     pub entry_format: u32,
+    /// The newest format that was applied, and the version of the state before the first entry of that. Both 0 before format 6.
+    #[prost(uint32, tag = "20")]
+    pub newest_format: u32,
+    #[prost(uint64, tag = "21")]
+    pub newest_format_since: u64,
 }
 /// What a client's request did, to answer its repetitions.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

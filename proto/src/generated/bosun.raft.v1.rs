@@ -11,6 +11,9 @@ pub struct AppendRequest {
     pub entries: ::prost::alloc::vec::Vec<super::super::log::v1::LogEntry>,
     #[prost(message, optional, tag = "5")]
     pub leader_commit: ::core::option::Option<super::super::log::v1::LogId>,
+    /// The newest entry of this leader that the target has acknowledged. A target without it has lost a part of its log.
+    #[prost(message, optional, tag = "20")]
+    pub acknowledged: ::core::option::Option<super::super::log::v1::LogId>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AppendResponse {
@@ -86,6 +89,9 @@ pub struct SnapshotHead {
     pub vote: ::core::option::Option<super::super::log::v1::Vote>,
     #[prost(message, optional, tag = "3")]
     pub metadata: ::core::option::Option<super::super::log::v1::SnapshotMetadata>,
+    /// The first entry of each of the latest leaders, as far as the sender knows them. The target compares them with its committed log.
+    #[prost(message, repeated, tag = "20")]
+    pub leader_changes: ::prost::alloc::vec::Vec<super::super::log::v1::LogId>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SnapshotResponse {

@@ -4,6 +4,7 @@ use bosun_proto::Resource;
 use bosun_proto::notifications_v1::{Notification, NotificationStatus, Problem};
 use bosun_proto::scalars::Time;
 
+use super::servers::DIFFERS;
 use super::subject::SERVER;
 use super::{CENTRAL_NAMESPACE, has_come, problems};
 
@@ -140,6 +141,7 @@ pub(super) fn headline(problem: &Problem) -> String {
         _ if problem.end_time.is_some() => "is well again",
         "Deployment" => "hangs",
         "Node" => "is not ready",
+        SERVER if problem.message == DIFFERS => "differs from the others",
         SERVER => "does not answer",
         _ if problem.job_name.is_empty() => "has missed a run",
         _ => "has failed",

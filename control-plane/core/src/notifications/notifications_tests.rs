@@ -1,6 +1,6 @@
 //! What Notifications tell, and when.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bosun_proto::batch_v1::{CronJob, Job};
@@ -350,7 +350,7 @@ fn lost_nodes_and_servers_are_told_in_the_central_namespace() {
         ("s2".to_owned(), Duration::from_mins(1)),
     ]);
     let hear = |fixture: &mut Fixture, silences: &BTreeMap<String, Duration>| {
-        let writes = servers::record(&fixture.snapshot(), silences, fixture.now());
+        let writes = servers::record(&fixture.snapshot(), silences, &BTreeSet::new(), fixture.now());
         record(fixture, writes)
     };
     assert_eq!(hear(&mut fixture, &silences), 1);
@@ -367,6 +367,24 @@ fn lost_nodes_and_servers_are_told_in_the_central_namespace() {
         over.len() == 1 && over[0].starts_with("Server s2 is well again\n"),
         "{over:?}"
     );
+}
+
+#[test]
+fn a_server_that_differs_is_news_even_if_it_was_told_as_lost() {
+    let mut fixture = fixture(CENTRAL);
+    post_all(&mut fixture);
+    let silences = BTreeMap::from([("s2".to_owned(), Duration::from_mins(1))]);
+    let differing = BTreeSet::from(["s2".to_owned()]);
+    for (differing, expected) in [
+        (&BTreeSet::new(), Some("Server s2 does not answer")),
+        (&differing, Some("Server s2 differs from the others")),
+        (&differing, None),
+    ] {
+        let writes = servers::record(&fixture.snapshot(), &silences, differing, fixture.now());
+        record(&mut fixture, writes);
+        let told = messages(&mut fixture, 1);
+        assert_eq!(told.first().and_then(|text| text.lines().next()), expected);
+    }
 }
 
 #[test]

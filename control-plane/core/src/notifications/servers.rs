@@ -1,6 +1,6 @@
-//! Problems of servers. They are no objects, so the leader says how long each one has been silent.
+//! Problems of servers. They are no objects, so the leader says how long each one has been silent, and whose state differs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bosun_proto::Resource;
@@ -17,18 +17,33 @@ use crate::state::{Snapshot, Write};
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// A server answers if it has done so within this time.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(2);
+/// The message about a server whose state differs.
+pub(super) const DIFFERS: &str =
+    "Its state is not that of the leader, and it may have the only copy of acknowledged changes";
 
-/// The writes that record which servers are lost, in each Notification about the whole cluster.
+/// The writes that record which servers are lost or differ, in each Notification about the whole cluster.
 ///
 /// `silences` says how long ago each server has last answered the leader, by the names of the servers. It has all servers of the cluster.
-pub fn record(snapshot: &Snapshot, silences: &BTreeMap<String, Duration>, now: Time) -> Vec<Write> {
+/// `differing` names those whose state differs.
+pub fn record(
+    snapshot: &Snapshot,
+    silences: &BTreeMap<String, Duration>,
+    differing: &BTreeSet<String>,
+    now: Time,
+) -> Vec<Write> {
     let notifications = snapshot.all::<Notification>(Some(CENTRAL_NAMESPACE));
     let notifications = notifications.filter(|found| found.metadata().deletion_timestamp.is_none());
     let changed = notifications.filter_map(|notification| {
         let mut wanted = status(notification).clone();
         for (name, silence) in silences {
             let subject = ProblemSubject::server(name);
-            if *silence < ANSWERED_WITHIN {
+            if differing.contains(name) {
+                // This is news even if people were told that the server does not answer.
+                wanted
+                    .problems
+                    .retain(|known| !subject.has(known) || known.message == DIFFERS);
+                problems::begin(&mut wanted, &subject, DIFFERS, now, now);
+            } else if *silence < ANSWERED_WITHIN {
                 problems::end(&mut wanted, &subject, now, now);
             } else if *silence >= SILENCE_MAX {
                 let since = now.plus_seconds(-i64::try_from(silence.as_secs()).unwrap_or(0));

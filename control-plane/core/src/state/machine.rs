@@ -53,6 +53,7 @@ impl Machine {
             .map(|command| LoggedCommand::from_wire(command, format));
         let commands = commands.collect::<Result<Vec<_>, _>>()?;
         self.state.set_entry_format(format);
+        self.state.newest_format = self.state.newest_format.after(format, self.state.version());
         Ok(commands
             .into_iter()
             .map(|command| self.execute_as(command.complete(&self.state), format))

@@ -6,6 +6,7 @@
 //! [`Snapshot`]s, which are cheap to take (tens of nanoseconds) and never change.
 
 mod codec;
+mod digest;
 mod history;
 mod index;
 mod machine;
@@ -29,6 +30,7 @@ mod waiting_pods;
 mod write;
 
 pub use codec::{ENTRY_FORMAT, UnreadableCommand, UnreadableEntry};
+pub use digest::{DIGEST_FORMAT, write_digested};
 pub use history::{Change, History, TooOld};
 pub use machine::{Machine, bound};
 pub(crate) use oldest_first::OldestFirst;

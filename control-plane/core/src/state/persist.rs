@@ -9,6 +9,7 @@ use bosun_proto::{Kind, Object, api, log};
 use prost::Message;
 
 use super::codec::UnreadableCommand;
+use super::digest::NewestFormat;
 use super::requests::CompletedRequest;
 use super::snapshot::{Snapshot, at_version};
 use super::write::version_of;
@@ -51,6 +52,8 @@ pub fn encode_snapshot(state: &Snapshot, out: &mut dyn Write) -> io::Result<()> 
         object_count,
         request_count: state.requests().len() as u64,
         entry_format: state.entry_format(),
+        newest_format: state.newest_format.format,
+        newest_format_since: state.newest_format.since,
     };
     write_message(&header, out)?;
     for object in Kind::ALL.iter().flat_map(|kind| state.list(*kind, None)) {
@@ -85,6 +88,10 @@ impl Snapshot {
         let header: log::StateHeader = read_message(bytes)?;
         let mut state = Self::empty_at(header.version.saturating_add(skipped));
         state.set_entry_format(header.entry_format);
+        state.newest_format = NewestFormat {
+            format: header.newest_format,
+            since: header.newest_format_since.saturating_add(skipped),
+        };
         for _ in 0..header.object_count {
             let wire: api::Object = read_message(bytes)?;
             let mut object = Object::from_wire(wire).ok_or(DamagedSnapshot::UnknownKind)?;
@@ -107,7 +114,7 @@ impl Snapshot {
     }
 }
 
-fn write_message(message: &impl Message, out: &mut dyn Write) -> io::Result<()> {
+pub(super) fn write_message(message: &impl Message, out: &mut dyn Write) -> io::Result<()> {
     let bytes = message.encode_to_vec();
     let length = u32::try_from(bytes.len()).map_err(io::Error::other)?;
     out.write_all(&length.to_le_bytes())?;

@@ -9,6 +9,7 @@ use bosun_proto::meta_v1::{ObjectMeta, OwnerReference};
 use bosun_proto::{Key, Kind, Name, Object, Resource};
 
 use super::codec::ENTRY_FORMAT;
+use super::digest::NewestFormat;
 use super::history::{Change, History};
 use super::index::{Index, Uid};
 use super::node_offer::NodeOffer;
@@ -30,6 +31,7 @@ use crate::kinds::bindings::RoleHolder;
 pub struct Snapshot {
     version: u64,
     entry_format: u32,
+    pub(super) newest_format: NewestFormat,
     key_owners_version: u64,
     objects: [ObjectMap<Object>; Kind::ALL.len()],
     index: Index,
@@ -49,6 +51,7 @@ impl Snapshot {
         Self {
             version,
             entry_format: ENTRY_FORMAT,
+            newest_format: NewestFormat::default(),
             key_owners_version: version,
             objects: Default::default(),
             index: Index::default(),

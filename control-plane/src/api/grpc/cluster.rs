@@ -20,7 +20,7 @@ use crate::cluster::recovery::ServerRecovery;
 use crate::cluster::{key_rotation, server_client};
 use crate::headers;
 use crate::raft::{Leader, Member, ServerAddress};
-use crate::replica::Replica;
+use crate::replica::{Replica, ServerFault};
 
 /// The service on one server.
 pub(crate) struct ClusterService {
@@ -48,6 +48,7 @@ impl Cluster for ClusterService {
     ) -> Result<Response<api::DescribeResponse>, Status> {
         let status = self.replica.node().status();
         let leadership = self.replica.leadership().borrow().clone();
+        let state_digest = self.replica.comparison().findings().digest;
         Ok(Response::new(api::DescribeResponse {
             version: self.version.clone(),
             cluster_id: self.identity.cluster_id.clone(),
@@ -59,6 +60,9 @@ impl Cluster for ClusterService {
             name: self.identity.name.clone(),
             address: self.address.clone(),
             servers: self.servers.clone(),
+            has_damaged_log: false,
+            differs: false,
+            state_digest,
             time_zones: self.replica.snapshot().time_zones().to_string(),
         }))
     }
@@ -83,6 +87,7 @@ impl Cluster for ClusterService {
         let outage = self.replica.outage().borrow().clone();
         let outage = outage.filter(|_| leader.is_none());
         let leader_id = leader.map(|leader| leader.node_id);
+        let comparison = self.replica.comparison();
         let info = |member: &Member| api::ServerInfo {
             id: member.node_id,
             name: member.server.name.clone(),
@@ -90,6 +95,8 @@ impl Cluster for ClusterService {
             voter: member.voter,
             leader: leader_id == Some(member.node_id),
             heard_ms_ago: member.heard.filter(|_| leadership.leader).map(milliseconds),
+            has_damaged_log: comparison.fault_of(member.node_id) == Some(ServerFault::DamagedLog),
+            differs: comparison.differs(member.node_id),
             matched_index: member.matched_index,
             entries_behind: member
                 .matched_index

@@ -63,7 +63,7 @@ use representation::Representation;
 pub(crate) use resource_path::{ResourcePath, Subresource};
 use responses::RestError;
 use route::Route;
-pub(crate) use server_info::health;
+pub(crate) use server_info::{health, health_of};
 
 use super::caller::{Caller, CallsFor};
 use super::grpc::ClusterService;
@@ -136,7 +136,10 @@ impl RestServer {
             end: self.end,
         };
         match route {
-            Route::Description => rest.describe(&path, &query, &head),
+            Route::Description => match health_of(&head.uri, rest.operations.replica()).await {
+                Some(health) => Ok(health),
+                None => Rest::describe(&path, &query, &head),
+            },
             Route::Prometheus => prometheus::response(&head.method, &query, &self.metrics),
             Route::Page(wanted) => rest.serve_page(wanted, &head, body).await,
             Route::Review(_) if head.method != Method::POST => {
@@ -244,11 +247,7 @@ impl Rest {
     }
 
     /// Responds to a path that names no objects.
-    fn describe(&self, path: &str, query: &Query, head: &Parts) -> Result<Response, RestError> {
-        let problem = self.operations.replica().leader_problem();
-        if let Some(health) = server_info::health(&head.uri, problem.as_deref()) {
-            return Ok(health);
-        }
+    fn describe(path: &str, query: &Query, head: &Parts) -> Result<Response, RestError> {
         if let Some(file) = ui::respond(path, &head.headers) {
             return Ok(file);
         }

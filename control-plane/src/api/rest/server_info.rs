@@ -1,13 +1,21 @@
 //! Version and health of a server.
 
+use std::time::Duration;
+
 use axum::body::Body;
 use axum::response::Response;
 use bosun_proto::KUBERNETES_RELEASE;
 use http::{StatusCode, Uri};
 use serde_json::json;
+use tokio::time::timeout;
 
 use super::query::Query;
 use super::responses::{json_response, response_of_type};
+use crate::raft::ReadError;
+use crate::replica::Replica;
+
+/// How long the read for `/readyz` may take.
+const READ_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// `/version`, in Kubernetes' format.
 pub(super) fn version() -> Response {
@@ -33,9 +41,32 @@ fn architecture() -> &'static str {
     }
 }
 
-/// `/livez`, `/readyz` and `/healthz`; `None` for another path. A server is alive while it responds. It is ready while
-/// the cluster has a leader: without one, writes and consistent reads fail. Otherwise `problem` says why there is none.
-pub(crate) fn health(uri: &Uri, problem: Option<&str>) -> Option<Response> {
+/// [`health`] of a server with this replica. It is ready if the cluster has a leader, and a linearizable read succeeds here.
+pub(crate) async fn health_of(uri: &Uri, replica: &Replica) -> Option<Response> {
+    if !matches!(uri.path().trim_matches('/'), "readyz" | "healthz") {
+        return health(uri, None);
+    }
+    if let Some(problem) = replica.leader_problem() {
+        return health(uri, Some(("leader", &problem)));
+    }
+    // Anybody may ask, so the answer names no address.
+    let problem = match timeout(READ_TIMEOUT, replica.current()).await {
+        Ok(Ok(_)) => return health(uri, None),
+        Ok(Err(ReadError::Behind { .. })) | Err(_) => "this server is behind the leader",
+        Ok(Err(ReadError::Stopped { .. })) => "this server has stopped",
+        Ok(Err(
+            ReadError::NoLeader
+            | ReadError::ForwardToLeader(_)
+            | ReadError::Outage { .. }
+            | ReadError::Unanswered { .. },
+        )) => "the leader does not confirm that this server is up to date",
+    };
+    health(uri, Some(("reads", problem)))
+}
+
+/// `/livez`, `/readyz` and `/healthz`; `None` for another path. A server is alive while it responds. It is ready unless there is a `problem`:
+/// the name of the check that has failed, and why.
+pub(crate) fn health(uri: &Uri, problem: Option<(&str, &str)>) -> Option<Response> {
     let name = uri.path().trim_matches('/');
     let asks_for_more = match name {
         "livez" => false,
@@ -52,7 +83,7 @@ pub(crate) fn health(uri: &Uri, problem: Option<&str>) -> Option<Response> {
         "ok".to_owned()
     } else {
         let leader = match problem {
-            Some(problem) => format!("[-]leader failed: {problem}\n"),
+            Some((check, problem)) => format!("[-]{check} failed: {problem}\n"),
             None if asks_for_more => "[+]leader ok\n".to_owned(),
             None => String::new(),
         };
@@ -74,7 +105,7 @@ mod tests {
 
     #[tokio::test]
     async fn health_says_what_is_wrong() {
-        let few = Some("1 of 3 servers answers, and 2 are needed");
+        let few = Some(("leader", "1 of 3 servers answers, and 2 are needed"));
         for (path, problem, code, text) in [
             ("/readyz", None, 200, "ok"),
             ("/livez", few, 200, "ok"),

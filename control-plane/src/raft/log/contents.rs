@@ -8,6 +8,9 @@ use bosun_host::DiskFile;
 
 use crate::raft::types::{Entry, LogId, Payload, Vote};
 
+/// How many changes of the leader are remembered, and sent with a snapshot.
+const LEADER_CHANGES_MAX: usize = 256;
+
 /// Where a record lies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct EntryPosition {
@@ -45,7 +48,9 @@ pub(super) struct Contents {
     pub(super) end: u64,
     /// The entries that are not purged, without a gap.
     slots: VecDeque<Slot>,
-    /// The latest of these entries, for reading without the disk.
+    /// The first committed entry of each leader among the entries that were purged since the start.
+    purged_leader_changes: VecDeque<LogId>,
+    /// The latest of the entries in `slots`, for reading without the disk.
     cache: VecDeque<Entry>,
     cache_bytes: usize,
     cache_bytes_max: usize,
@@ -61,6 +66,7 @@ impl Contents {
             data_keys: BTreeMap::new(),
             end: 0,
             slots: VecDeque::new(),
+            purged_leader_changes: VecDeque::new(),
             cache: VecDeque::new(),
             cache_bytes: 0,
             cache_bytes_max,
@@ -174,9 +180,60 @@ impl Contents {
             {
                 self.cache_bytes -= entry_bytes(&entry);
             }
-            self.slots.pop_front();
+            // A snapshot from the leader also purges entries that were never committed.
+            if let Some(slot) = self.slots.pop_front()
+                && self
+                    .committed
+                    .is_some_and(|committed| slot.log_id.index <= committed.index)
+            {
+                note_leader_change(&mut self.purged_leader_changes, slot.log_id);
+            }
         }
         self.purged = Some(log_id);
+    }
+
+    /// See [`super::Log::leader_changes`].
+    pub(super) fn leader_changes(&self) -> Vec<LogId> {
+        let mut changes = self.purged_leader_changes.clone();
+        for slot in &self.slots {
+            note_leader_change(&mut changes, slot.log_id);
+        }
+        changes.into()
+    }
+
+    /// See [`super::Log::contradiction`]. Raft promises that a leader has every entry that was committed before its election. That does not
+    /// hold for a leader that was replaced since, so its entries contradict nothing.
+    pub(super) fn contradiction(
+        &self,
+        leader: &Vote,
+        entries: impl IntoIterator<Item = LogId>,
+    ) -> Option<LogId> {
+        if self.vote.is_some_and(|own| leader.leader_id < own.leader_id) {
+            return None;
+        }
+        let committed = self
+            .committed
+            .filter(|mark| self.log_id_at(mark.index) == Some(*mark));
+        let committed = committed.or(self.purged)?;
+        entries.into_iter().find(|entry| {
+            if entry.index > committed.index {
+                return entry.leader_id < committed.leader_id;
+            }
+            match self.log_id_at(entry.index) {
+                Some(own) => own != *entry,
+                None => self
+                    .purged
+                    .is_some_and(|purged| entry.leader_id > purged.leader_id),
+            }
+        })
+    }
+
+    /// The id of the entry with this index, if the log holds it or has purged it last.
+    fn log_id_at(&self, index: u64) -> Option<LogId> {
+        let number = index.checked_sub(self.first_index());
+        let held = number.and_then(|number| self.slots.get(to_usize(number)));
+        let purged = self.purged.filter(|purged| purged.index == index);
+        held.map(|slot| slot.log_id).or(purged)
     }
 
     /// The cached entries from `start` (at least) to before `end`, and where to find those before them.
@@ -254,6 +311,19 @@ pub(super) struct Gap {
     pub(super) found: u64,
 }
 
+/// Adds the next entry of a log to `changes` if another leader has written it than the entry before.
+fn note_leader_change(changes: &mut VecDeque<LogId>, entry: LogId) {
+    if changes
+        .back()
+        .is_none_or(|last| last.leader_id != entry.leader_id)
+    {
+        changes.push_back(entry);
+        if changes.len() > LEADER_CHANGES_MAX {
+            changes.pop_front();
+        }
+    }
+}
+
 /// What an entry costs in memory, roughly.
 fn entry_bytes(entry: &Entry) -> usize {
     let payload = match &entry.payload {
@@ -265,4 +335,62 @@ fn entry_bytes(entry: &Entry) -> usize {
 
 fn to_usize(number: u64) -> usize {
     usize::try_from(number).expect("entries in memory are counted by a usize")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::raft::types::LeaderId;
+
+    fn log_id(term: u64, index: u64) -> LogId {
+        LogId::new(LeaderId { term, node_id: 1 }, index)
+    }
+
+    /// Two entries of each of the terms 2 to 5. Those up to index 5 are committed.
+    fn contents() -> Contents {
+        let mut contents = Contents::new(0);
+        for index in 0..8 {
+            let entry = Entry {
+                log_id: log_id(2 + index / 2, index),
+                payload: Payload::Blank,
+            };
+            contents.append(entry).unwrap();
+        }
+        contents.vote = Some(Vote::new_committed(5, 1));
+        contents.committed = Some(log_id(4, 5));
+        contents
+    }
+
+    #[test]
+    fn only_a_current_leader_and_only_committed_entries_can_be_in_contradiction() {
+        let mut contents = contents();
+        contents.purge(log_id(3, 2));
+        for (leader, term, index, contradicts) in [
+            (6, 4, 5, false),
+            (6, 6, 5, true),
+            (6, 3, 4, true),
+            (4, 3, 4, false),
+            // Not committed here.
+            (6, 6, 6, false),
+            (6, 3, 9, true),
+            // Purged here.
+            (6, 3, 2, false),
+            (6, 2, 2, true),
+            (6, 2, 1, false),
+            (6, 6, 1, true),
+        ] {
+            let found = contents.contradiction(&Vote::new_committed(leader, 1), [log_id(term, index)]);
+            assert_eq!(found.is_some(), contradicts, "{term}-{index} of leader {leader}");
+        }
+    }
+
+    #[test]
+    fn changes_of_the_leader_outlast_a_purge_if_they_were_committed() {
+        let mut contents = contents();
+        let all = [log_id(2, 0), log_id(3, 2), log_id(4, 4), log_id(5, 6)];
+        contents.purge(log_id(3, 2));
+        assert_eq!(contents.leader_changes(), all);
+        contents.purge(log_id(9, 20));
+        assert_eq!(contents.leader_changes(), all[..3]);
+    }
 }

@@ -6,6 +6,7 @@
 #[cfg(feature = "testing")]
 mod any_records;
 mod contents;
+mod durable_end;
 mod format;
 mod recovery;
 mod segment;
@@ -31,7 +32,7 @@ pub(super) use self::format::RECORD_BYTES_MAX;
 use self::writer::{Request, Writer};
 use super::messages::{entry_from_wire, entry_to_wire, log_id_to_wire, required, vote_to_wire};
 use super::sync_times::SyncTimes;
-use super::types::{Entry, LogId, Payload, Vote};
+use super::types::{Entry, LogId, Membership, Payload, Vote};
 
 /// Requests that may wait for the writer; more hold up the sender.
 const REQUESTS_WAITING_MAX: usize = 4096;
@@ -128,6 +129,20 @@ impl Log {
     /// How long the disk takes.
     pub(super) fn sync_times(&self) -> &SyncTimes {
         &self.shared.sync_times
+    }
+
+    /// The first of these entries, which the leader with this vote has in its log, that contradicts what this log knows to be committed.
+    pub(super) fn contradiction(
+        &self,
+        leader: &Vote,
+        entries: impl IntoIterator<Item = LogId>,
+    ) -> Option<LogId> {
+        self.shared.lock().contradiction(leader, entries)
+    }
+
+    /// The first entry of each of the latest leaders, purged ones included as far as they are known.
+    pub(super) fn leader_changes(&self) -> Vec<LogId> {
+        self.shared.lock().leader_changes()
     }
 
     /// Bytes of the log from the entry with this index on.
@@ -259,12 +274,12 @@ fn open_blocking(host: Host, directory: PathBuf, limits: LogLimits) -> io::Resul
     Ok((shared, writer))
 }
 
-/// How many servers the newest membership in the log in `directory` has. `None` if the log has no membership any more.
-pub(super) fn stored_servers(disk: &dyn Disk, directory: &Path) -> io::Result<Option<usize>> {
+/// The newest membership in the log in `directory`. `None` if the log has no membership any more.
+pub(super) fn stored_membership(disk: &dyn Disk, directory: &Path) -> io::Result<Option<Membership>> {
     for position in stored_entries(disk, directory)?.iter().rev() {
         for entry in read_stored(slice::from_ref(position))? {
             if let Payload::Membership(membership) = entry.payload {
-                return Ok(Some(membership.nodes().count()));
+                return Ok(Some(membership));
             }
         }
     }

@@ -10,8 +10,10 @@ use bosun_proto::log::log_record::Record;
 use bosun_proto::log::{Checkpoint, LogRecord};
 
 use super::contents::{Contents, EntryPosition, Gap};
+use super::durable_end;
 use super::format::{ALIGNMENT, HEAD_BYTES, Head, HeadError, decode_record};
 use super::segment::{self, Segment};
+use crate::raft::damage::damage;
 use crate::raft::encryption::data_key_of;
 use crate::raft::messages::{log_id_from_wire, required, vote_from_wire};
 
@@ -22,6 +24,8 @@ pub(super) struct Recovered {
     pub(super) checkpoint: Checkpoint,
     /// The segment to go on writing to; `None` if there is no log yet.
     pub(super) active: Option<Segment>,
+    /// The log was once durable up to this position, or further.
+    durable_end: u64,
 }
 
 /// Reads the log in `directory`, and leaves it so that its end may be written on: what a crash left half done is gone,
@@ -32,6 +36,7 @@ pub(super) fn recover(disk: &dyn Disk, directory: &Path, contents: Contents) -> 
         contents,
         checkpoint: Checkpoint::default(),
         active: None,
+        durable_end: durable_end::read(disk, directory),
     };
     // One buffer for all segments. With a new one for each, the memory would not go back to the system.
     let mut bytes = Vec::new();
@@ -88,6 +93,14 @@ impl Recovered {
         }
         if offset == HEAD_BYTES {
             return Err(corrupt(path, "has lost its first record"));
+        }
+        if is_last && base + (offset as u64) < self.durable_end {
+            let what = format!(
+                "ends {} bytes earlier than the file `{}` beside it says",
+                self.durable_end - base - offset as u64,
+                durable_end::FILE_NAME
+            );
+            return Err(corrupt(path, &what));
         }
         if bytes[offset..].iter().any(|byte| *byte != 0) {
             if !is_last {
@@ -213,13 +226,8 @@ fn missing_entries(path: &Path, gap: Gap) -> io::Error {
 
 /// Refusing is the only honest answer: to drop something that was acknowledged would break the promise given for it.
 fn corrupt(path: &Path, what: &str) -> io::Error {
-    io::Error::new(
-        io::ErrorKind::InvalidData,
-        format!(
-            "log {} {what}: data that was once safe is damaged, so this server does not start. Check the disk; then \
-             restore the data directory from a copy or, if other servers of the cluster are alive, move it away and \
-             let this server join again under a new number",
-            path.display()
-        ),
-    )
+    damage(format!(
+        "log {} {what}: data that was once safe is damaged",
+        path.display()
+    ))
 }

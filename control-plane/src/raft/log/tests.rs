@@ -11,6 +11,7 @@ use openraft::storage::RaftLogStorage;
 use openraft::vote::RaftLeaderId;
 
 use super::{Log, LogLimits, segment};
+use crate::raft::is_damage;
 use crate::raft::types::{Entry, LeaderId, LogId, Payload, Proposal, Vote};
 
 const LIMITS: LogLimits = LogLimits {
@@ -275,12 +276,25 @@ async fn a_file_cut_short_or_missing_is_refused() {
             let error = open(&disk).await.err().unwrap().to_string();
             assert!(error.contains(&path.display().to_string()), "{error}");
         }
-        if number + 1 < files.len() {
-            let disk = disk.fork();
-            disk.remove(path).unwrap();
-            open(&disk).await.err().unwrap();
-        }
+        let disk = disk.fork();
+        disk.remove(path).unwrap();
+        assert!(is_damage(&open(&disk).await.err().unwrap()));
     }
+}
+
+#[tokio::test]
+async fn a_log_that_has_lost_whole_records_at_its_end_is_refused_until_its_file_end_is_removed() {
+    let disk = new_disk();
+    let log = open(&disk).await.unwrap();
+    append(&log, entries(1, 0..3)).await.unwrap();
+    let path = segments(&disk).pop().unwrap();
+    let older = disk.read(&path).unwrap();
+    append(&log, entries(1, 3..5)).await.unwrap();
+    log.close().await;
+    disk.tamper(&path, |content| *content = older).unwrap();
+    assert!(is_damage(&open(&disk).await.err().unwrap()));
+    disk.remove(&Path::new(DIRECTORY).join("end")).unwrap();
+    assert_eq!(all(&open(&disk).await.unwrap()).await, entries(1, 0..3));
 }
 
 #[tokio::test]

@@ -11,6 +11,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::Shared;
 use super::contents::EntryPosition;
+use super::durable_end::DurableEnd;
 use super::format::{self, HEAD_BYTES, Head};
 use super::segment::{self, SPARE_NAME, Segment, Spare};
 use crate::raft::encryption::data_key_of;
@@ -46,6 +47,7 @@ pub(super) struct Writer {
     pub(super) checkpoint: Checkpoint,
     /// Every byte before this position is durable.
     synced: u64,
+    durable_end: DurableEnd,
     spare: Spare,
     buffer: Vec<u8>,
     /// Each entry in the buffer: where it goes, and its data key.
@@ -81,6 +83,7 @@ impl Writer {
             .insert(active.head.base, Arc::clone(&active.file));
         shared.lock().end = synced;
         Ok(Self {
+            durable_end: DurableEnd::open(&*host.disk, &directory),
             host,
             directory,
             segment_bytes,
@@ -111,7 +114,11 @@ impl Writer {
                 // The caller may have stopped waiting.
                 begun.send(()).ok();
             }
+            let is_acknowledged = !group.waiting.is_empty();
             group.waiting.into_iter().for_each(|done| done(Ok(())));
+            if is_acknowledged {
+                self.durable_end.write(self.synced);
+            }
             self.tidy(group.purged);
             if let Some(closed) = group.close {
                 inbox.close();

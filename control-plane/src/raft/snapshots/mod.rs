@@ -19,6 +19,7 @@ use prost::Message;
 use self::file::SnapshotWriter;
 pub(super) use self::pieces::{FileKind, PieceReader, PieceWriter, data_key_in};
 use super::SnapshotEncoder;
+use super::damage::damage;
 use super::encryption::{self, Encryption};
 use super::types::SnapshotMeta;
 
@@ -219,20 +220,22 @@ impl Snapshots {
     }
 }
 
-/// Names the file and the way out, which differs for damage, another version and a missing data key.
+/// Names the file, and the way out for another version and for a missing data key.
 fn unusable(path: &Path, error: &io::Error) -> io::Error {
+    let text = format!("snapshot {} cannot be used: {error}", path.display());
     let way_out = if let Some(way_out) = encryption::way_out(error) {
         way_out
     } else if error.kind() == io::ErrorKind::Unsupported {
         "Start the bosun that wrote it, or move the data directory away to begin with an empty one"
-    } else {
-        "Check the disk; restore the data directory from a copy or, if other servers of the cluster are alive, move it \
-         away and let this server join again"
-    };
-    io::Error::new(
+    } else if matches!(
         error.kind(),
-        format!("snapshot {} cannot be used: {error}. {way_out}", path.display()),
-    )
+        io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof
+    ) {
+        return damage(text);
+    } else {
+        "Check the disk and the permissions of the file"
+    };
+    io::Error::new(error.kind(), format!("{text}. {way_out}"))
 }
 
 /// Sorts by what the snapshot covers.

@@ -7,12 +7,13 @@ use tokio::time::Instant;
 
 use crate::calendar;
 use crate::cluster::{Cluster, NODES, SERVERS};
+use crate::disk_damage::{self, DiskDamage};
 use crate::random::Random;
 use crate::run::pass;
 use crate::slow_disk::SlowDisk;
 
 /// How long a server that was replaced or killed before may take until it votes.
-const VOTE_MAX: Duration = Duration::from_mins(1);
+pub(crate) const VOTE_MAX: Duration = Duration::from_mins(1);
 /// How long servers with slow disks may take to elect a leader, also on a busy machine.
 const ELECTION_MAX: Duration = Duration::from_secs(30);
 
@@ -59,6 +60,8 @@ pub(crate) enum Fault {
     FullDisk,
     /// kill -9 of the leader, while each fsync of the others takes up to a second.
     SlowDisks,
+    /// A server dies, and comes back with damaged data.
+    DamageDisk(DiskDamage),
     /// A server dies with its disk, and another one comes under its name.
     ReplaceServer,
     /// The leader's calendar is set wrong, and right again.
@@ -66,7 +69,7 @@ pub(crate) enum Fault {
 }
 
 impl Fault {
-    const ALL: [Self; 21] = [
+    const ALL: [Self; 25] = [
         Self::KillLeader,
         Self::KillServer,
         Self::KillAllServers,
@@ -87,6 +90,9 @@ impl Fault {
         Self::SlowServer,
         Self::FullDisk,
         Self::SlowDisks,
+        Self::DamageDisk(DiskDamage::LoseEnd),
+        Self::DamageDisk(DiskDamage::GoBack),
+        Self::DamageDisk(DiskDamage::FlipBytes),
         Self::ReplaceServer,
         Self::MisdateLeader,
     ];
@@ -101,7 +107,9 @@ impl Fault {
             | Self::SlowServer
             | Self::FullDisk => Needs::Places,
             Self::CutOffLeader | Self::CutOffNode => Needs::Network,
-            Self::KillAgent | Self::PauseAgent | Self::ReplaceServer => Needs::Processes,
+            Self::KillAgent | Self::PauseAgent | Self::ReplaceServer | Self::DamageDisk(_) => {
+                Needs::Processes
+            }
             Self::MisdateLeader => Needs::Calendars,
             Self::SlowDisks => Needs::Tracer,
             Self::KillLeader
@@ -127,6 +135,8 @@ impl Fault {
             | Self::MisdateLeader => (4, 8),
             Self::LongOutage => (11, 20),
             Self::KillAgent | Self::ReplaceServer => (0, 3),
+            // Long enough for the two others to commit a write, and with that to have all earlier ones.
+            Self::DamageDisk(_) => (3, 5),
             Self::PauseLeader
             | Self::CutOffLeader
             | Self::DeafenLeader
@@ -185,6 +195,12 @@ impl Faults {
         let server = match cluster.leader().await {
             Some(leader) if !matches!(fault, Fault::KillServer | Fault::ReplaceServer) => leader,
             _ => self.random.below(SERVERS),
+        };
+        // The disk of the last server is too small for two logs.
+        let server = if matches!(fault, Fault::DamageDisk(_)) {
+            self.random.below(SERVERS - 1)
+        } else {
+            server
         };
         let node = self.random.below(NODES);
         let (shortest, longest) = fault.seconds();
@@ -255,6 +271,7 @@ impl Faults {
             Fault::SlowServer => cluster.servers[server].slow()?,
             Fault::FullDisk => cluster.on_small_disk("cat /dev/zero > filler || true")?,
             Fault::SlowDisks => return self.slow_disks(cluster, server, length).await,
+            Fault::DamageDisk(damage) => disk_damage::damage(cluster, server, damage).await?,
             Fault::ReplaceServer => replace(cluster, server).await?,
             Fault::MisdateLeader => {
                 let seconds = i64::try_from(1 + self.random.below(calendar::OFF_MAX_SECONDS))?;
@@ -366,6 +383,7 @@ async fn end(fault: Fault, cluster: &mut Cluster, server: usize, node: usize) ->
         | Fault::KillNode
         | Fault::KillLeaderAndNode
         | Fault::SlowDisks
+        | Fault::DamageDisk(_)
         | Fault::ReplaceServer
         | Fault::MisdateLeader => {}
     }

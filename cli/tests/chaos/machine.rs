@@ -112,6 +112,14 @@ impl Machine {
         }
     }
 
+    /// Runs lines of shell in the data directory of its program, if the machine is made of processes.
+    pub(crate) fn in_data_directory(&self, script: &str) -> Result<()> {
+        match self {
+            Self::Processes(machine) => machine.in_data_directory(script),
+            Self::Container(_) => Ok(()),
+        }
+    }
+
     /// Its own calendar, if it has one.
     pub(crate) fn calendar(&self) -> Option<&Calendar> {
         match self {

@@ -12,6 +12,7 @@ mod checks;
 mod clients;
 mod cluster;
 mod container;
+mod disk_damage;
 mod faults;
 mod login;
 mod machine;

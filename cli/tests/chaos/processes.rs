@@ -69,7 +69,12 @@ impl Processes {
 
     /// Everything on its disk is gone.
     pub(crate) fn empty_disk(&self) -> Result<()> {
-        let script = format!("cd {}; find . -mindepth 1 -delete", self.data().display());
+        self.in_data_directory("find . -mindepth 1 -delete")
+    }
+
+    /// Runs lines of shell in the data directory of its program.
+    pub(crate) fn in_data_directory(&self, script: &str) -> Result<()> {
+        let script = format!("cd {} || exit; {script}", self.data().display());
         match &self.place {
             Some(place) => place.shell(&script),
             None => run(Command::new("sh").args(["-ec", &script])),

@@ -70,6 +70,8 @@ pub(crate) struct Notes {
     pub(crate) guest: Guest,
     /// Files of servers in which a word of a client was found, after the run.
     pub(crate) plain_files: Vec<String>,
+    /// The servers that have joined again although their disks were not damaged.
+    pub(crate) intact_logs_given_up: Vec<String>,
     pub(crate) jobs: BTreeMap<String, Submitted>,
     pub(crate) seen: Vec<Seen>,
     /// At the end, once everything had converged.

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bosun_control_plane::{Config, Keys, Server, StorageLimits};
 use bosun_host::{Disk, OpenMode, PeerIdentity};
@@ -10,7 +11,7 @@ use bosun_host_testing::SimulatedDisk;
 use bosun_proto::api::InvitationProof;
 use bosun_proto::scalars::Amount;
 
-use crate::settings::{PORT, SERVERS, names, node_times};
+use crate::settings::{PORT, SERVERS, TICK, names, node_times};
 use crate::world::{Care, Machine, key_of};
 
 /// The keyring of the cluster, the same in each run. It has an invitation for nodes, which is valid for a day.
@@ -77,11 +78,23 @@ pub(crate) async fn serve(machine: Machine) -> turmoil::Result {
         advertise: Some(format!("{}:{PORT}", machine.name)),
         ..Config::new("/data", listen)
     };
+    while machine.is_held.load(Ordering::Relaxed) {
+        tokio::time::sleep(TICK).await;
+    }
     let reason = match Server::start(config, machine.host()).await {
-        Ok(server) => server.failed().await,
+        Ok(server) => tokio::select! {
+            biased;
+            reason = server.failed() => reason,
+            () = server.restart_requested() => {
+                machine.call_for(Care::Restart);
+                std::future::pending().await
+            }
+        },
         Err(error) => error.to_string(),
     };
     match remedy(&reason) {
+        // Damage that is due restarts the server, too.
+        Some(Care::Restart) if machine.has_call() => {}
         Some(care) => machine.call_for(care),
         None => return Err(format!("{} cannot go on: {reason}", machine.name).into()),
     }

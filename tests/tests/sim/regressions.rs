@@ -5,6 +5,7 @@ use std::time::Duration;
 use crate::faults::{Fault, Jump, Plan, Planned, Slowness};
 use crate::run::{run, run_with};
 use crate::settings::{SERVERS, names};
+use crate::world::DiskDamage;
 
 fn check(seed: u64, faults: impl IntoIterator<Item = (u64, u64, Fault)>) {
     let planned = faults.into_iter().map(|(from, to, fault)| Planned {
@@ -68,6 +69,20 @@ fn a_decision_about_a_node_that_takes_effect_late_is_made_good() {
     if let Err(broken) = run(652) {
         panic!("{broken}");
     }
+}
+
+/// The server with the only copy of acknowledged writes followed a leader without them, and nobody was told.
+#[test]
+fn acknowledged_writes_are_not_lost_in_silence() {
+    check(
+        1,
+        [
+            (2_000, 4_200, Fault::Kill("server-3".into())),
+            (2_100, 2_100, Fault::CopyDisk("server-2".into())),
+            (4_000, 5_500, Fault::Kill("server-1".into())),
+            (4_000, 4_200, Fault::Damage("server-2".into(), DiskDamage::GoBack)),
+        ],
+    );
 }
 
 /// Agents killed all fenced pods when their leases expired.

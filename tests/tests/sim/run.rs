@@ -1,9 +1,11 @@
 //! One run: a seed in, the sum of its trace out, or what it broke.
 
 use std::fs::File;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bosun_host::Disk;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::fmt::format::Writer;
 use tracing_subscriber::fmt::time::FormatTime;
@@ -84,6 +86,7 @@ pub(crate) fn run_with(seed: u64, plan: Plan) -> Result<Sum, String> {
 
     let in_time_until = plan.in_time_until(&servers);
     evidence.notes().is_only_outage = plan.is_only_outage();
+    let (damaged, may_lose_writes) = (plan.damaged_servers(), plan.may_lose_writes());
     let mut nemesis = Nemesis::new(plan);
     let mut checked = Duration::ZERO;
     loop {
@@ -97,6 +100,14 @@ pub(crate) fn run_with(seed: u64, plan: Plan) -> Result<Sum, String> {
         if sim.elapsed() >= checked + DATA_CHECK {
             checked = sim.elapsed();
             world.volumes.look(checked);
+            if let Some(difference) = difference(&world, &servers) {
+                // Writes are lost, and the operator was told. No other promise holds then.
+                return if may_lose_writes {
+                    Ok(world.trace.sum())
+                } else {
+                    Err(format!("a false alarm after {checked:?}: {difference}"))
+                };
+            }
         }
     }
     let end = sim.elapsed();
@@ -115,6 +126,11 @@ pub(crate) fn run_with(seed: u64, plan: Plan) -> Result<Sum, String> {
     notes.end = end;
     notes.in_time_until = in_time_until;
     notes.plain_files = plain_files(&world, &servers);
+    notes.intact_logs_given_up = servers;
+    notes.intact_logs_given_up.retain(|server| {
+        let given_up = world.machine(server).disk.list(Path::new("/data/raft.damaged"));
+        given_up.is_ok() && !damaged.contains(server)
+    });
     judge(&evidence, &notes)?;
     Ok(world.trace.sum())
 }
@@ -161,6 +177,18 @@ fn populate(seed: u64, world: &World, plan: &Plan, evidence: &Arc<Evidence>) -> 
         Ok(())
     });
     sim
+}
+
+/// What a server says that has stopped because its state differs.
+fn difference(world: &World, servers: &[String]) -> Option<String> {
+    servers.iter().find_map(|server| {
+        let evidence = world
+            .machine(server)
+            .disk
+            .read(Path::new("/data/raft/differs"))
+            .ok()?;
+        Some(format!("{server}: {}", String::from_utf8_lossy(&evidence)))
+    })
 }
 
 /// The files of servers that have a word of a client in plain text.

@@ -89,6 +89,7 @@ impl Nemesis {
                 let fault = match care {
                     Care::Restart => Fault::Kill(name.clone()),
                     Care::NewDisk => Fault::NewDisk(name.clone()),
+                    Care::Damage(damage) => Fault::Damage(name.clone(), damage),
                 };
                 self.begin(sim, world, now + CARE, fault);
                 changed = true;
@@ -112,14 +113,17 @@ impl Nemesis {
             .note("nemesis", "does", format!("{now:?} {fault:?}").as_bytes());
         self.active.push((to, fault.clone()));
         match &fault {
-            Fault::PowerCut(name) | Fault::Kill(name) | Fault::NewDisk(name) => {
+            Fault::CopyDisk(name) => world.machine(name).copy_disk(),
+            Fault::PowerCut(name) | Fault::Kill(name) | Fault::NewDisk(name) | Fault::Damage(name, _) => {
                 // Cut off first: the order in which a dying program's connections are closed repeats in no other
                 // process, and must reach nobody.
                 self.dark.insert(name.clone());
                 self.join(sim, world);
                 sim.crash(name.as_str());
                 let machine = world.machine(name);
-                if !matches!(fault, Fault::Kill(_)) {
+                if let Fault::Damage(_, damage) = fault {
+                    machine.damage_disk(damage);
+                } else if !matches!(fault, Fault::Kill(_)) {
                     machine.lose_power(now);
                 }
                 if matches!(fault, Fault::NewDisk(_)) {
@@ -195,6 +199,8 @@ impl Nemesis {
                     alone.insert(name);
                 }
                 Fault::Kill(_)
+                | Fault::CopyDisk(_)
+                | Fault::Damage(..)
                 | Fault::Slow(..)
                 | Fault::Far(..)
                 | Fault::Skew(..)
@@ -214,8 +220,12 @@ impl Nemesis {
 /// The machine whose program a fault ends.
 fn stopped(fault: &Fault) -> Option<&str> {
     match fault {
-        Fault::PowerCut(machine) | Fault::Kill(machine) | Fault::NewDisk(machine) => Some(machine),
+        Fault::PowerCut(machine)
+        | Fault::Kill(machine)
+        | Fault::NewDisk(machine)
+        | Fault::Damage(machine, _) => Some(machine),
         Fault::Hold(..)
+        | Fault::CopyDisk(_)
         | Fault::Cut(..)
         | Fault::CutOneWay(..)
         | Fault::Isolate(_)
@@ -230,7 +240,9 @@ fn stopped(fault: &Fault) -> Option<&str> {
 /// Undoes what a fault did to a machine or a link's speed; cuts end by themselves when links are joined anew.
 fn end(sim: &mut Sim<'_>, world: &World, fault: &Fault) {
     match fault {
-        Fault::PowerCut(name) | Fault::Kill(name) | Fault::NewDisk(name) => sim.bounce(name.as_str()),
+        Fault::PowerCut(name) | Fault::Kill(name) | Fault::NewDisk(name) | Fault::Damage(name, _) => {
+            sim.bounce(name.as_str())
+        }
         Fault::Slow(one, other, _) => {
             sim.set_link_max_message_latency(one.as_str(), other.as_str(), LATENCY_MAX);
         }
@@ -240,6 +252,11 @@ fn end(sim: &mut Sim<'_>, world: &World, fault: &Fault) {
         }
         Fault::SlowDisk(name, _) => world.machine(name).slow_down(0),
         Fault::FullDisk(name, _) => world.machine(name).leave_free(None),
-        Fault::Skew(..) | Fault::Hold(..) | Fault::Cut(..) | Fault::CutOneWay(..) | Fault::Isolate(_) => {}
+        Fault::CopyDisk(_)
+        | Fault::Skew(..)
+        | Fault::Hold(..)
+        | Fault::Cut(..)
+        | Fault::CutOneWay(..)
+        | Fault::Isolate(_) => {}
     }
 }

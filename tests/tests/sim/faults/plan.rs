@@ -6,6 +6,7 @@ use bosun_host::Entropy;
 use bosun_host_testing::SeededEntropy;
 
 use crate::settings::{SAFETY, SETTLED, node_times};
+use crate::world::DiskDamage;
 
 /// How many faults one run has, at least and at most.
 const FAULTS: (u64, u64) = (3, 8);
@@ -41,6 +42,10 @@ pub(crate) enum Fault {
     /// The machine goes dark, and comes back with an empty disk. No seed has it: only the operator does that, who first
     /// looks whether the others have everything.
     NewDisk(String),
+    /// Somebody copies the disk of the machine.
+    CopyDisk(String),
+    /// The server dies, and comes back with a damaged disk. In seeds, the operator chooses the moment: see [`Change::Damage`].
+    Damage(String, DiskDamage),
 }
 
 /// A fault and its time.
@@ -51,13 +56,15 @@ pub(crate) struct Planned {
     pub(crate) fault: Fault,
 }
 
-/// How the operator gives a server an empty disk.
+/// How a server loses its data. That happens only while the others have theirs, so nothing that was acknowledged may be lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Change {
     /// The cluster takes it out first.
     Remove,
     /// It is lost, and another one comes under its name.
     Replace,
+    /// Its disk is damaged, and the server has to mend that by itself.
+    Damage(DiskDamage),
 }
 
 /// A calendar that is wrong by hours or by a year for a while.
@@ -118,7 +125,29 @@ impl Plan {
             plan.faults.push(draw.long(Fault::Isolate(draw.one_of(nodes))));
         }
         plan.faults.sort_by_key(|planned| planned.from);
+        plan.change = plan.change.or_else(|| Some(draw.damage()));
         plan.with_timing_faults(seed, servers)
+    }
+
+    /// The servers whose disks are damaged.
+    pub(crate) fn damaged_servers(&self) -> Vec<String> {
+        let mut servers = Vec::new();
+        if let Some((_, Change::Damage(_), server)) = &self.change {
+            servers.push(server.clone());
+        }
+        for planned in &self.faults {
+            if let Fault::Damage(server, _) = &planned.fault {
+                servers.push(server.clone());
+            }
+        }
+        servers
+    }
+
+    /// Whether a disk is damaged whatever the other servers have, so that acknowledged writes may be lost.
+    pub(crate) fn may_lose_writes(&self) -> bool {
+        self.faults
+            .iter()
+            .any(|planned| matches!(planned.fault, Fault::Damage(..)))
     }
 
     /// Whether nothing happens but that servers are away.
@@ -200,6 +229,16 @@ impl Draw<'_> {
             _ => Change::Replace,
         };
         Some((self.time(), change, self.one_of(self.servers)))
+    }
+
+    /// In the other runs, the disk of one server is damaged.
+    fn damage(&self) -> (Duration, Change, String) {
+        let damage = match self.below(3) {
+            0 => DiskDamage::LoseEnd,
+            1 => DiskDamage::GoBack,
+            _ => DiskDamage::FlipByte,
+        };
+        (self.time(), Change::Damage(damage), self.one_of(self.servers))
     }
 
     fn jump(&self) -> Jump {

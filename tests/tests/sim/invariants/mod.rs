@@ -1,6 +1,7 @@
 //! What must hold in every run, whatever went wrong. One file each.
 
 mod acknowledged;
+mod alarms;
 mod claim_users;
 mod convergence;
 mod copies;
@@ -32,6 +33,7 @@ pub(crate) const ALL: &[(&str, Check)] = &[
     ("a volume is on one node", volume_nodes::check),
     ("a claim has one volume at a time", claim_users::check),
     ("replicas are equal at equal versions", replicas::check),
+    ("no false alarm about a server's data", alarms::check),
     ("versions grow", versions::check),
     ("nobody is served without a key", unknown_keys::check),
     ("a deleted person is not served", ended_access::check),

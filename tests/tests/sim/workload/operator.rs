@@ -4,6 +4,7 @@
 //! The operator is careful, and changes a server only while all of them vote, so that the others have everything.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bosun_client::{ApiError, Client, Query, RetryTimeout};
@@ -20,7 +21,7 @@ use crate::evidence::Evidence;
 use crate::faults::{Change, Jump, Plan};
 use crate::programs::addresses;
 use crate::settings::{CLIENTS, NODES, SAFETY, SERVERS, names};
-use crate::world::{Care, Machine, World, elapsed};
+use crate::world::{Care, DiskDamage, Machine, World, elapsed};
 
 /// How long an answer is waited for.
 pub(super) const ANSWER_MAX: Duration = Duration::from_millis(1_500);
@@ -28,6 +29,8 @@ pub(super) const ANSWER_MAX: Duration = Duration::from_millis(1_500);
 const ROTATION_MAX: Duration = Duration::from_secs(10);
 /// The pause between two looks.
 const LOOK: Duration = Duration::from_millis(100);
+/// How far a disk goes back.
+const COPY_AGE: Duration = Duration::from_millis(700);
 
 /// The tasks of the operator in one run. The plan says when their time comes.
 pub(crate) struct Tasks {
@@ -143,6 +146,7 @@ async fn change_server(host: &Host, change: Option<(Duration, Change, Machine)>)
                     server.call_for(Care::NewDisk);
                     return;
                 }
+                Change::Damage(damage) => return damage_disk(host, &server, damage).await,
                 Change::Remove => {
                     let removed = timeout(ANSWER_MAX, client.remove_server(&server.name, 0)).await;
                     // The server itself notices, and gets an empty disk then.
@@ -154,6 +158,23 @@ async fn change_server(host: &Host, change: Option<(Duration, Change, Machine)>)
         }
         sleep(LOOK).await;
     }
+}
+
+/// Damages the disk of a server. A server cannot tell by itself that its whole disk went back, and would vote with what is left. So it stays
+/// down then until the two others have committed a write, and with that have all earlier ones.
+async fn damage_disk(host: &Host, server: &Machine, damage: DiskDamage) {
+    let goes_back = damage == DiskDamage::GoBack;
+    if goes_back {
+        server.copy_disk();
+        sleep(COPY_AGE).await;
+    }
+    server.is_held.store(goes_back, Ordering::Relaxed);
+    server.call_for(Care::Damage(damage));
+    while server.has_call() {
+        sleep(LOOK).await;
+    }
+    create(host, &manifests::user("after-damage")).await;
+    server.is_held.store(false, Ordering::Relaxed);
 }
 
 /// Has the servers encrypt with a new data key from then on.

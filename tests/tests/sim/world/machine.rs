@@ -3,7 +3,7 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::Path;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use super::clock::{Pace, SimulatedClock, Skew};
 use super::containers::Containers;
 use super::identity::{Identities, Identity};
 use super::network::{LostAnswer, SimulatedNetwork};
-use super::{Links, Lives, Trace, Volumes};
+use super::{DiskDamage, Links, Lives, Trace, Volumes};
 
 /// The shortest and the longest sync of a disk that is well, in microseconds.
 const SYNC_MICROSECONDS: (u64, u64) = (200, 4_000);
@@ -27,6 +27,8 @@ pub(crate) enum Care {
     Restart,
     /// Its disk is replaced by an empty one, and the program started on that.
     NewDisk,
+    /// Its program dies, and starts again on a damaged disk.
+    Damage(DiskDamage),
 }
 
 /// A machine. Clones are the same.
@@ -47,6 +49,10 @@ pub(crate) struct Machine {
     slowness: Arc<AtomicU64>,
     pace: Pace,
     needs: Arc<Mutex<Option<Care>>>,
+    /// The disk as it was when it was last copied.
+    copy: Arc<Mutex<SimulatedDisk>>,
+    /// While this is set, a server that starts waits.
+    pub(crate) is_held: Arc<AtomicBool>,
 }
 
 impl Machine {
@@ -79,6 +85,8 @@ impl Machine {
             slowness: Arc::default(),
             pace,
             needs: Arc::default(),
+            copy: Arc::default(),
+            is_held: Arc::default(),
         };
         machine.let_syncs_take_time();
         machine
@@ -147,6 +155,25 @@ impl Machine {
         let root = Path::new("/");
         self.disk.remove_directory(root).expect("it can be emptied");
         self.disk.crash(Crash::KeepAll);
+    }
+
+    /// Takes the copy to which the disk may go back.
+    pub(crate) fn copy_disk(&self) {
+        *self.copy.lock().unwrap_or_else(PoisonError::into_inner) = self.disk.fork();
+    }
+
+    /// Damages the data of the server, which is down.
+    pub(crate) fn damage_disk(&self, damage: DiskDamage) {
+        let copy = self.copy.lock().unwrap_or_else(PoisonError::into_inner);
+        damage.apply(&self.disk, &copy, &SeededEntropy::new(self.seed ^ 3));
+    }
+
+    /// Whether somebody has still to look after the machine.
+    pub(crate) fn has_call(&self) -> bool {
+        self.needs
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .is_some()
     }
 
     /// Leaves so many bytes free on the disk; `None` for as many as anyone wants.

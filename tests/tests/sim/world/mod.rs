@@ -4,6 +4,7 @@
 
 mod clock;
 mod containers;
+mod disk_damage;
 mod identity;
 mod links;
 mod lives;
@@ -17,6 +18,7 @@ use std::time::Duration;
 
 use bosun_host::WallTime;
 
+pub(crate) use disk_damage::DiskDamage;
 use identity::Identities;
 pub(crate) use identity::key_of;
 pub(crate) use links::Links;

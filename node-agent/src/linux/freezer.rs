@@ -62,7 +62,7 @@ impl Freezer {
 
     /// Moves processes into the group, unless they are in it or have exited.
     pub(crate) fn add(&self, disk: &dyn Disk, pids: &BTreeSet<i32>) -> io::Result<()> {
-        for pid in pids.difference(&self.processes(disk)?) {
+        for pid in pids.difference(&own_processes(disk, &self.directory)?) {
             match write(disk, &self.directory.join(PROCESSES), &pid.to_string()) {
                 Err(error) if Errno::from_io_error(&error) != Some(Errno::SRCH) => return Err(error),
                 Ok(()) | Err(_) => {}
@@ -139,11 +139,10 @@ impl Freezer {
         let mut pids = BTreeSet::new();
         let mut groups = vec![self.directory.clone()];
         while let Some(group) = groups.pop() {
-            let listed = match read_whole(disk, &group.join(PROCESSES)) {
+            match own_processes(disk, &group) {
                 Err(error) if group != self.directory && has_no_processes(&error) => continue,
-                listed => listed?,
-            };
-            pids.extend(listed.lines().filter_map(|pid| pid.parse::<i32>().ok()));
+                listed => pids.extend(listed?),
+            }
             let names = disk.list(&group).unwrap_or_default();
             groups.extend(names.iter().map(|name| group.join(name)));
         }
@@ -190,6 +189,12 @@ fn container_group<'a>(group: &'a str, handle: &str) -> Option<&'a str> {
     let end = group[name_at..].find('/').map_or(group.len(), |at| name_at + at);
     // Such a group is outside the cgroup namespace of this process.
     Some(&group[..end]).filter(|group| !group.starts_with(".."))
+}
+
+/// The processes in a group, without those below it.
+fn own_processes(disk: &dyn Disk, group: &Path) -> io::Result<BTreeSet<i32>> {
+    let listed = read_whole(disk, &group.join(PROCESSES))?;
+    Ok(listed.lines().filter_map(|pid| pid.parse().ok()).collect())
 }
 
 fn is_removed(error: &io::Error) -> bool {

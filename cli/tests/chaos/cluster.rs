@@ -205,18 +205,23 @@ impl Cluster {
     }
 
     /// Lets a node that stood still go on. Where the test can hold the containers back, it does so until Bosun has had the time to kill
-    /// the fenced ones, so that not even a busy machine lets one of them write a line.
+    /// or pause the fenced ones, so that not even a busy machine lets one of them write a line. Without root, Bosun pauses by SIGSTOP, and a
+    /// later SIGCONT of the test would undo that.
     pub(crate) async fn thaw(&mut self, node: usize) -> Result<()> {
         let begin = uptime_seconds()?;
+        let holds_containers = self.can(Needs::Places);
+        if !holds_containers {
+            self.nodes[node].thaw_containers();
+        }
         self.nodes[node].thaw_bosun();
-        if matches!(self.made_of, Material::Containers(_)) {
+        if holds_containers {
+            pass(AWAKENING).await;
+            self.nodes[node].thaw_containers();
+        } else {
             self.awakenings.push(Awakening {
                 node: self.nodes[node].name().to_owned(),
                 seconds: begin..uptime_seconds()? + AWAKENING.as_secs_f64(),
             });
-        } else {
-            pass(AWAKENING).await;
-            self.nodes[node].thaw_containers();
         }
         Ok(())
     }

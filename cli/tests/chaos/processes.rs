@@ -188,9 +188,11 @@ impl Processes {
         send(&bosun, Signal::CONT);
     }
 
-    /// Resumes the containers, too.
+    /// Resumes the containers.
     pub(crate) fn thaw_containers(&self) {
-        send(&self.processes(), Signal::CONT);
+        let mut containers = self.processes();
+        containers.retain(|process| !is_bosun(*process));
+        send(&containers, Signal::CONT);
     }
 
     /// Everything that runs on the machine, Bosun's own programs and containers.

@@ -23,13 +23,8 @@ use super::rest;
 pub(crate) fn service(
     description: api::DescribeResponse,
 ) -> BoxCloneService<CallerRequest, HttpResponse<Body>, Infallible> {
-    let problem = if description.differs {
-        "the state of this server differs from that of its cluster"
-    } else if description.has_damaged_log {
-        "this server has lost a part of its log, and waits to join again"
-    } else {
-        "this server is not part of a cluster yet"
-    };
+    let fault = fault_of(&description);
+    let problem = fault.unwrap_or("this server is not part of a cluster yet");
     let routes = Routes::new(ClusterServer::new(JoiningServer { description }));
     BoxCloneService::new(deliver(tower::service_fn(move |request: HttpRequest<Body>| {
         let routes = routes.clone();
@@ -39,9 +34,25 @@ pub(crate) fn service(
                 return routes.oneshot(request).await;
             }
             let health = rest::health(uri, Some(("leader", problem))).map(|health| health.map(Body::new));
-            Ok(health.unwrap_or_else(|| Protocol::of(uri.path()).refused(not_yet())))
+            Ok(health.unwrap_or_else(|| Protocol::of(uri.path()).refused(refusal(fault))))
         }
     })))
+}
+
+/// What is wrong with the data of the server with this description.
+fn fault_of(description: &api::DescribeResponse) -> Option<&'static str> {
+    if description.differs {
+        return Some("the state of this server differs from that of its cluster");
+    }
+    let damaged = "this server has lost a part of its log, and waits to join again";
+    description.has_damaged_log.then_some(damaged)
+}
+
+/// The same as [`not_yet`], with the fault as the reason if there is one.
+fn refusal(fault: Option<&str>) -> Refusal {
+    fault.map_or_else(not_yet, |fault| {
+        Refusal::NotLed(format!("{fault}; see its log, or ask another server"))
+    })
 }
 
 /// Nothing was done. A server that forwards may find the leader elsewhere: the address may have belonged to an earlier
@@ -71,7 +82,7 @@ impl Cluster for JoiningServer {
         &self,
         _request: Request<api::ListServersRequest>,
     ) -> Result<Response<api::ListServersResponse>, Status> {
-        Err(status_of(not_yet()))
+        Err(status_of(refusal(fault_of(&self.description))))
     }
 
     async fn join_server(

@@ -185,6 +185,31 @@ async fn a_server_with_the_only_copy_of_acknowledged_writes_stops_and_keeps_them
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_server_with_another_history_and_a_higher_term_does_not_stop_the_majority() {
+    let mut world = World::with_writes().await;
+    let [first, second, third] = world.roles();
+    world.stop(&third).await;
+    let copy = world.disks[&second].fork();
+    for _ in 0..4 {
+        world.stop(&first).await;
+        world.stop(&second).await;
+        world.start(&first, "a b c").await;
+        world.start(&second, "a b c").await;
+        world.write().await;
+    }
+    let term = world.leadership(&first).term;
+    world.stop(&first).await;
+    world.stop(&second).await;
+    world.disks.insert(second.clone(), copy);
+    world.start(&second, "a b c").await;
+    world.start(&third, "a b c").await;
+    world.write_many(20).await;
+    assert!(world.leadership(&second).term < term);
+    world.start(&first, "a b c").await;
+    world.until_quarantined(&first).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_snapshot_does_not_overwrite_the_only_copy() {
     let mut world = World::with_writes().await;
     let first = world.lose_twenty_writes().await;

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult, VoteRequest};
 use tokio::sync::watch;
 use tonic::Status;
 
@@ -59,6 +59,20 @@ impl LogCheck {
             )));
         }
         self.check_intact()
+    }
+
+    /// Refuses a candidate that raft would vote for although its last entry contradicts the committed log. As the leader, it would make this
+    /// server stop. Without the vote, the majority goes on, and its leader makes the candidate stop.
+    pub(super) fn check_candidate(&self, request: &VoteRequest<Types>) -> Result<(), Status> {
+        let newer = request
+            .last_log_id
+            .filter(|last| Some(*last) > self.log.extent().last);
+        if self.log.contradiction(&request.vote, newer).is_some() {
+            return Err(Status::failed_precondition(
+                "the log of the candidate contradicts the committed log of this server",
+            ));
+        }
+        Ok(())
     }
 
     /// Notes a fault. The first one counts.

@@ -218,6 +218,7 @@ impl RaftCalls for RaftService {
         let request = request.into_inner();
         self.check_target(request.target)?;
         let mut request = rpc_messages::vote_from_request(request)?;
+        self.log_check.check_candidate(&request)?;
         if !request.leadership_transfer && self.voting.has_leader() {
             return Ok(Response::new(rpc_messages::vote_response_to_wire(
                 &self.voting.refusal(),
@@ -239,9 +240,9 @@ impl RaftCalls for RaftService {
         if !self.voting.is_running() {
             return Err(stopped(&Fatal::Stopped));
         }
-        let answer = self
-            .voting
-            .answer_pre_vote(&rpc_messages::vote_from_request(request)?);
+        let request = rpc_messages::vote_from_request(request)?;
+        self.log_check.check_candidate(&request)?;
+        let answer = self.voting.answer_pre_vote(&request);
         let mut response = Response::new(rpc_messages::vote_response_to_wire(&answer));
         let sync_ms = u64::try_from(self.voting.log.sync_times().usual().as_millis()).unwrap_or(u64::MAX);
         response.metadata_mut().insert(SYNC_MS, sync_ms.into());

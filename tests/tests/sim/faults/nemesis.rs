@@ -241,7 +241,7 @@ fn stopped(fault: &Fault) -> Option<&str> {
 fn end(sim: &mut Sim<'_>, world: &World, fault: &Fault) {
     match fault {
         Fault::PowerCut(name) | Fault::Kill(name) | Fault::NewDisk(name) | Fault::Damage(name, _) => {
-            sim.bounce(name.as_str())
+            sim.bounce(name.as_str());
         }
         Fault::Slow(one, other, _) => {
             sim.set_link_max_message_latency(one.as_str(), other.as_str(), LATENCY_MAX);

@@ -21,7 +21,10 @@ const TASKS: &[(&str, &[&str])] = &[
         ],
     ),
     ("Work in pods", &["exec", "attach", "port-forward"]),
-    ("Look after nodes", &["cordon", "uncordon", "drain"]),
+    (
+        "Look after nodes",
+        &["cordon", "uncordon", "drain", "declare-off"],
+    ),
     (
         "Run a cluster",
         &["up", "server", "servers", "agent", "keys", "backup"],

@@ -45,7 +45,7 @@ impl NodeTimeouts {
     }
 
     /// Checks the conditions between the times. The error names those that violate one. `contact_timeout` is how long
-    /// a leader may rely on an earlier answer of its majority: the longest election timeout.
+    /// a leader may rely on an earlier answer of its majority.
     ///
     /// Fencing depends on the last condition, which docs/fencing.md derives.
     pub(crate) fn check(&self, contact_timeout: Duration) -> Result<(), String> {

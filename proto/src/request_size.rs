@@ -124,7 +124,8 @@ mod tests {
     #[test]
     fn the_largest_config_maps_pass() {
         let many = (0..40_000).map(|number| (format!("key-{number}"), "value".to_owned()));
-        let long = ["\"", " ", "a: b\n"].map(|text| [("key".to_owned(), text.repeat(1 << 20))].into());
+        let long = ["\"", " ", "a: b\n"]
+            .map(|text| [("key".to_owned(), text.repeat((1 << 20) / text.len()))].into());
         for data in long.into_iter().chain([many.collect()]) {
             let map = ConfigMap {
                 data,

@@ -198,8 +198,9 @@ mod tests {
     fn encoded(machine: &Machine) -> Vec<u8> {
         let mut bytes = Vec::new();
         let mut state = machine.snapshot();
-        // The one difference that is meant.
+        // The differences that are meant.
         state.set_entry_format(0);
+        state.newest_format = Default::default();
         encode_snapshot(&state, &mut bytes).unwrap();
         bytes
     }

@@ -79,7 +79,3 @@ fn is_writable_nfs(pod: &Pod, volume: &Volume, claims: &[ClaimOnNode<'_>]) -> bo
     let mut mounts = containers.flat_map(|container| &container.volume_mounts);
     is_writable && mounts.any(|mount| mount.name == volume.name && !mount.read_only)
 }
-
-#[cfg(test)]
-#[path = "node_loss_policy_tests.rs"]
-mod tests;

@@ -163,3 +163,5 @@ fn node_plan(stored: &Arc<Node>, health: NodeHealth, now: Time) -> Plan {
 
 #[cfg(test)]
 mod node_lifecycle_tests;
+#[cfg(test)]
+mod policy_tests;

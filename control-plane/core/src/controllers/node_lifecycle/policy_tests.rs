@@ -2,18 +2,19 @@
 
 use std::time::Duration;
 
-use bosun_proto::core_v1::NodeCondition;
+use bosun_proto::core_v1::{Node, NodeCondition, Pod};
 use bosun_proto::node_loss::{DATA_DIRECTORY_ANNOTATION, SHUTTING_DOWN, SIGNED_OFF, STOPPING_PODS};
-use bosun_proto::{Key, Kind, Object};
+use bosun_proto::{Key, Kind, Object, Resource};
 
-use super::*;
 use crate::admission::node_join::{LabelRights, join};
+use crate::admission::node_loss_policy::choose;
 use crate::admission::{self, DeleteRequest, node_pressure};
 use crate::controllers::node_lifecycle;
-use crate::kinds::storage_class;
+use crate::kinds::{node, pod, storage_class};
 use crate::liveness::NodeHealth;
-use crate::state::{Machine, Write, encode_snapshot};
+use crate::state::{Machine, Snapshot, Write, encode_snapshot};
 use crate::testing::Fixture;
+use crate::volumes::PodVolumes;
 
 /// One node, a local claim, and a claim of an NFS export.
 fn cluster() -> Fixture {

@@ -126,7 +126,7 @@ pub(crate) enum Verb {
     Uncordon(verbs::cordon::Args),
     /// Cordon nodes and evict their pods, to run elsewhere
     Drain(verbs::drain::Args),
-    /// Say that silent nodes are off, so that their pods are replaced
+    /// Say that silent nodes are off, to replace their pods
     DeclareOff(verbs::declare_off::Args),
     /// Wait until objects are in a certain state
     Wait(verbs::wait::Args),

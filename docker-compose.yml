@@ -1,9 +1,10 @@
-# Three servers and three nodes on one machine: scripts/image, then docker-compose up. docs/tour.md says what to try.
-# For Compose 1.29 and newer, and 2.
+# Three servers and three nodes on one machine. The log of `docker compose up` says how to use them, and docs/tour.md what to try.
+# For Compose 1.29 and newer.
 
 x-machine: &machine
   image: bosun
-  build: .
+  # The service `keys` builds the image for all.
+  pull_policy: never
   # The first process of a container inherits orphans and has to wait for them: Docker's own, not a program of ours.
   init: true
   # What is killed stays dead until somebody starts it: that is what this is here to show.
@@ -11,6 +12,8 @@ x-machine: &machine
   entrypoint: ["/bin/sh", "-ec"]
   environment:
     SERVERS: server-1:7600,server-2:7600,server-3:7600
+    # The same address for the client and for programs on this machine.
+    GATEWAY: 127.0.0.1:${BOSUN_PORT:-7604}
 
 x-server: &server
   <<: *machine
@@ -22,6 +25,9 @@ x-server: &server
       exec bosun server --name "$$(hostname)" --data-dir /var/lib/bosun
       --listen 0.0.0.0:7600 --advertise "$$(hostname):7600"
       --servers "$$SERVERS" --keys /keys/cluster
+  networks:
+    default:
+      aliases: [servers]
   healthcheck:
     test: ["CMD", "bosun", "servers"]
     interval: 5s
@@ -40,11 +46,14 @@ services:
   # At the first start, makes the keys that the servers share, and the invitation for the nodes, which do not get the keys.
   keys:
     <<: *machine
+    build:
+      context: .
+      args: [BUILDER, PROFILE]
     command:
       - >-
         [ -e /keys/cluster ] || bosun keys new /keys/cluster;
         [ -s /invitation/nodes ] ||
-        bosun invite node --keys /keys/cluster --address "$$SERVERS" --quiet >/invitation/nodes
+        bosun invite node --keys /keys/cluster --address "$$SERVERS" --valid-for 365d --quiet >/invitation/nodes
     volumes: ["keys:/keys", "invitation:/invitation"]
 
   server-1:
@@ -75,8 +84,52 @@ services:
     <<: *node
     hostname: node-3
     volumes: ["node-3:/var/lib/bosun", "invitation:/invitation:ro"]
+  # More nodes: docker compose up --scale node=5. They are named after their containers.
+  node:
+    <<: *node
+    deploy: {replicas: 0}
+    volumes: ["invitation:/invitation:ro"]
+
+  # At the first start, invites the client. A server takes programs on its own loopback address for its owner.
+  invitation:
+    <<: *machine
+    depends_on: [server-1, server-2, server-3]
+    network_mode: service:server-1
+    command:
+      - >-
+        until [ -s /client/invitation ];
+        do bosun invite user admin --role cluster-admin --address "$$GATEWAY" --quiet >/client/invitation || sleep 1; done
+    volumes: ["client:/client"]
+
+  # The command line, logged in, with the files of this folder: docker compose exec client bosun get nodes
+  # Also a gateway to a server that is alive, since kubectl knows only one address.
+  client:
+    <<: *machine
+    depends_on:
+      invitation: {condition: service_completed_successfully}
+    ports: ["127.0.0.1:${BOSUN_PORT-7604}:${BOSUN_PORT:-7604}"]
+    volumes: ["client:/root", ".:/files:ro"]
+    working_dir: /files
+    command:
+      - |
+        # Each l lengthens the queue of connections by one.
+        nc -llllllllllllllllllllllllllllllll -p ${BOSUN_PORT:-7604} -e nc -w 1 servers 7600 &
+        bosun login </root/invitation >/dev/null
+        link='bosun ui --link --context admin@'$$GATEWAY' --server server-3:7600 --address 127.0.0.1:${BOSUN_PORT_3:-7603}'
+        cat <<END
+        The cluster is ready. Use it without installing anything:
+            docker compose exec client bosun get nodes
+        Or log in the bosun and the kubectl of your machine:
+            docker compose exec -T client bosun invite user me --role cluster-admin -q --address $$GATEWAY | bosun login && export KUBECONFIG=~/.config/bosun/config
+        The web page, for one browser that comes within ten minutes (it will not know the certificate):
+            $$($$link || true)
+        For another link:
+            docker compose exec client $$link
+        END
+        wait
 
 volumes:
+  client:
   keys:
   invitation:
   server-1:

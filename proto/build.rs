@@ -16,7 +16,12 @@ use std::{fs, io};
 const FINGERPRINT: &str = "src/generated/fingerprint.txt";
 
 fn main() -> io::Result<()> {
-    for path in [fingerprint::PROTO_FOLDER, fingerprint::KIND_TABLE, FINGERPRINT] {
+    for path in [
+        fingerprint::PUBLIC,
+        fingerprint::INTERNAL,
+        fingerprint::KIND_TABLE,
+        FINGERPRINT,
+    ] {
         println!("cargo::rerun-if-changed={path}");
     }
     // Cargo runs build scripts in the folder of their package.

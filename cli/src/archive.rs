@@ -2,6 +2,7 @@
 
 use crate::aws_profile;
 use crate::environment::Environment;
+use crate::http_client;
 use anyhow::{Context as _, Result, bail};
 use bosun_control_plane::Archive;
 use bosun_host::Disk;
@@ -54,7 +55,8 @@ pub(crate) fn open(url: &Url, environment: &Environment, disk: &dyn Disk) -> Res
 }
 
 fn bucket(url: &Url, variables: &[(String, String)]) -> Result<AmazonS3> {
-    install_tls();
+    // The store builds its client with the provider of the process. One that is installed already is as good.
+    drop(http_client::provider().install_default());
     let mut builder = AmazonS3Builder::new()
         .with_url(url.as_str())
         .with_retry(RetryConfig {
@@ -62,6 +64,13 @@ fn bucket(url: &Url, variables: &[(String, String)]) -> Result<AmazonS3> {
             retry_timeout: RETRY_FOR_MAX,
             ..RetryConfig::default()
         });
+    if rustls_native_certs::load_native_certs().certs.is_empty() {
+        // Otherwise the client cannot be built, not even for an http:// endpoint.
+        builder = builder.with_config(
+            AmazonS3ConfigKey::Client(ClientConfigKey::NoSystemCertificates),
+            "true",
+        );
+    }
     for (name, value) in variables {
         if let Ok(key) = name.to_ascii_lowercase().parse::<AmazonS3ConfigKey>() {
             builder = builder.with_config(key, value);
@@ -78,16 +87,6 @@ fn bucket(url: &Url, variables: &[(String, String)]) -> Result<AmazonS3> {
         );
     }
     Ok(builder.build()?)
-}
-
-/// Chooses the cryptography for the HTTP client.
-#[expect(
-    deprecated,
-    reason = "the other provider needs more than a C compiler to be built"
-)]
-pub(crate) fn install_tls() {
-    // One that is installed already is as good.
-    drop(rustls::crypto::ring::default_provider().install_default());
 }
 
 #[cfg(test)]

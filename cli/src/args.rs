@@ -74,8 +74,10 @@ pub(crate) struct Global {
 pub(crate) enum Verb {
     /// Run manifests to their end in a temporary cluster
     Run(verbs::run::Args),
-    /// Run a cluster of one server and one node on this machine
+    /// Run a cluster on this machine
     Up(verbs::up::Args),
+    /// Find out whether manifests survive failures
+    Chaos(verbs::chaos::Args),
     /// Create or change objects so that they match manifests
     Apply(verbs::apply::Args),
     /// Create objects from manifests, or a Job from another one
@@ -184,6 +186,8 @@ impl Verb {
     pub(crate) fn failure_code(&self) -> u8 {
         if matches!(self, Self::Diff(_)) {
             verbs::diff::FAILURE
+        } else if matches!(self, Self::Chaos(_)) {
+            verbs::chaos::FAILURE
         } else {
             1
         }
@@ -227,6 +231,7 @@ impl Verb {
             | Self::Version(_) => ClusterUse::Read,
             Self::Run(_)
             | Self::Up(_)
+            | Self::Chaos(_)
             | Self::Server(_)
             | Self::Invite(_)
             | Self::Login(_)
@@ -400,7 +405,8 @@ mod tests {
         let disk = Host::system().disk;
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs");
         let mut count = 0;
-        for name in disk.list(&folder).unwrap() {
+        let names = disk.list(&folder).unwrap().into_iter();
+        for name in names.filter(|name| Path::new(name).extension() == Some("md".as_ref())) {
             let page = disk.read(&folder.join(&name)).unwrap();
             let page = String::from_utf8(page).unwrap().replace("\\\n", " ");
             // Every second part is a code block.

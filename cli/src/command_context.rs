@@ -7,6 +7,7 @@ use crate::failure::{Advice, render, render_delay};
 use crate::manifest::{ManifestObject, Namespace, RejectedDocument};
 use crate::output::terminal::Terminal;
 use anyhow::Result;
+pub(crate) use bosun_client::endpoint::DEFAULT_SERVER;
 use bosun_client::{ApiError, Client, Query, RetryTimeout, endpoint};
 use bosun_host::{Host, PeerIdentity};
 use bosun_proto::{Kind, Time};
@@ -14,8 +15,6 @@ use rustix::process::{Uid, geteuid};
 use std::io;
 use std::time::Duration;
 
-/// Where a cluster listens unless told otherwise.
-pub(crate) const DEFAULT_SERVER: &str = "127.0.0.1:7600";
 /// The namespace of objects whose manifest names none.
 pub(crate) const DEFAULT_NAMESPACE: &str = "default";
 

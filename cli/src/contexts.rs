@@ -7,19 +7,13 @@ use crate::output::yaml;
 use anyhow::{Context as _, Result, anyhow};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use bosun_client::logins::{self, FILE_NAME, SERVERS};
+pub(crate) use bosun_client::logins::{Login, with_tls};
 use bosun_host::{Disk, Host};
-use bosun_identity::{
-    AuthorityDigest, COMMON_SERVER_NAME, ClientKey, KeyDigest, ServerTrust, TlsClient, TlsNetwork,
-};
+use bosun_identity::{AuthorityDigest, COMMON_SERVER_NAME, ClientKey};
 use serde_json::{Value, json};
-use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
-/// The name of the file in the folder of the user's settings.
-const FILE_NAME: &str = "config";
-/// The extension of a cluster that has the addresses of all servers.
-const SERVERS: &str = "bosun.dev/servers";
 /// The extension of a context that has the invitation by which it was made, without the secret.
 const INVITATION: &str = "bosun.dev/invitation";
 
@@ -45,27 +39,11 @@ pub(crate) struct NewContext<'a> {
     pub(crate) invitation: &'a str,
 }
 
-/// The cluster of a context, and the way to connect to it.
-#[derive(Clone, Debug)]
-pub(crate) struct Login {
-    /// The name of the context.
-    pub(crate) name: String,
-    /// Where the servers are.
-    pub(crate) addresses: Vec<String>,
-    /// The namespace to work in, if the context names one.
-    pub(crate) namespace: Option<String>,
-    /// This machine, with a network that speaks TLS with the servers.
-    pub(crate) host: Host,
-    /// By what the cluster knows the person's key.
-    pub(crate) key: Option<KeyDigest>,
-}
-
 impl Contexts {
     /// Reads the file. Without one, there are no contexts.
     pub(crate) fn read(context: &CommandContext) -> Result<Self> {
         let path = folder(context)?.join(FILE_NAME);
-        let file = read(&*context.host.disk, &path)
-            .with_context(|| format!("cannot read your contexts in {}", path.display()))?;
+        let file = read(&*context.host.disk, &path).context("cannot read your contexts")?;
         Ok(Self { path, file })
     }
 
@@ -159,48 +137,8 @@ impl Contexts {
 
     /// The context of this name, ready to connect.
     pub(crate) fn login(&self, host: &Host, name: &str) -> Result<Login> {
-        let (context, cluster, user) = self.parts(name)?;
-        let (cluster, user) = (&cluster["cluster"], &user["user"]);
-        let wrong = |field: &str| {
-            anyhow!(
-                "context {name:?} in {}: {field} is missing or malformed",
-                self.path.display()
-            )
-        };
-        let server = cluster["server"].as_str().ok_or_else(|| wrong("server"))?;
-        let namespace = context["context"]["namespace"].as_str().map(str::to_owned);
-        let (address, host, key) = match server.strip_prefix("https://") {
-            None => (server.trim_start_matches("http://"), host.clone(), None),
-            Some(address) => {
-                let authority = text(&cluster["certificate-authority-data"]);
-                let authority = authority.ok_or_else(|| wrong("certificate-authority-data"))?;
-                let key = text(&user["client-key-data"]).ok_or_else(|| wrong("client-key-data"))?;
-                let certificate = text(&user["client-certificate-data"]);
-                let certificate = certificate.ok_or_else(|| wrong("client-certificate-data"))?;
-                let place = || format!("context {name:?} in {}", self.path.display());
-                let key = ClientKey::from_pem(&format!("{key}\n{certificate}")).with_context(place)?;
-                let digest = key.digest();
-                let tls = TlsClient {
-                    trust: ServerTrust::Authority(authority),
-                    key: Some(key),
-                };
-                (address, with_tls(host, &tls).with_context(place)?, Some(digest))
-            }
-        };
-        let mut addresses = vec![address.trim_end_matches('/').to_owned()];
-        // The first may have been changed with `kubectl config`.
-        for other in servers_of(cluster) {
-            if !addresses.contains(&other) {
-                addresses.push(other);
-            }
-        }
-        Ok(Login {
-            name: name.to_owned(),
-            addresses,
-            namespace,
-            host,
-            key,
-        })
+        self.parts(name)?;
+        Ok(logins::login(host, &self.path, &self.file, name)?)
     }
 
     /// A file for other clients that has this context alone, with its key.
@@ -315,25 +253,8 @@ pub(crate) fn folder(context: &CommandContext) -> Result<&Path> {
     folder.context("there is no place for your settings: set HOME or XDG_CONFIG_HOME")
 }
 
-/// The same machine, with a network that speaks TLS with servers.
-pub(crate) fn with_tls(host: &Host, tls: &TlsClient) -> Result<Host> {
-    Ok(Host {
-        network: TlsNetwork::new(Arc::clone(&host.network), tls)?,
-        ..host.clone()
-    })
-}
-
 fn read(disk: &dyn Disk, path: &Path) -> Result<Value> {
-    let content = match disk.read(path) {
-        Ok(content) => content,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(config("", &[], &[], &[])),
-        Err(error) => return Err(error.into()),
-    };
-    let documents = bosun_yaml::documents(&String::from_utf8_lossy(&content));
-    let documents = documents.map_err(|error| anyhow!("line {}: {}", error.line, error.message))?;
-    let file = documents.first().map(bosun_yaml::YamlNode::to_json);
-    file.filter(Value::is_object)
-        .context("it is not a configuration as kubectl uses it")
+    Ok(logins::read(disk, path)?.unwrap_or_else(|| config("", &[], &[], &[])))
 }
 
 fn config(current: &str, clusters: &[&Value], contexts: &[&Value], users: &[&Value]) -> Value {
@@ -355,23 +276,6 @@ fn invitation_extension(invitation: &str, authority: &str) -> Value {
 fn is_login(context: &Value) -> bool {
     let extensions = context["context"]["extensions"].as_array();
     extensions.is_some_and(|extensions| extensions.iter().any(|extension| extension["name"] == INVITATION))
-}
-
-/// The addresses in the extension of a cluster.
-fn servers_of(cluster: &Value) -> Vec<String> {
-    let extensions = cluster["extensions"].as_array().into_iter().flatten();
-    let mut ours = extensions.filter(|extension| extension["name"] == SERVERS);
-    let addresses = ours
-        .next()
-        .and_then(|extension| extension["extension"]["addresses"].as_array());
-    let texts = addresses.into_iter().flatten().filter_map(Value::as_str);
-    texts.map(str::to_owned).collect()
-}
-
-/// The text of a field in base64.
-fn text(field: &Value) -> Option<String> {
-    let bytes = BASE64_STANDARD.decode(field.as_str()?).ok()?;
-    String::from_utf8(bytes).ok()
 }
 
 #[cfg(test)]

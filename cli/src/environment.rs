@@ -3,6 +3,16 @@
 use crate::args::ParsedInvitation;
 use std::path::PathBuf;
 
+/// The variables that name a proxy for HTTP clients.
+const PROXY_VARIABLES: [&str; 6] = [
+    "ALL_PROXY",
+    "all_proxy",
+    "HTTP_PROXY",
+    "http_proxy",
+    "HTTPS_PROXY",
+    "https_proxy",
+];
+
 /// The settings that environment variables carry.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Environment {
@@ -32,6 +42,8 @@ pub(crate) struct Environment {
     pub(crate) aws: Vec<(String, String)>,
     /// Everything that begins with OTEL_: where traces go.
     pub(crate) otel: Vec<(String, String)>,
+    /// The values of [`PROXY_VARIABLES`]. HTTP clients read them by themselves.
+    pub(crate) proxies: Vec<String>,
 }
 
 impl Environment {
@@ -82,6 +94,7 @@ impl Environment {
                 .filter(|number| *number != 0),
             aws: Vec::new(),
             otel: Vec::new(),
+            proxies: PROXY_VARIABLES.into_iter().filter_map(filled).collect(),
         }
     }
 }

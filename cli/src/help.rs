@@ -27,7 +27,7 @@ const TASKS: &[(&str, &[&str])] = &[
     ),
     (
         "Run a cluster",
-        &["up", "server", "servers", "agent", "keys", "backup"],
+        &["up", "chaos", "server", "servers", "agent", "keys", "backup"],
     ),
     (
         "Let people and nodes in",

@@ -20,6 +20,7 @@ mod failure;
 mod habits;
 mod help;
 mod host_names;
+mod http_client;
 mod json_path;
 mod manifest;
 mod node_key;
@@ -34,6 +35,7 @@ mod target;
 mod three_way_merge;
 mod traces;
 mod tracing_setup;
+mod trusted_certificates;
 mod verbs;
 mod webhooks;
 
@@ -97,6 +99,7 @@ async fn carry_out(context: &CommandContext, verb: Verb) -> Result<()> {
     match verb {
         Verb::Run(args) => verbs::run::run(context, args).await,
         Verb::Up(args) => verbs::up::run(context, args).await,
+        Verb::Chaos(args) => verbs::chaos::run(context, args).await,
         Verb::Apply(args) => verbs::apply::run(context, args).await,
         Verb::Create(args) => verbs::create::run(context, args).await,
         Verb::Diff(args) => verbs::diff::run(context, args).await,

@@ -1,4 +1,4 @@
-//! Owns the roles that `bosun invite user` gives: bindings that go with the person, and what they allow in words.
+//! Owns the roles that `bosun invite` gives: bindings that go with the person or program, and what they allow in words.
 
 use crate::command_context::CommandContext;
 use crate::failure::UsageError;
@@ -8,10 +8,11 @@ use bosun_client::{ApiError, Client, Query, ServerSideApply};
 use bosun_core::access::rights::{self, AccessRequest};
 use bosun_core::kinds::{controller_reference, node, pod_security};
 use bosun_proto::access_v1::User;
-use bosun_proto::core_v1::{Namespace, Node};
+use bosun_proto::core_v1::{Namespace, Node, ServiceAccount};
+use bosun_proto::meta_v1::OwnerReference;
 use bosun_proto::rbac_v1::{ClusterRole, ClusterRoleBinding, RoleBinding, RoleRef, Subject};
 use bosun_proto::{Key, Kind, Resource as _};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 /// The role of people for whom nobody has named another one.
@@ -70,13 +71,25 @@ pub(crate) async fn wanted(
     if role.or(namespace).is_none() {
         return Ok(None);
     }
+    let (role, namespace) = (role.unwrap_or(DEFAULT_ROLE), namespace.unwrap_or_default());
+    checked(context, client, person, role, namespace).await.map(Some)
+}
+
+/// This role in this namespace or, with an empty one, in all, after a check that both exist.
+pub(crate) async fn checked(
+    context: &CommandContext,
+    client: &Client,
+    person: &str,
+    role: &str,
+    namespace: &str,
+) -> Result<HeldRole> {
     let wanted = HeldRole {
-        name: role.unwrap_or(DEFAULT_ROLE).to_owned(),
-        namespace: namespace.unwrap_or_default().to_owned(),
+        name: role.to_owned(),
+        namespace: namespace.to_owned(),
     };
     let namespace = match namespace {
-        Some(name) => Some(client.get_as::<Namespace>("", name).await?),
-        None => None,
+        "" => None,
+        name => Some(client.get_as::<Namespace>("", name).await?),
     };
     let usual = USUAL_ROLES.map(|(name, _)| name);
     let rules = match client.get_as::<ClusterRole>("", &wanted.name).await {
@@ -95,7 +108,7 @@ pub(crate) async fn wanted(
     if wanted.name != "cluster-admin" && !is_isolated && rights::allows(&rules, &create_pods) {
         warn_of_processes(context, client, person).await?;
     }
-    Ok(Some(wanted))
+    Ok(wanted)
 }
 
 /// Warns if pods are plain processes on the machine of a server. Somebody who may run pods there can read the files of
@@ -130,11 +143,40 @@ pub(crate) async fn give(client: &Client, user: &User, wanted: Option<HeldRole>)
         namespace: String::new(),
     };
     if let Some(wanted) = wanted.or_else(|| held.is_empty().then(missing)) {
-        bind(client, user, &wanted).await?;
+        let name = &user.metadata().name;
+        let subject = json!({"apiGroup": GROUP, "kind": "User", "name": name});
+        bind(
+            client,
+            name,
+            controller_reference(Kind::User, user.metadata()),
+            subject,
+            &wanted,
+        )
+        .await?;
         held.insert(wanted);
     }
     let allowed: Vec<String> = held.iter().map(HeldRole::describe).collect();
     Ok(allowed.join("; "))
+}
+
+/// Gives a program a role. Returns what that allows.
+pub(crate) async fn give_to_program(
+    client: &Client,
+    account: &ServiceAccount,
+    role: &HeldRole,
+) -> Result<String> {
+    let metadata = account.metadata();
+    let subject = json!({"kind": "ServiceAccount", "name": metadata.name, "namespace": metadata.namespace});
+    let owner = controller_reference(Kind::ServiceAccount, metadata);
+    bind(
+        client,
+        &format!("program:{}", metadata.name),
+        owner,
+        subject,
+        role,
+    )
+    .await?;
+    Ok(role.describe())
 }
 
 /// The roles that a person has, also by their groups.
@@ -161,22 +203,27 @@ async fn held_roles(client: &Client, user: &User) -> Result<BTreeSet<HeldRole>, 
         .collect())
 }
 
-/// Binds a role to a person. The binding belongs to their User, and is deleted with it. Doing it again changes nothing.
-async fn bind(client: &Client, user: &User, role: &HeldRole) -> Result<(), ApiError> {
+/// Binds a role to a subject. The binding is deleted with its `owner`. Doing it again changes nothing.
+async fn bind(
+    client: &Client,
+    person: &str,
+    owner: OwnerReference,
+    subject: Value,
+    role: &HeldRole,
+) -> Result<(), ApiError> {
     let kind = if role.namespace.is_empty() {
         Kind::ClusterRoleBinding
     } else {
         Kind::RoleBinding
     };
-    let person = &user.metadata().name;
     // Names of users have no colon, so no two pairs have the same name.
     let key = Key::new(kind, &role.namespace, format!("{person}:{}", role.name));
     let document = json!({
         "apiVersion": kind.api_version(),
         "kind": kind.info().kind,
-        "metadata": {"ownerReferences": [controller_reference(Kind::User, user.metadata())]},
+        "metadata": {"ownerReferences": [owner]},
         "roleRef": {"apiGroup": GROUP, "kind": "ClusterRole", "name": role.name},
-        "subjects": [{"apiGroup": GROUP, "kind": "User", "name": person}],
+        "subjects": [subject],
     });
     let request = ServerSideApply {
         document: &document,

@@ -57,3 +57,11 @@ impl Stop {
         }
     }
 }
+
+/// Waits for SIGHUP, which comes when the terminal is closed. From the first poll on, it no longer ends the process by itself.
+pub(crate) async fn hung_up() {
+    match signal(SignalKind::hangup()) {
+        Ok(mut hangup) => hangup.recv().await.unwrap_or_default(),
+        Err(_) => std::future::pending().await,
+    }
+}

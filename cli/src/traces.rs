@@ -2,17 +2,19 @@
 //!
 //! Only the operator of the server can set them. So, unlike the addresses of webhooks, this one may be on the same machine.
 
-use crate::archive::install_tls;
 use crate::environment::Environment;
+use crate::http_client::{self, cause};
 use crate::verbs::version::VERSION;
-use crate::webhooks::cause;
 use bosun_control_plane::{CollectorError, TraceCollector, TraceSampler, TraceSettings};
+use bosun_host::Disk;
 use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
-use reqwest::redirect::Policy;
 use reqwest::{Client, StatusCode, Url};
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject as _;
+use std::path::Path;
 use std::sync::Arc;
 use tokio::sync::OnceCell;
 
@@ -20,10 +22,12 @@ const ENDPOINT: &str = "OTEL_EXPORTER_OTLP_ENDPOINT";
 const TRACES_ENDPOINT: &str = "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT";
 const PROTOCOL: &str = "http/protobuf";
 const SERVICE_NAME: &str = "service.name";
+/// How much of an answer is read. It has only the number of rejected spans, and a sentence about them.
+const ANSWER_BYTES_MAX: usize = 64 << 10;
 
 /// Where a server sends traces, and which; `None` without a collector. What is not valid is logged and ignored. Source of all rules:
 /// OpenTelemetry's specification.
-pub(crate) fn settings(environment: &Environment) -> Option<TraceSettings> {
+pub(crate) fn settings(environment: &Environment, disk: &dyn Disk) -> Option<TraceSettings> {
     let variables = Variables(&environment.otel);
     let is_disabled = variables
         .get("OTEL_SDK_DISABLED")
@@ -40,10 +44,16 @@ pub(crate) fn settings(environment: &Environment) -> Option<TraceSettings> {
             "traces are sent by http/protobuf, which collectors take at port 4318"
         );
     }
+    if variables.for_traces("CLIENT_CERTIFICATE").is_some() {
+        tracing::warn!(
+            "OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE is ignored; put credentials for the collector into OTEL_EXPORTER_OTLP_HEADERS"
+        );
+    }
     Some(TraceSettings {
         collector: Arc::new(Collector {
             url,
             headers: variables.headers(),
+            certificates: variables.certificates(disk),
             client: OnceCell::new(),
         }),
         resource: variables.resource(),
@@ -99,6 +109,25 @@ impl<'a> Variables<'a> {
             }
         }
         headers
+    }
+
+    /// The certificates that are trusted for the collector, besides those of the machine.
+    fn certificates(&self, disk: &dyn Disk) -> Vec<CertificateDer<'static>> {
+        let Some(file) = self.for_traces("CERTIFICATE") else {
+            return Vec::new();
+        };
+        let read = || {
+            let text = disk.read(Path::new(file)).map_err(|error| error.to_string())?;
+            let certificates: Vec<_> = CertificateDer::pem_slice_iter(&text).flatten().collect();
+            if certificates.is_empty() {
+                return Err("the file has no certificate in PEM".to_owned());
+            }
+            Ok(certificates)
+        };
+        read().unwrap_or_else(|why| {
+            tracing::warn!(file, why, "OTEL_EXPORTER_OTLP_CERTIFICATE is ignored");
+            Vec::new()
+        })
     }
 
     /// What the collector is told about the server.
@@ -195,18 +224,19 @@ fn decoded(text: &str) -> String {
 struct Collector {
     url: Url,
     headers: HeaderMap,
+    certificates: Vec<CertificateDer<'static>>,
     /// Made for the first request, because the certificates that it reads take memory.
     client: OnceCell<Client>,
 }
 
 impl TraceCollector for Collector {
-    fn post(&self, body: Bytes) -> BoxFuture<'_, Result<(), CollectorError>> {
+    fn post(&self, body: Bytes) -> BoxFuture<'_, Result<Bytes, CollectorError>> {
         self.send(body).boxed()
     }
 }
 
 impl Collector {
-    async fn send(&self, body: Bytes) -> Result<(), CollectorError> {
+    async fn send(&self, body: Bytes) -> Result<Bytes, CollectorError> {
         let client = self.client.get_or_try_init(|| async { self.connect() }).await;
         let client = client.map_err(|error| CollectorError::Refused(cause(error)))?;
         let post = client
@@ -218,23 +248,23 @@ impl Collector {
         let status = answer.status();
         let why = format!("the collector has answered {status}");
         match status {
-            status if status.is_success() => Ok(()),
+            status if status.is_success() => {
+                Ok(http_client::short_body(answer, ANSWER_BYTES_MAX).await.into())
+            }
             StatusCode::TOO_MANY_REQUESTS
             | StatusCode::BAD_GATEWAY
             | StatusCode::SERVICE_UNAVAILABLE
-            | StatusCode::GATEWAY_TIMEOUT => Err(CollectorError::Unavailable(why)),
+            | StatusCode::GATEWAY_TIMEOUT => Err(match http_client::retry_after(answer.headers()) {
+                Some(pause) => CollectorError::Throttled(why, pause),
+                None => CollectorError::Unavailable(why),
+            }),
             _ => Err(CollectorError::Refused(why)),
         }
     }
 
-    /// A redirect could give the headers, with their credentials, to somebody else.
     fn connect(&self) -> reqwest::Result<Client> {
-        install_tls();
-        Client::builder()
-            .user_agent(concat!("bosun/", env!("CARGO_PKG_VERSION")))
-            .default_headers(self.headers.clone())
-            .redirect(Policy::none())
-            .build()
+        let builder = http_client::builder(self.certificates.clone());
+        builder.default_headers(self.headers.clone()).build()
     }
 }
 
@@ -242,6 +272,7 @@ impl Collector {
 mod tests {
     use super::{Variables, decoded, settings};
     use crate::environment::Environment;
+    use bosun_host_testing::SimulatedDisk;
 
     fn variables(variables: &[(&str, &str)]) -> Vec<(String, String)> {
         let owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
@@ -268,7 +299,7 @@ mod tests {
                 otel: variables(found),
                 ..Environment::default()
             };
-            settings(&environment).is_some()
+            settings(&environment, &SimulatedDisk::new()).is_some()
         };
         assert!(is_on(&[base]));
         for off in [

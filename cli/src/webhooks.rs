@@ -3,20 +3,20 @@
 //! Users of the cluster choose these addresses, and a server connects to them. Programs on its own machine may trust programs that connect from
 //! there, and at link-local addresses clouds hand out credentials of the machine. So the server refuses both, unless its operator allows them.
 
-use crate::archive::install_tls;
-use bosun_client::innermost_cause;
-use bosun_control_plane::WebhookClient;
+use crate::environment::Environment;
+use crate::http_client::{self, cause};
+use bosun_control_plane::{WebhookClient, WebhookError};
 use bosun_core::notifications::WebhookRequest;
 use clap::Args as ClapArgs;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
-use reqwest::header::{AUTHORIZATION, CONTENT_TYPE};
-use reqwest::redirect::Policy;
-use reqwest::{Client, Url};
+use reqwest::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE};
+use reqwest::{Client, StatusCode, Url};
 use std::error::Error;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::OnceCell;
 use url::Host;
 
@@ -26,6 +26,9 @@ const METADATA_V4: [Ipv4Addr; 2] = [Ipv4Addr::new(168, 63, 129, 16), Ipv4Addr::n
 
 const REFUSAL: &str = "servers do not connect to their own machine or to link-local addresses for users; the operator can allow it with \
                        --allow-local-webhooks";
+
+/// How much of an answer is read: enough for those of Healthchecks.
+const ANSWER_BYTES_MAX: usize = 64;
 
 /// `--allow-local-webhooks`.
 #[derive(Clone, Copy, Debug, ClapArgs)]
@@ -37,14 +40,23 @@ pub(crate) struct WebhooksOption {
 }
 
 impl WebhooksOption {
+    /// The option as arguments for a server that runs as another process.
+    pub(crate) fn words(self) -> Vec<String> {
+        Vec::from_iter(
+            self.allow_local_webhooks
+                .then(|| "--allow-local-webhooks".to_owned()),
+        )
+    }
+
     /// The client for a server's configuration.
-    pub(crate) fn client(self) -> Arc<dyn WebhookClient> {
+    pub(crate) fn client(self, environment: &Environment) -> Arc<dyn WebhookClient> {
+        let targets = if self.allow_local_webhooks {
+            Targets::All
+        } else {
+            Targets::Remote
+        };
         Arc::new(Webhooks {
-            targets: if self.allow_local_webhooks {
-                Targets::All
-            } else {
-                Targets::Remote
-            },
+            resolver: Resolver::new(targets, &environment.proxies),
             client: OnceCell::new(),
         })
     }
@@ -76,68 +88,127 @@ fn is_local(ip: IpAddr) -> bool {
 
 #[derive(Debug)]
 struct Webhooks {
-    targets: Targets,
+    resolver: Resolver,
     /// Made for the first request, because the certificates that it reads take memory.
     client: OnceCell<Client>,
 }
 
 impl WebhookClient for Webhooks {
-    fn post<'a>(&'a self, request: &'a WebhookRequest) -> BoxFuture<'a, Result<(), String>> {
+    fn post<'a>(&'a self, request: &'a WebhookRequest) -> BoxFuture<'a, Result<(), WebhookError>> {
         self.send(request).boxed()
     }
 }
 
 impl Webhooks {
-    async fn send(&self, request: &WebhookRequest) -> Result<(), String> {
-        let url = Url::parse(&request.url).map_err(|error| format!("the address is not valid: {error}"))?;
-        // The client looks up names, but not numbers.
-        let ip = match url.host() {
-            Some(Host::Ipv4(ip)) => Some(IpAddr::V4(ip)),
-            Some(Host::Ipv6(ip)) => Some(IpAddr::V6(ip)),
-            Some(Host::Domain(_)) | None => None,
+    async fn send(&self, request: &WebhookRequest) -> Result<(), WebhookError> {
+        let unavailable = |error| WebhookError::Unavailable(cause(error));
+        let url = self
+            .allowed_url(&request.url)
+            .await
+            .map_err(WebhookError::Unavailable)?;
+        let build = || async {
+            http_client::builder(Vec::new())
+                .dns_resolver(self.resolver.clone())
+                .build()
         };
-        if ip.is_some_and(|ip| !self.targets.allows(ip)) {
-            return Err(REFUSAL.to_owned());
-        }
-        let client = self.client.get_or_try_init(|| async { self.connect() }).await;
-        let client = client.map_err(cause)?;
+        let client = self.client.get_or_try_init(build).await.map_err(unavailable)?;
         let mut post = client
             .post(url)
             .header(CONTENT_TYPE, request.content_type)
+            // The client leaves it out for an empty body, and then lighttpd answers 411.
+            .header(CONTENT_LENGTH, request.body.len())
             .body(request.body.clone());
         if let Some(authorization) = &request.authorization {
             post = post.header(AUTHORIZATION, authorization);
         }
-        let answer = post.send().await.map_err(cause)?;
-        if answer.status().is_success() {
-            Ok(())
-        } else {
-            Err(format!("the receiver has answered {}", answer.status()))
+        let answer = post.send().await.map_err(unavailable)?;
+        if !answer.status().is_success() {
+            return Err(failure(
+                answer.status(),
+                http_client::retry_after(answer.headers()),
+            ));
         }
+        failure_in_body(&http_client::short_body(answer, ANSWER_BYTES_MAX).await).map_or(Ok(()), Err)
     }
 
-    /// A redirect could lead to an address that is not allowed.
-    fn connect(&self) -> reqwest::Result<Client> {
-        install_tls();
-        Client::builder()
-            .user_agent(concat!("bosun/", env!("CARGO_PKG_VERSION")))
-            .dns_resolver(Resolver(self.targets))
-            .redirect(Policy::none())
-            .build()
+    /// Refuses the local addresses that the resolver would let pass: it never sees numbers, and it allows the name of a proxy.
+    async fn allowed_url(&self, text: &str) -> Result<Url, String> {
+        let url = Url::parse(text).map_err(|error| format!("the address is not valid: {error}"))?;
+        let ips = match url.host() {
+            Some(Host::Ipv4(ip)) => vec![IpAddr::V4(ip)],
+            Some(Host::Ipv6(ip)) => vec![IpAddr::V6(ip)],
+            Some(Host::Domain(name)) if self.resolver.is_proxy(name) => {
+                let found = tokio::net::lookup_host((name, 0)).await;
+                let found = found.map_err(|error| error.to_string())?;
+                found.map(|address| address.ip()).collect()
+            }
+            Some(Host::Domain(_)) | None => Vec::new(),
+        };
+        if ips.into_iter().all(|ip| self.resolver.targets.allows(ip)) {
+            Ok(url)
+        } else {
+            Err(REFUSAL.to_owned())
+        }
     }
 }
 
-/// Why a request failed, without the address.
-pub(crate) fn cause(error: reqwest::Error) -> String {
-    innermost_cause(&error.without_url())
+/// What an answer with this status means, which is no success.
+fn failure(status: StatusCode, retry_after: Option<Duration>) -> WebhookError {
+    let why = format!("the receiver has answered {status}");
+    match (status.as_u16(), retry_after) {
+        (408 | 429 | 500.., Some(pause)) => WebhookError::Throttled(why, pause),
+        (408 | 429 | 502..=504, None) => WebhookError::Unavailable(why),
+        (500.., None) => WebhookError::Failed(why),
+        (410, _) => WebhookError::Gone(why),
+        _ => WebhookError::Refused(why),
+    }
+}
+
+/// Healthchecks answers with status 200 also when it ignores a ping. Source: its pinging API.
+fn failure_in_body(body: &[u8]) -> Option<WebhookError> {
+    match body.trim_ascii() {
+        b"OK (not found)" => Some(WebhookError::Refused(
+            "it knows no check with this address".to_owned(),
+        )),
+        b"OK (rate limited)" => Some(WebhookError::Unavailable("it gets too many pings".to_owned())),
+        _ => None,
+    }
 }
 
 /// Looks up names. The client connects only to the addresses that it returns, so a name cannot change its meaning in between.
-struct Resolver(Targets);
+#[derive(Clone, Debug)]
+struct Resolver {
+    targets: Targets,
+    /// The host names of the proxies. The operator has chosen them, so they may be on this machine.
+    proxies: Vec<String>,
+}
+
+impl Resolver {
+    /// `proxies` are addresses as the environment has them, with or without a scheme.
+    fn new(targets: Targets, proxies: &[String]) -> Self {
+        let host = |proxy: &String| {
+            let rest = proxy.split_once("://").map_or(proxy.as_str(), |(_, rest)| rest);
+            Some(Url::parse(&format!("http://{rest}")).ok()?.domain()?.to_owned())
+        };
+        Self {
+            targets,
+            proxies: proxies.iter().filter_map(host).collect(),
+        }
+    }
+
+    fn is_proxy(&self, name: &str) -> bool {
+        self.proxies.iter().any(|proxy| proxy.eq_ignore_ascii_case(name))
+    }
+}
 
 impl Resolve for Resolver {
     fn resolve(&self, name: Name) -> Resolving {
-        Box::pin(look_up(name, self.0))
+        let targets = if self.is_proxy(name.as_str()) {
+            Targets::All
+        } else {
+            self.targets
+        };
+        Box::pin(look_up(name, targets))
     }
 }
 
@@ -154,7 +225,35 @@ async fn look_up(name: Name, targets: Targets) -> Result<Addrs, Box<dyn Error + 
 
 #[cfg(test)]
 mod tests {
-    use super::{Targets, is_local};
+    use super::*;
+
+    #[test]
+    fn the_answer_says_whether_another_attempt_can_help() {
+        let pause = Some(Duration::from_secs(7));
+        for (status, retry_after, expected) in [
+            (301, None, "Refused"),
+            (400, None, "Refused"),
+            (404, pause, "Refused"),
+            (410, None, "Gone"),
+            (429, None, "Unavailable"),
+            (429, pause, "Throttled"),
+            (500, None, "Failed"),
+            (503, None, "Unavailable"),
+            (503, pause, "Throttled"),
+        ] {
+            let error = failure(StatusCode::from_u16(status).unwrap(), retry_after);
+            assert!(format!("{error:?}").starts_with(expected), "{error:?}");
+        }
+        assert_eq!(failure_in_body(b"OK"), None);
+        assert!(matches!(
+            failure_in_body(b"OK (not found)\n"),
+            Some(WebhookError::Refused(_))
+        ));
+        assert!(matches!(
+            failure_in_body(b"OK (rate limited)"),
+            Some(WebhookError::Unavailable(_))
+        ));
+    }
 
     #[test]
     fn only_addresses_of_other_machines_are_allowed() {

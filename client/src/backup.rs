@@ -31,7 +31,7 @@ impl Client {
     pub async fn backup(&self) -> Result<BackupStream, ApiError> {
         let stream = self
             .call(RetrySafety::Safe, || {
-                let mut cluster = self.cluster.clone();
+                let mut cluster = self.cluster();
                 async move { cluster.backup(api::BackupRequest {}).await }
             })
             .await?;

@@ -1,26 +1,22 @@
 //! The client, with the verbs on objects of every kind.
 
 use crate::delay_notice::DelayNotice;
-use crate::endpoint::{self, AddressError, MESSAGE_BYTES_MAX};
+use crate::endpoint::{self, AddressError};
 use crate::error::ApiError;
 use crate::follow::Follow;
 use crate::list::{List, Query};
 use crate::logs::{LogOptions, LogStream};
 use crate::retry::{Attempts, RetrySafety, RetryTimeout, RetryTimeouts};
+use crate::services::Token;
 use crate::watch::Watch;
 use bosun_host::{Entropy, Host};
-use bosun_proto::api::cluster_client::ClusterClient;
-use bosun_proto::api::invitations_client::InvitationsClient;
-use bosun_proto::api::job_records_client::JobRecordsClient;
-use bosun_proto::api::objects_client::ObjectsClient;
-use bosun_proto::api::tails_client::TailsClient;
 use bosun_proto::{Key, Object, Resource, api, meta_v1};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
-use tonic::metadata::MetadataValue;
+use tonic::metadata::AsciiMetadataValue;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Response, Status};
 
@@ -35,11 +31,7 @@ const LIST_RESTARTS_MAX: usize = 3;
 #[derive(Clone, Debug)]
 pub struct Client {
     pub(crate) channel: Channel,
-    pub(crate) objects: ObjectsClient<Channel>,
-    pub(crate) cluster: ClusterClient<Channel>,
-    pub(crate) invitations: InvitationsClient<Channel>,
-    pub(crate) job_records: JobRecordsClient<Channel>,
-    pub(crate) tails: TailsClient<Channel>,
+    pub(crate) token: Token,
     pub(crate) addresses: Arc<[String]>,
     pub(crate) retry_timeouts: RetryTimeouts,
     entropy: SharedEntropy,
@@ -90,7 +82,7 @@ pub enum PatchKind {
 }
 
 impl Client {
-    /// A client for the servers at `addresses`, each `HOST:PORT`.
+    /// A client for the servers at `addresses`, each `HOST:PORT`. [`Client::connect`] finds them by itself.
     ///
     /// # Errors
     /// When the list is empty or holds something that is no address.
@@ -98,13 +90,7 @@ impl Client {
         let (epoch, _) = watch::channel(0);
         let channel = endpoint::abortable_channel(Arc::clone(&host.network), addresses, &epoch)?;
         Ok(Self {
-            objects: ObjectsClient::new(channel.clone())
-                .max_decoding_message_size(MESSAGE_BYTES_MAX)
-                .max_encoding_message_size(MESSAGE_BYTES_MAX),
-            cluster: ClusterClient::new(channel.clone()),
-            invitations: InvitationsClient::new(channel.clone()),
-            job_records: JobRecordsClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX),
-            tails: TailsClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX),
+            token: Token::default(),
             channel,
             addresses: addresses.into(),
             retry_timeouts: RetryTimeouts::default(),
@@ -158,7 +144,7 @@ impl Client {
         };
         let found = self
             .call(RetrySafety::Safe, || {
-                let (mut objects, request) = (self.objects.clone(), request.clone());
+                let (mut objects, request) = (self.objects(), request.clone());
                 async move { objects.get(request).await }
             })
             .await?;
@@ -190,7 +176,7 @@ impl Client {
             let request = query.list_request(&continue_token);
             let page = self
                 .call(RetrySafety::Safe, || {
-                    let (mut objects, request) = (self.objects.clone(), request.clone());
+                    let (mut objects, request) = (self.objects(), request.clone());
                     async move { objects.list(request).await }
                 })
                 .await?;
@@ -235,7 +221,7 @@ impl Client {
             dry_run,
         };
         Box::pin(self.write(request, |request| {
-            let mut objects = self.objects.clone();
+            let mut objects = self.objects();
             async move { Box::pin(objects.create(request)).await }
         }))
         .await
@@ -249,7 +235,7 @@ impl Client {
             dry_run,
         };
         Box::pin(self.write(request, |request| {
-            let mut objects = self.objects.clone();
+            let mut objects = self.objects();
             async move { Box::pin(objects.update(request)).await }
         }))
         .await
@@ -262,7 +248,7 @@ impl Client {
             dry_run,
         };
         Box::pin(self.write(request, |request| {
-            let mut objects = self.objects.clone();
+            let mut objects = self.objects();
             async move { Box::pin(objects.update_status(request)).await }
         }))
         .await
@@ -275,7 +261,7 @@ impl Client {
             dry_run: false,
         };
         Box::pin(self.write(request, |request| {
-            let mut objects = self.objects.clone();
+            let mut objects = self.objects();
             async move { Box::pin(objects.finalize(request)).await }
         }))
         .await
@@ -303,7 +289,7 @@ impl Client {
             dry_run,
         };
         Box::pin(self.write(request, |request| {
-            let mut objects = self.objects.clone();
+            let mut objects = self.objects();
             async move { Box::pin(objects.patch(request)).await }
         }))
         .await
@@ -318,7 +304,7 @@ impl Client {
             options: Some(options),
         };
         let deletion = self.call_once(request, |request| {
-            let mut objects = self.objects.clone();
+            let mut objects = self.objects();
             async move { objects.delete(request).await }
         });
         deleted(Box::pin(deletion).await?)
@@ -338,7 +324,7 @@ impl Client {
             options: Some(options),
         };
         let eviction = self.call_once(request, |request| {
-            let mut objects = self.objects.clone();
+            let mut objects = self.objects();
             async move { objects.evict(request).await }
         });
         deleted(Box::pin(eviction).await?)
@@ -353,7 +339,7 @@ impl Client {
             node: node.to_owned(),
         };
         Box::pin(self.write(request, |request| {
-            let mut objects = self.objects.clone();
+            let mut objects = self.objects();
             async move { Box::pin(objects.bind(request)).await }
         }))
         .await
@@ -384,14 +370,18 @@ impl Client {
         F: Fn(Request<M>) -> A,
         A: Future<Output = Result<Response<T>, Status>>,
     {
-        let id = self.entropy.0.uuid().to_string();
-        let id = MetadataValue::try_from(id).map_err(|_| unexpected("a request id that cannot be sent"))?;
-        self.call(RetrySafety::Safe, || {
-            let mut request = Request::new(message.clone());
-            request.metadata_mut().insert(REQUEST_ID, id.clone());
-            attempt(request)
-        })
-        .await
+        let id = self.new_request_id();
+        self.call(RetrySafety::Safe, || attempt(with_id(message.clone(), &id)))
+            .await
+    }
+
+    pub(crate) fn new_request_id(&self) -> AsciiMetadataValue {
+        self.entropy
+            .0
+            .uuid()
+            .to_string()
+            .parse()
+            .expect("a UUID is ASCII")
     }
 
     /// Sends a request, and repeats it where that is safe. Each attempt is limited to [`REQUEST_TIMEOUT`].
@@ -445,6 +435,13 @@ impl Client {
         }
         ApiError::from_status(status, &self.addresses)
     }
+}
+
+/// A request with the id that its repetitions share.
+pub(crate) fn with_id<M>(message: M, id: &AsciiMetadataValue) -> Request<M> {
+    let mut request = Request::new(message);
+    request.metadata_mut().insert(REQUEST_ID, id.clone());
+    request
 }
 
 fn deleted(answer: api::DeleteResponse) -> Result<Deleted, ApiError> {

@@ -96,7 +96,7 @@ impl Client {
     pub async fn servers(&self) -> Result<Servers, ApiError> {
         let listed = self
             .call(RetrySafety::Safe, || {
-                let mut cluster = self.cluster.clone();
+                let mut cluster = self.cluster();
                 async move {
                     cluster
                         .list_servers(api::ListServersRequest { local: false })
@@ -133,7 +133,7 @@ impl Client {
         };
         let removed = self
             .call(RetrySafety::Change, || {
-                let (mut cluster, request) = (self.cluster.clone(), request.clone());
+                let (mut cluster, request) = (self.cluster(), request.clone());
                 async move { cluster.remove_server(request).await }
             })
             .await?;
@@ -147,7 +147,7 @@ impl Client {
         };
         let transferred = self
             .call(RetrySafety::Change, || {
-                let (mut cluster, request) = (self.cluster.clone(), request.clone());
+                let (mut cluster, request) = (self.cluster(), request.clone());
                 async move { cluster.transfer_leader(request).await }
             })
             .await?;
@@ -163,7 +163,7 @@ impl Client {
         };
         let answer = self
             .call(RetrySafety::Change, || {
-                let (mut cluster, request) = (self.cluster.clone(), request.clone());
+                let (mut cluster, request) = (self.cluster(), request.clone());
                 async move { cluster.recover(request).await }
             })
             .await?;
@@ -182,7 +182,7 @@ impl Client {
     pub async fn rotate_data_key(&self) -> Result<AddedDataKey, ApiError> {
         let added = self
             .call(RetrySafety::Change, || {
-                let mut cluster = self.cluster.clone();
+                let mut cluster = self.cluster();
                 async move { cluster.rotate_data_key(api::RotateDataKeyRequest {}).await }
             })
             .await?;
@@ -196,7 +196,7 @@ impl Client {
     pub async fn server_state(&self) -> Result<ServerState, ApiError> {
         let described = self
             .call(RetrySafety::Safe, || {
-                let mut cluster = self.cluster.clone();
+                let mut cluster = self.cluster();
                 async move { cluster.describe(api::DescribeRequest {}).await }
             })
             .await?;

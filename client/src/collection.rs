@@ -40,7 +40,7 @@ impl Client {
         // A repeated deletion does no harm.
         let part = self
             .call(RetrySafety::Safe, || {
-                let (mut objects, request) = (self.objects.clone(), request.clone());
+                let (mut objects, request) = (self.objects(), request.clone());
                 async move { objects.delete_collection(request).await }
             })
             .await?;

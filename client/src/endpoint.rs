@@ -16,6 +16,9 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tonic::transport::{Channel, Endpoint, Uri};
 
+/// Where a cluster listens unless told otherwise.
+pub const DEFAULT_SERVER: &str = "127.0.0.1:7600";
+
 /// What one call may send before the receiver has read any of it, in bytes. This holds for both directions; servers use
 /// it, too.
 pub const STREAM_WINDOW_BYTES: u32 = 2 << 20;

@@ -15,7 +15,7 @@ impl Client {
     /// When no server answers, or the servers have no keyring.
     pub async fn describe_connection(&self) -> Result<DescribeConnectionResponse, ApiError> {
         self.call(RetrySafety::Safe, || {
-            let mut invitations = self.invitations.clone();
+            let mut invitations = self.invitations();
             async move {
                 invitations
                     .describe_connection(DescribeConnectionRequest {})
@@ -35,7 +35,7 @@ impl Client {
     ) -> Result<AcceptInvitationResponse, ApiError> {
         let request = AcceptInvitationRequest { proof: Some(proof) };
         self.call(RetrySafety::Safe, || {
-            let (mut invitations, request) = (self.invitations.clone(), request.clone());
+            let (mut invitations, request) = (self.invitations(), request.clone());
             async move { invitations.accept(request).await }
         })
         .await
@@ -48,7 +48,7 @@ impl Client {
     /// When the server does not answer, or the client is no person.
     pub async fn create_page_link(&self, session_seconds: i64) -> Result<CreatePageLinkResponse, ApiError> {
         self.call(RetrySafety::Safe, || {
-            let mut invitations = self.invitations.clone();
+            let mut invitations = self.invitations();
             async move {
                 let request = CreatePageLinkRequest { session_seconds };
                 invitations.create_page_link(request).await

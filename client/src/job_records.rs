@@ -15,7 +15,7 @@ impl Client {
         request: FindJobRecordsRequest,
     ) -> Result<FindJobRecordsResponse, ApiError> {
         self.call(RetrySafety::Safe, || {
-            let (mut records, request) = (self.job_records.clone(), request.clone());
+            let (mut records, request) = (self.records(), request.clone());
             async move { records.find(request).await }
         })
         .await

@@ -1,4 +1,4 @@
-//! Reads documents of the Kubernetes API that have no gRPC call of their own. They come over the same connection.
+//! The requests of the Kubernetes API that have no gRPC call of their own. They go over the same connection.
 
 use crate::client::{Client, unexpected};
 use crate::endpoint::MESSAGE_BYTES_MAX;
@@ -6,9 +6,11 @@ use crate::error::ApiError;
 use crate::retry::RetrySafety;
 use bosun_proto::meta_v1;
 use bytes::Bytes;
-use http_body_util::{BodyExt as _, Limited};
+use http::Method;
+use http_body_util::{BodyExt as _, Full, Limited};
 use prost::Message as _;
-use serde_json::Value;
+use serde_json::{Value, json};
+use std::time::Duration;
 use tonic::body::Body;
 use tonic::{Code, Response, Status};
 use tower::ServiceExt as _;
@@ -16,11 +18,35 @@ use tower::ServiceExt as _;
 impl Client {
     /// The JSON document at a path such as `/apis/metrics.k8s.io/v1beta1/nodes`.
     pub async fn document(&self, path: &str) -> Result<Value, ApiError> {
+        self.exchange(Method::GET, path, Bytes::new()).await
+    }
+
+    /// A new token of a ServiceAccount, for [`Client::with_token`].
+    pub async fn create_token(
+        &self,
+        namespace: &str,
+        account: &str,
+        valid_for: Duration,
+    ) -> Result<String, ApiError> {
+        let path = format!("/api/v1/namespaces/{namespace}/serviceaccounts/{account}/token");
+        let request = json!({"spec": {"expirationSeconds": valid_for.as_secs()}});
+        let answer = self
+            .exchange(Method::POST, &path, request.to_string().into())
+            .await?;
+        let token = answer["status"]["token"].as_str().map(str::to_owned);
+        token.ok_or_else(|| unexpected("an answer without a token"))
+    }
+
+    /// Sends a request that may be repeated.
+    async fn exchange(&self, method: Method, path: &str, content: Bytes) -> Result<Value, ApiError> {
         let text = self
             .call(RetrySafety::Safe, || {
-                let (channel, path) = (self.channel.clone(), path.to_owned());
+                let request = http::Request::builder().method(&method).uri(path);
+                let (channel, request) = (
+                    self.channel(),
+                    request.body(Body::new(Full::new(content.clone()))),
+                );
                 async move {
-                    let request = http::Request::get(path).body(Body::empty());
                     let request = request.map_err(|error| Status::invalid_argument(error.to_string()))?;
                     let response = channel.oneshot(request).await;
                     let response = response.map_err(|error| Status::from_error(Box::new(error)))?;

@@ -63,7 +63,7 @@ impl LogStream {
         };
         let stream = client
             .call(RetrySafety::Safe, || {
-                let (mut objects, request) = (client.objects.clone(), request.clone());
+                let (mut objects, request) = (client.objects(), request.clone());
                 async move { objects.logs(request).await }
             })
             .await?;

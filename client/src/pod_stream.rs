@@ -92,7 +92,7 @@ impl Client {
         start: DialogueStart,
     ) -> Result<(StreamSender, StreamReceiver), ApiError> {
         let begun = self.call(RetrySafety::Change, || {
-            let mut objects = self.objects.clone();
+            let mut objects = self.objects();
             let (sender, mut receiver) = mpsc::channel(INPUT_WAITING_MAX);
             let first = DialogueInput {
                 input: Some(Input::Start(start.clone())),

@@ -25,7 +25,7 @@ impl Client {
             request.owner_name = of.name.to_string();
         }
         self.call(RetrySafety::Safe, || {
-            let (mut tails, request) = (self.tails.clone(), request.clone());
+            let (mut tails, request) = (self.tails(), request.clone());
             async move { tails.find(request).await }
         })
         .await

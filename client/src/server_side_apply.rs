@@ -58,7 +58,7 @@ impl Client {
             dry_run: request.dry_run,
         };
         let call = self.call_once(request, |request| {
-            let mut objects = self.objects.clone();
+            let mut objects = self.objects();
             async move { Box::pin(objects.server_side_apply(request)).await }
         });
         let applied = Box::pin(call).await?;

@@ -99,7 +99,7 @@ impl Watch {
     async fn step(&mut self) -> Result<Option<Change>, ApiError> {
         let Some(stream) = &mut self.stream else {
             let request = self.query.watch_request(&self.resource_version);
-            let mut objects = self.client.objects.clone();
+            let mut objects = self.client.objects();
             let opened = objects
                 .watch(request)
                 .await

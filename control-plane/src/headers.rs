@@ -1,8 +1,10 @@
 //! The headers of our own, by name. gRPC calls them metadata.
 
-/// The id of a write, which all repetitions of it share: 32 hexadecimal digits, dashes allowed. The only one that
-/// clients may send.
+/// From clients: the id of a write, which all repetitions of it share.
 pub(crate) const REQUEST_ID: &str = "bosun-request-id";
+
+/// From clients: the form in which they want the details of gRPC errors.
+pub(crate) const ERROR_DETAILS: &str = "bosun-error-details";
 
 /// On requests from another server that forwards them: its number. Such a request is not forwarded again. The guard
 /// removes this header and the next one from requests that cannot come from a server.

@@ -33,7 +33,7 @@ pub use backup::Backup;
 pub use cluster::keys::is_keyring_in_use;
 pub use config::{Config, Keys, LocalUsers, RestoreFrom, ServerError};
 pub use leader::NodeTimeouts;
-pub use notifications::WebhookClient;
+pub use notifications::{WebhookClient, WebhookError};
 pub use raft::{BackupWriter, StorageLimits};
 pub use record_files::Retention;
 pub use retained_logs::Archive;

@@ -8,9 +8,9 @@ use std::sync::Arc;
 
 use bosun_host::{DataDirectory, Host, Listener};
 use bosun_identity::Keyring;
-use bosun_proto::access_v1::Invitation;
 use bosun_proto::api::cluster_server::ClusterServer;
 use bosun_proto::api::job_records_server::JobRecordsServer;
+use bosun_proto::api::jobs_server::JobsServer;
 use bosun_proto::api::objects_server::ObjectsServer;
 use bosun_proto::api::tails_server::TailsServer;
 use bosun_proto::node::node_agents_server::NodeAgentsServer;
@@ -27,6 +27,7 @@ use crate::api::caller::deliver;
 use crate::api::forward::{Forwarder, Forwarding};
 use crate::api::grpc::ObjectsService;
 use crate::api::guard::Guard;
+use crate::api::jobs::JobsService;
 use crate::api::logs::Logs;
 use crate::api::operations::{Api, Parts};
 use crate::api::pod_streams::PodStreams;
@@ -104,7 +105,12 @@ impl Server {
         // The header `date` tells other servers what the clock of this one shows. Everything else goes by the time of the majority.
         let (serving_host, host) = (host.clone(), replica.with_majority_time(host));
 
-        let early_invitations = keys::early_invitations(keyring.as_ref());
+        let from_keyring = leader::FromKeyring {
+            invitations: keys::early_invitations(keyring.as_ref()),
+            authority_certificate: keyring
+                .as_ref()
+                .map(|keyring| keyring.authority.certificate_pem()),
+        };
         let sessions = Sessions::default();
         let stop = CancellationToken::new();
         let traces = Traces::start(&config, &host, &replica, &membership_loop.server.name, &stop);
@@ -128,7 +134,7 @@ impl Server {
         let audit_log = AuditLog::start(&host, &config.data_directory, &stop);
         let guard = guard.with_members(replica.clone()).with_audit(audit_log.clone());
         let serving = serve(service, guard, listener, serving_host, stop.clone());
-        let (leading, defect) = lead(&config, &replica, sessions, host, early_invitations, &stop);
+        let (leading, defect) = lead(&config, &replica, sessions, host, from_keyring, &stop);
         tracing::info!(%address, data_directory = %config.data_directory.display(), "serving");
         Ok(Self {
             address,
@@ -292,7 +298,7 @@ fn lead(
     replica: &Replica,
     sessions: Sessions,
     host: Host,
-    invitations: Vec<Invitation>,
+    from_keyring: leader::FromKeyring,
     stop: &CancellationToken,
 ) -> (BoxFuture<'static, ()>, watch::Receiver<bool>) {
     let (met, defect) = watch::channel(false);
@@ -301,7 +307,7 @@ fn lead(
         sessions,
         host,
         config.nodes,
-        invitations,
+        from_keyring,
         config.webhooks.clone(),
         stop.clone(),
     );
@@ -376,6 +382,7 @@ async fn routes(
     let mut routes = Routes::builder();
     routes
         .add_service(objects)
+        .add_service(sized!(JobsServer::new(JobsService(api.clone()))))
         .add_service(ClusterServer::from_arc(cluster))
         .add_service(sized!(NodeAgentsServer::new(agents)))
         .add_service(sized!(RelayedHeartbeatsServer::from_arc(heartbeats)))

@@ -23,6 +23,7 @@ use tower::{Service, ServiceExt};
 
 use crate::api::caller::CallerRequest;
 use crate::api::guard::{Guard, UNKNOWN_STREAMS_MAX, UnknownClient};
+use crate::api::standard_errors::StandardErrors;
 use crate::limited_connection::LimitedConnection;
 
 /// The pause after accepting a connection has failed, for example because there are no free file descriptors.
@@ -106,9 +107,8 @@ impl HttpServer {
             }
             request
         });
-        let service = guard
-            .protect(peer.clone(), service)
-            .map_response(move |answer| date_header.add_date(answer));
+        let service = StandardErrors(guard.protect(peer.clone(), service));
+        let service = service.map_response(move |answer| date_header.add_date(answer));
         tokio::select! {
             () = serve_connection(service, connection, kind, unknown.clone(), end) => {}
             () = guard.access_ended(&peer) => {

@@ -24,10 +24,21 @@ pub struct ClientKey {
 impl ClientKey {
     /// Makes a key.
     pub fn generate() -> Result<Self, IdentityError> {
-        let mut params = certificate_params(SUBJECT);
+        Self::of(CertifiedKey::self_signed(&Self::params(SUBJECT))?)
+    }
+
+    /// The same key with a certificate in the name of its user. Some clients show that name; servers go by the key alone.
+    pub fn named(&self, user: &str) -> Result<Self, IdentityError> {
+        let key = self.key.key_pair()?;
+        let certificate = Self::params(user).self_signed(&key)?;
+        Self::of(CertifiedKey::new(&key, certificate.der()))
+    }
+
+    fn params(subject: &str) -> rcgen::CertificateParams {
+        let mut params = certificate_params(subject);
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
-        Self::of(CertifiedKey::self_signed(&params)?)
+        params
     }
 
     /// Reads the private key and its certificate, in any order, in PEM.
@@ -112,5 +123,20 @@ mod tests {
             assert!(error.to_string().contains("key.pem"), "{error}");
             assert_eq!(disk.read(&path).unwrap(), content.as_bytes());
         }
+    }
+
+    #[test]
+    fn a_name_changes_the_certificate_but_not_the_key() {
+        let key = ClientKey::generate().unwrap();
+        let named = key.named("ada").unwrap();
+        assert_eq!(named.digest(), key.digest());
+        let common_name = b"\x55\x04\x03\x0c\x03ada";
+        assert!(
+            named
+                .key
+                .certificate()
+                .windows(common_name.len())
+                .any(|bytes| bytes == common_name)
+        );
     }
 }

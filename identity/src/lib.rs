@@ -23,6 +23,7 @@ mod tls_settings;
 #[cfg(test)]
 mod tls_tests;
 mod token_key;
+mod unverified_tls;
 
 pub use authority::{Authority, AuthorityDigest, COMMON_SERVER_NAME};
 pub use backup_key::BackupKey;
@@ -35,6 +36,7 @@ pub use keyring::{EarlyInvitation, Keyring, KeyringError};
 pub use server_tls::ServerTls;
 pub use tls_network::{Fallback, ServerTrust, TlsClient, TlsNetwork};
 pub use token_key::TokenKey;
+pub use unverified_tls::connect_unverified;
 
 /// Why a key, a certificate or TLS cannot be used.
 #[derive(Debug, thiserror::Error)]

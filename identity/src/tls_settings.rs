@@ -1,4 +1,4 @@
-//! What all TLS connections here have in common: version 1.3, the algorithms, and a clock that stands still.
+//! What all TLS connections with servers have in common: version 1.3, the algorithms, and a clock that stands still.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,7 +33,7 @@ pub(crate) fn check_time() -> UnixTime {
 }
 
 #[derive(Debug)]
-struct FixedTime;
+pub(crate) struct FixedTime;
 
 impl TimeProvider for FixedTime {
     fn current_time(&self) -> Option<UnixTime> {

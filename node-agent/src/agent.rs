@@ -4,6 +4,7 @@
 mod advance;
 mod after_restore;
 mod claimed_volumes;
+mod disk_checks;
 mod eviction;
 mod lease_check;
 mod server_requests;
@@ -24,6 +25,7 @@ use tokio::time::sleep;
 
 use self::after_restore::AfterRestore;
 use self::claimed_volumes::{ClaimedVolumes, DirectoryResult};
+use self::disk_checks::{DiskCheck, DiskChecks};
 pub use self::start::{run, run_supervised};
 use self::stopping::Stopping;
 use crate::container_tasks::{ContainerTasks, TaskResult};
@@ -54,6 +56,7 @@ struct Agent<R> {
     log_uploads: LogUploads<R>,
     volumes: VolumeWriter,
     claimed_volumes: ClaimedVolumes,
+    disk_checks: DiskChecks,
     pods: Pods,
     /// Since when images and output are being removed to free disk space.
     freeing_disk_since: Option<WallTime>,
@@ -94,6 +97,7 @@ enum Input {
     TaskResult(TaskResult),
     Acknowledged(Acknowledged),
     Shortage(Shortage),
+    DiskCheck(DiskCheck),
     Directory(DirectoryResult),
     Timer,
     Lease,
@@ -124,6 +128,7 @@ impl<R: Runtime> Agent<R> {
                 Some(done) = acknowledged.recv() => Input::Acknowledged(done),
                 Some(shortage) = shortages.recv() => Input::Shortage(shortage),
                 Some(result) = self.claimed_volumes.results.recv() => Input::Directory(result),
+                check = self.disk_checks.next() => Input::DiskCheck(check),
                 changed = self.lease.changed() => {
                     if changed.is_err() {
                         return;
@@ -220,6 +225,7 @@ impl<R: Runtime> Agent<R> {
                 self.pods.unknown(unknown, now)
             }
             Input::Shortage(shortage) => return self.handle_shortage(&shortage, now),
+            Input::DiskCheck(check) => return self.handle_disk_check(check, now),
             Input::Directory(result) => return self.handle_directory_result(result),
             Input::Shutdown => return self.handle_shutdown(now),
             Input::Timer | Input::Lease => return BTreeSet::new(),

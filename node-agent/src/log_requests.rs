@@ -24,9 +24,9 @@ pub(crate) fn log_request(
     record: Option<&PodRecord>,
     now: bosun_host::WallTime,
 ) -> Result<LogRequest, String> {
-    let run = match record {
-        None => None,
-        Some(record) => {
+    let run = match (open.run, record) {
+        (Some(_), _) | (None, None) => open.run,
+        (None, Some(record)) => {
             let container = record
                 .containers
                 .iter()
@@ -40,7 +40,7 @@ pub(crate) fn log_request(
         pod_uid: open.pod_uid.as_str().into(),
         container: open.container.as_str().into(),
         run,
-        previous: open.previous,
+        previous: open.previous && open.run.is_none(),
         follow: open.follow,
         tail_lines: open.tail_lines.map(natural),
         since: match open.since_time {

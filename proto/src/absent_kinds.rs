@@ -43,6 +43,14 @@ const FIREWALL: &str = "leave it out, and restrict connections with the firewall
 const LIMITS: &str = "set resources in each pod";
 const SCALING: &str = "set spec.replicas, for example with kubectl scale";
 const EXTENSION: &str = "leave it out, because kinds cannot be added";
+const OWN: &str = "leave it out, because it is about the servers of Kubernetes";
+const TEMPLATE: &str = "put the template into a Deployment or a Job";
+const ADMISSION: &str =
+    "leave it out; roles and the Pod Security labels of namespaces restrict what is created";
+const LOGINS: &str = "use `bosun invite` for people and programs";
+const RUNTIME: &str = "leave it out, because each node has one runtime";
+const DEVICES: &str = "choose nodes with the device by a nodeSelector";
+const STORAGE: &str = "use local volumes or NFS";
 
 absent_kinds! {
     Service "" "v1" "services" "svc" namespaced PODS_REACH;
@@ -55,6 +63,30 @@ absent_kinds! {
     NetworkPolicy "networking.k8s.io" "v1" "networkpolicies" "netpol" namespaced FIREWALL;
     // kubectl lists them before it applies a document such as a RoleList.
     CustomResourceDefinition "apiextensions.k8s.io" "v1" "customresourcedefinitions" "crd" cluster EXTENSION;
+    ComponentStatus "" "v1" "componentstatuses" "cs" cluster OWN;
+    PodTemplate "" "v1" "podtemplates" "" namespaced TEMPLATE;
+    MutatingWebhookConfiguration "admissionregistration.k8s.io" "v1" "mutatingwebhookconfigurations" "" cluster ADMISSION;
+    ValidatingWebhookConfiguration "admissionregistration.k8s.io" "v1" "validatingwebhookconfigurations" "" cluster ADMISSION;
+    ValidatingAdmissionPolicy "admissionregistration.k8s.io" "v1" "validatingadmissionpolicies" "" cluster ADMISSION;
+    ValidatingAdmissionPolicyBinding "admissionregistration.k8s.io" "v1" "validatingadmissionpolicybindings" "" cluster ADMISSION;
+    APIService "apiregistration.k8s.io" "v1" "apiservices" "" cluster EXTENSION;
+    CertificateSigningRequest "certificates.k8s.io" "v1" "certificatesigningrequests" "csr" cluster LOGINS;
+    EndpointSlice "discovery.k8s.io" "v1" "endpointslices" "" namespaced ADDRESSES;
+    FlowSchema "flowcontrol.apiserver.k8s.io" "v1" "flowschemas" "" cluster OWN;
+    PriorityLevelConfiguration "flowcontrol.apiserver.k8s.io" "v1" "prioritylevelconfigurations" "" cluster OWN;
+    IngressClass "networking.k8s.io" "v1" "ingressclasses" "" cluster ADDRESSES;
+    IPAddress "networking.k8s.io" "v1" "ipaddresses" "ip" cluster ADDRESSES;
+    ServiceCIDR "networking.k8s.io" "v1" "servicecidrs" "" cluster ADDRESSES;
+    RuntimeClass "node.k8s.io" "v1" "runtimeclasses" "" cluster RUNTIME;
+    DeviceClass "resource.k8s.io" "v1" "deviceclasses" "" cluster DEVICES;
+    ResourceClaim "resource.k8s.io" "v1" "resourceclaims" "" namespaced DEVICES;
+    ResourceClaimTemplate "resource.k8s.io" "v1" "resourceclaimtemplates" "" namespaced DEVICES;
+    ResourceSlice "resource.k8s.io" "v1" "resourceslices" "" cluster DEVICES;
+    CSIDriver "storage.k8s.io" "v1" "csidrivers" "" cluster STORAGE;
+    CSINode "storage.k8s.io" "v1" "csinodes" "" cluster STORAGE;
+    CSIStorageCapacity "storage.k8s.io" "v1" "csistoragecapacities" "" namespaced STORAGE;
+    VolumeAttachment "storage.k8s.io" "v1" "volumeattachments" "" cluster STORAGE;
+    VolumeAttributesClass "storage.k8s.io" "v1" "volumeattributesclasses" "vac" cluster STORAGE;
 }
 
 impl AbsentKind {

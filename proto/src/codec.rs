@@ -4,7 +4,7 @@ use std::any::TypeId;
 use std::marker::PhantomData;
 
 use bytes::Buf;
-use prost::Message;
+use prost::{Message, Name};
 use tonic::Status;
 use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder};
 use tonic_prost::ProstEncoder;
@@ -30,7 +30,7 @@ impl<T, U> Default for SmallBufferCodec<T, U> {
 impl<T, U> Codec for SmallBufferCodec<T, U>
 where
     T: Message + 'static,
-    U: Message + Default + 'static,
+    U: Name + Default + 'static,
 {
     type Encode = T;
     type Decode = U;
@@ -50,7 +50,7 @@ where
 /// would add another copy of them to the program.
 pub(crate) struct BytesDecoder<U>(PhantomData<U>);
 
-impl<U: Message + Default + 'static> Decoder for BytesDecoder<U> {
+impl<U: Name + Default + 'static> Decoder for BytesDecoder<U> {
     type Item = U;
     type Error = Status;
 
@@ -58,7 +58,7 @@ impl<U: Message + Default + 'static> Decoder for BytesDecoder<U> {
         // This shares the memory of the buffer.
         let message = buffer.copy_to_bytes(buffer.remaining());
         if let Some(values_max) = values_max(TypeId::of::<U>()) {
-            request_size::check_protobuf(&message, values_max)
+            request_size::check_protobuf::<U>(&message, values_max)
                 .map_err(|error| Status::invalid_argument(format!("the request cannot be read: {error}")))?;
         }
         let decoded = U::decode(message);
@@ -85,6 +85,7 @@ fn values_max(message: TypeId) -> Option<usize> {
         TypeId::of::<api::DeleteRequest>(),
         TypeId::of::<api::DeleteCollectionRequest>(),
         TypeId::of::<api::EvictRequest>(),
+        TypeId::of::<api::RunJobRequest>(),
         TypeId::of::<node::JoinRequest>(),
     ];
     limited.contains(&message).then_some(request_size::VALUES_MAX)

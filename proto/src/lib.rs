@@ -1,6 +1,6 @@
 //! The one schema of Bosun: Kubernetes kinds, client and node services, log records.
 //!
-//! `generator/` writes the messages into `src/generated/`, from the files below `proto/`; each package is a module here. The same types
+//! `generator/` writes the messages into `src/generated/`, from the files below `proto/` and `internal/`; each package is a module here. The same types
 //! serve gRPC and storage (prost), Kubernetes JSON ([`json`]) and kubectl's binary bodies.
 
 pub mod absent_kinds;
@@ -41,7 +41,7 @@ pub const KUBERNETES_RELEASE: (&str, &str) = ("1", "33");
 /// each pod has a network of its own. Only such nodes get pods of namespaces with a Pod Security level.
 pub const POD_ISOLATION: &str = "bosun.dev/pod-isolation";
 
-/// The descriptors of all packages, for gRPC server reflection.
+/// The descriptors of the public packages, with their comments, and of the other services of a server.
 pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!("generated/descriptors.bin");
 
 /// What prost and tonic wrote: the tree of packages.
@@ -128,6 +128,11 @@ pub mod openapi_v2 {
 /// `bosun.api.v1`: the gRPC services for clients.
 pub mod api {
     pub use crate::generated::bosun::api::v1::*;
+}
+
+/// `bosun.cursor.v1`: what is in the cursors of the Jobs service.
+pub mod cursor {
+    pub use crate::generated::bosun::cursor::v1::*;
 }
 
 /// `bosun.node.v1`: what node agents and servers say to each other.

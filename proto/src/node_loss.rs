@@ -22,6 +22,10 @@ pub const STOP: &str = "stop";
 pub const KEEP: &str = "keep";
 /// The status reason of a pod that failed because its node was lost, or was stopped because its node was cut off.
 pub const NODE_LOST: &str = "NodeLost";
+/// The reason of a container that was killed, or not started, because the lease on fenced containers had expired.
+pub const LEASE_EXPIRED: &str = "LeaseExpired";
+/// The reason of a container that ended because its node stopped all containers.
+pub const NODE_SHUTDOWN: &str = "NodeShutdown";
 /// Part of `status.declaredFeatures` of a node whose agent follows `status.onNodeLoss` of pods.
 pub const NODE_LOSS_POLICIES: &str = "bosun.dev/node-loss-policies";
 /// The annotation of a Node that tells its agent's data directory from a copy of that directory.

@@ -362,8 +362,9 @@ fn unsupported(api_version: &str, kind: &str) -> SchemaError {
         Some(known) => SchemaError {
             path: "apiVersion".to_owned(),
             message: format!(
-                "{api_version:?} has no kind {kind}; write {:?}",
-                known.api_version()
+                "{api_version:?} has no kind {kind}; write {:?}{}",
+                known.api_version(),
+                other_changes(api_version, *known)
             ),
         },
         None => SchemaError {
@@ -373,6 +374,20 @@ fn unsupported(api_version: &str, kind: &str) -> SchemaError {
                 Kind::supported()
             ),
         },
+    }
+}
+
+/// What else a manifest of a removed API version has to change. Source: the migration guide of Kubernetes.
+fn other_changes(api_version: &str, kind: Kind) -> &'static str {
+    match (api_version, kind) {
+        (
+            "extensions/v1beta1" | "apps/v1beta1",
+            Kind::Deployment | Kind::ReplicaSet | Kind::DaemonSet | Kind::StatefulSet,
+        ) => ", and set spec.selector.matchLabels to the labels of the template if there is no selector",
+        ("policy/v1beta1", Kind::PodDisruptionBudget) => {
+            ", and remove spec.selector if it is empty: there it selects all pods instead of none"
+        }
+        _ => "",
     }
 }
 

@@ -146,6 +146,16 @@ fn unsupported_kinds_say_what_is_supported() {
     for (api_version, kind, said) in [
         ("v1", "Service", "supported are Namespace (v1)"),
         ("batch/v1beta1", "CronJob", "write \"batch/v1\""),
+        (
+            "extensions/v1beta1",
+            "Deployment",
+            "write \"apps/v1\", and set spec.selector",
+        ),
+        (
+            "policy/v1beta1",
+            "PodDisruptionBudget",
+            "write \"policy/v1\", and remove spec.selector if",
+        ),
         ("", "Job", "apiVersion: missing; write \"batch/v1\""),
         ("", "Service", "apiVersion: missing; supported kinds are"),
     ] {

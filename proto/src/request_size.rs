@@ -3,7 +3,13 @@
 //! The limit on the bytes of a request does not limit its memory: an empty container takes two bytes in a request, and hundreds
 //! when it is decoded.
 
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
 use prost::encoding::{WireType, decode_key, decode_varint};
+use prost::{Message, Name};
+use prost_types::field_descriptor_proto::Type;
+use prost_types::{DescriptorProto, FileDescriptorSet};
 
 /// The most values that a request may have, field names included. A ConfigMap with 40,000 keys fits, with its managedFields.
 pub const VALUES_MAX: usize = 250_000;
@@ -46,11 +52,11 @@ pub fn check_json(text: &[u8]) -> Result<(), TooManyValues> {
     }
 }
 
-/// Checks a protobuf message of any type, which may have `values_max` strings and messages in it.
-pub fn check_protobuf(message: &[u8], values_max: usize) -> Result<(), TooManyValues> {
+/// Checks an encoded `M`, which may have `values_max` strings and messages in it.
+pub fn check_protobuf<M: Name>(message: &[u8], values_max: usize) -> Result<(), TooManyValues> {
     let mut values = 0;
     if message.len() > values_max / ELEMENT_VALUES {
-        count_fields(message, 0, &mut values);
+        count_fields(&format!(".{}", M::full_name()), message, 0, &mut values);
     }
     if values > values_max {
         Err(TooManyValues(values_max))
@@ -59,11 +65,9 @@ pub fn check_protobuf(message: &[u8], values_max: usize) -> Result<(), TooManyVa
     }
 }
 
-/// Counts the strings and messages in a message, up to the first malformed field, where a decoder stops too.
-///
-/// Without the schema, a string cannot be told from a message, so strings are searched as well. That adds little, because text
-/// soon stops looking like a message.
-fn count_fields(mut rest: &[u8], depth: usize, values: &mut usize) -> Option<()> {
+/// Counts the strings and messages in a message of this type, up to the first malformed field, where a decoder stops too.
+fn count_fields(type_name: &str, mut rest: &[u8], depth: usize, values: &mut usize) -> Option<()> {
+    let nested = NESTED_MESSAGES.get(type_name)?;
     // A bit for each field number. A number that comes again is that of a list or a map.
     let mut seen = 0_u64;
     while !rest.is_empty() && depth <= DEPTH_MAX {
@@ -80,18 +84,42 @@ fn count_fields(mut rest: &[u8], depth: usize, values: &mut usize) -> Option<()>
             let bit = 1 << (number % u64::BITS);
             *values += if seen & bit == 0 { 1 } else { ELEMENT_VALUES };
             seen |= bit;
-            count_fields(content, depth + 1, values);
+            if let Some(type_name) = nested.get(&number) {
+                count_fields(type_name, content, depth + 1, values);
+            }
         }
     }
     Some(())
 }
 
+/// By the name of each message type: the numbers of its fields that hold messages, with the names of their types.
+type NestedMessages = BTreeMap<String, BTreeMap<u32, String>>;
+
+/// Only the schema tells a message from bytes that look like one, such as a model in a ConfigMap. The first large request reads it.
+static NESTED_MESSAGES: LazyLock<NestedMessages> = LazyLock::new(|| {
+    let files = FileDescriptorSet::decode(crate::FILE_DESCRIPTOR_SET).expect("the generator wrote it");
+    let mut nested = NestedMessages::new();
+    for file in &files.file {
+        add_types(&format!(".{}", file.package()), &file.message_type, &mut nested);
+    }
+    nested
+});
+
+fn add_types(scope: &str, types: &[DescriptorProto], nested: &mut NestedMessages) {
+    for message in types {
+        let name = format!("{scope}.{}", message.name());
+        add_types(&name, &message.nested_type, nested);
+        let fields = (message.field.iter())
+            .filter(|field| field.r#type() == Type::Message)
+            .map(|field| (field.number().unsigned_abs(), field.type_name().to_owned()));
+        nested.insert(name, fields.collect());
+    }
+}
+
 #[cfg(test)]
 mod tests {
-    use prost::Message;
-
     use super::*;
-    use crate::core_v1::ConfigMap;
+    use crate::core_v1::{ConfigMap, Pod, PodSpec, Secret};
 
     #[test]
     fn json_values_count_and_the_text_of_strings_does_not() {
@@ -113,12 +141,15 @@ mod tests {
     #[test]
     fn nested_messages_count_also_behind_fields_that_a_decoder_skips() {
         let mut empty_messages = [0x12, 0].repeat(VALUES_MAX / ELEMENT_VALUES);
-        assert_eq!(check_protobuf(&empty_messages, VALUES_MAX), Ok(()));
+        assert_eq!(check_protobuf::<PodSpec>(&empty_messages, VALUES_MAX), Ok(()));
         empty_messages.extend([0x12, 0]);
         // A group, a number, and numbers of 64 and 32 bits.
         let mut outer = [&[0x7b, 0x7c, 0x78, 1, 0x79][..], &[0; 8], &[0x7d, 0, 0, 0, 0]].concat();
         prost::encoding::bytes::encode(2, &empty_messages, &mut outer);
-        assert_eq!(check_protobuf(&outer, VALUES_MAX), Err(TooManyValues(VALUES_MAX)));
+        assert_eq!(
+            check_protobuf::<Pod>(&outer, VALUES_MAX),
+            Err(TooManyValues(VALUES_MAX))
+        );
     }
 
     #[test]
@@ -131,7 +162,22 @@ mod tests {
                 data,
                 ..ConfigMap::default()
             };
-            assert_eq!(check_protobuf(&map.encode_to_vec(), VALUES_MAX), Ok(()));
+            assert_eq!(
+                check_protobuf::<ConfigMap>(&map.encode_to_vec(), VALUES_MAX),
+                Ok(())
+            );
         }
+    }
+
+    #[test]
+    fn bytes_that_look_like_messages_do_not_count() {
+        let secret = Secret {
+            data: [("model".to_owned(), [0x12, 0].repeat(VALUES_MAX).into())].into(),
+            ..Secret::default()
+        };
+        assert_eq!(
+            check_protobuf::<Secret>(&secret.encode_to_vec(), VALUES_MAX),
+            Ok(())
+        );
     }
 }

@@ -144,6 +144,10 @@ fn kinds_that_do_not_exist() {
             "kind: Service\n",
             "of the kind Service: give the container a hostPort",
         ),
+        (
+            "apiVersion: policy/v1beta1\nkind: PodSecurityPolicy\n",
+            "give the namespace the label",
+        ),
         ("kind: ConfigMap\n", "apiVersion: missing; write \"v1\""),
         ("apiVersion: v1\nkind: configmap\n", "did you mean \"ConfigMap\"?"),
         ("apiVersion: v1\nkind: po\n", "did you mean \"Pod\"?"),

@@ -59,34 +59,6 @@ impl ManifestObject {
         new
     }
 
-    /// The object as its changed JSON describes it, in the namespace that it is meant for.
-    pub(super) fn finished(
-        mut self,
-        namespace: Namespace<'_>,
-        purpose: Purpose,
-    ) -> Result<Self, RejectedDocument> {
-        if purpose.deletes() {
-            self.json = identity(&self.json);
-        }
-        let finished = match Object::from_json(self.json.clone()) {
-            Ok((object, _)) => {
-                self.object = object;
-                place_in_namespace(namespace, &mut self.object, &mut self.json)
-                    .map_err(|(path, message)| (path.to_owned(), message))
-            }
-            Err(error) => Err((error.path.clone(), error.to_string())),
-        };
-        match finished {
-            Ok(()) => Ok(self),
-            Err((path, message)) => Err(RejectedDocument {
-                purpose,
-                what: named(&self.tree),
-                mistakes: vec![mistake(self.tree.line_of(&path), message)],
-                position: self.position,
-            }),
-        }
-    }
-
     /// Removes an owner from its metadata.
     pub(crate) fn remove_owner(&mut self, uid: &str) {
         let metadata = self.object.metadata_mut();
@@ -114,16 +86,7 @@ impl ManifestObject {
 
 /// Reads all documents of all texts.
 pub(super) fn read(texts: &[Text], namespace: Namespace<'_>, purpose: Purpose) -> Manifests {
-    let mut reader = Reader {
-        namespace,
-        purpose,
-        schema: Schema::load(),
-        text: "",
-        found: Manifests {
-            objects: Vec::new(),
-            refused: Vec::new(),
-        },
-    };
+    let mut reader = Reader::new(namespace, purpose);
     for Text { source, text } in texts {
         reader.text = text.as_deref().unwrap_or_default();
         let documents = match text {
@@ -149,6 +112,20 @@ pub(super) fn read(texts: &[Text], namespace: Namespace<'_>, purpose: Purpose) -
     reader.found
 }
 
+/// Reads documents that a Kustomization has made.
+pub(super) fn read_nodes(
+    nodes: impl Iterator<Item = (YamlNode, DocumentPosition)>,
+    namespace: Namespace<'_>,
+    purpose: Purpose,
+) -> Manifests {
+    let mut reader = Reader::new(namespace, purpose);
+    for (node, position) in nodes {
+        reader.document(&node, &position);
+    }
+    reader.refuse_doubles();
+    reader.found
+}
+
 struct Reader<'a> {
     namespace: Namespace<'a>,
     purpose: Purpose,
@@ -165,7 +142,20 @@ fn mistake(line: usize, message: impl Into<String>) -> Mistake {
     }
 }
 
-impl Reader<'_> {
+impl<'a> Reader<'a> {
+    fn new(namespace: Namespace<'a>, purpose: Purpose) -> Self {
+        Self {
+            namespace,
+            purpose,
+            schema: Schema::load(),
+            text: "",
+            found: Manifests {
+                objects: Vec::new(),
+                refused: Vec::new(),
+            },
+        }
+    }
+
     fn refuse(&mut self, position: &DocumentPosition, what: &str, mistakes: Vec<Mistake>) {
         self.found.refused.push(RejectedDocument {
             purpose: self.purpose,
@@ -331,6 +321,11 @@ fn place_in_namespace(
     json: &mut Value,
 ) -> Result<(), (&'static str, String)> {
     if !object.kind().info().namespaced {
+        // Charts give one to every object.
+        object.metadata_mut().namespace.clear();
+        if let Some(metadata) = json.get_mut("metadata").and_then(Value::as_object_mut) {
+            metadata.remove("namespace");
+        }
         return Ok(());
     }
     let written = object.metadata().namespace.clone();
@@ -376,6 +371,11 @@ fn unknown_kind(node: &YamlNode) -> Option<Mistake> {
     }
     if kind == "Kustomization" {
         let message = "kind: a Kustomization is no object; `bosun apply -k FOLDER` applies its folder";
+        return Some(mistake(node.line_of("kind"), message));
+    }
+    if kind == "PodSecurityPolicy" {
+        let message = "kind: Kubernetes has removed PodSecurityPolicy; leave it out, and give the namespace the label \
+                       pod-security.kubernetes.io/enforce";
         return Some(mistake(node.line_of("kind"), message));
     }
     // Short kinds of other programs are near to ours by chance: a Mode is no Node.

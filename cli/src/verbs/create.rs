@@ -7,10 +7,10 @@ use crate::output::terminal::print_line;
 use crate::target::{self, reference};
 use crate::verbs::recreate;
 use crate::verbs::shared_options::DryRun;
-use anyhow::{Context as _, Result, bail};
-use bosun_core::kinds::job::retry::{INSTANTIATE, copy_of};
+use anyhow::Result;
+use bosun_core::kinds::job::retry::{copy_of, manual_run};
 use bosun_proto::batch_v1::{CronJob, Job};
-use bosun_proto::meta_v1::{ObjectMeta, OwnerReference};
+use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::{Kind, Object};
 use clap::{Args as ClapArgs, Subcommand};
 use std::path::PathBuf;
@@ -126,7 +126,11 @@ async fn job_from(context: &CommandContext, name: &str, from: &str) -> Result<Ob
     let unfit = || UsageError::new("write --from=cronjob/NAME or --from=job/NAME");
     let (kind, source) = from.split_once('/').ok_or_else(unfit)?;
     match target::kind(kind)? {
-        Kind::CronJob => from_cron_job(context, name, source).await,
+        Kind::CronJob => {
+            let client = context.client()?;
+            let cron_job = client.get_as::<CronJob>(context.namespace(), source).await?;
+            Ok(Object::from(manual_run(&cron_job, name)))
+        }
         Kind::Job => {
             let job = context
                 .client()?
@@ -136,42 +140,4 @@ async fn job_from(context: &CommandContext, name: &str, from: &str) -> Result<Ob
         }
         _ => Err(unfit().into()),
     }
-}
-
-async fn from_cron_job(context: &CommandContext, name: &str, source: &str) -> Result<Object> {
-    let cron_job = context
-        .client()?
-        .get_as::<CronJob>(context.namespace(), source)
-        .await?;
-    let metadata = cron_job
-        .metadata
-        .as_ref()
-        .context("the CronJob has no metadata")?;
-    let Some(template) = cron_job.spec.as_ref().and_then(|spec| spec.job_template.as_ref()) else {
-        bail!("cronjob/{source} has no job template");
-    };
-    let of_template = template.metadata.clone().unwrap_or_default();
-    let mut annotations = of_template.annotations;
-    annotations.insert(INSTANTIATE.0.to_owned(), INSTANTIATE.1.to_owned());
-    let owner = OwnerReference {
-        api_version: Kind::CronJob.api_version().to_owned(),
-        kind: Kind::CronJob.to_string(),
-        name: metadata.name.clone(),
-        uid: metadata.uid.clone(),
-        controller: Some(true),
-        block_owner_deletion: None,
-    };
-    let metadata = ObjectMeta {
-        name: name.to_owned(),
-        namespace: context.namespace().to_owned(),
-        labels: of_template.labels,
-        annotations,
-        owner_references: vec![owner].into(),
-        ..ObjectMeta::default()
-    };
-    Ok(Object::from(Job {
-        metadata: Some(metadata),
-        spec: template.spec.clone(),
-        status: None,
-    }))
 }

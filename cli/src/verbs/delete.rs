@@ -249,7 +249,7 @@ fn what(context: &CommandContext, args: &Args) -> Result<(DeleteTarget, Vec<Reje
         Purpose::Delete
     };
     let manifests = match &args.kustomize {
-        Some(folder) => manifest::load_kustomization(folder, namespace, purpose)?,
+        Some(folder) => manifest::load_kustomization(folder, namespace, purpose, context.terminal)?,
         None => manifest::load(&args.files, args.recursive, namespace, purpose)?,
     };
     let keys = manifests.objects.iter().map(|manifest| manifest.object.key());

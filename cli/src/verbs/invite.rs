@@ -1,5 +1,6 @@
-//! Owns `bosun invite`: lets a person or new nodes into the cluster.
+//! Owns `bosun invite`: lets a person, a program or new nodes into the cluster.
 
+use super::invite_program::{self, Program};
 use crate::command_context::CommandContext;
 use crate::duration;
 use crate::early_invitation;
@@ -19,6 +20,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+/// How long an invitation is valid if the user does not say it.
+const VALID_FOR: Duration = Duration::from_hours(24);
 /// The longest time that servers accept.
 const VALID_FOR_MAX: Duration = Duration::from_hours(365 * 24);
 
@@ -26,14 +29,35 @@ const VALID_FOR_MAX: Duration = Duration::from_hours(365 * 24);
 #[derive(Debug, ClapArgs)]
 pub(crate) struct Args {
     #[command(subcommand)]
-    invited: Invited,
+    who: Who,
+    #[command(flatten)]
+    options: Options,
+}
+
+#[derive(Debug, Subcommand)]
+enum Who {
+    #[command(flatten)]
+    WithInvitation(Invited),
+    /// Print what a program needs to use the cluster, as JSON: the servers, their certificate, and a token
+    Program {
+        /// The name of its ServiceAccount, which is created if there is none
+        #[arg(value_name = "NAME")]
+        name: String,
+        /// What it may do in its namespace: view, edit, admin, or another ClusterRole. To run Jobs, it needs edit
+        #[arg(long, value_name = "ROLE", default_value = "view")]
+        role: String,
+    },
+}
+
+#[derive(Debug, ClapArgs)]
+struct Options {
     /// Where the invited machine reaches the servers, HOST:PORT, several separated by commas [default: the addresses by which the servers
     /// know each other]
     #[arg(long, global = true, value_name = "ADDRESSES")]
     address: Option<String>,
-    /// How long the invitation is valid
-    #[arg(long, global = true, value_name = "TIME", default_value = "24h", value_parser = parse_valid_for)]
-    valid_for: Duration,
+    /// How long the invitation is valid [default: 24h, and 365d for a program]
+    #[arg(long, global = true, value_name = "TIME", value_parser = parse_valid_for)]
+    valid_for: Option<Duration>,
     /// Print only the invitation, for scripts
     #[arg(short, long, global = true)]
     quiet: bool,
@@ -66,17 +90,39 @@ enum Invited {
 impl Args {
     /// Whether a server makes the invitation.
     pub(crate) fn needs_server(&self) -> bool {
-        !matches!(self.invited, Invited::Node { keys: Some(_), .. })
+        !matches!(self.who, Who::WithInvitation(Invited::Node { keys: Some(_), .. }))
     }
+}
 
+impl Options {
     fn expiration_seconds(&self) -> i64 {
-        i64::try_from(self.valid_for.as_secs()).unwrap_or(i64::MAX)
+        i64::try_from(self.valid_for.unwrap_or(VALID_FOR).as_secs()).unwrap_or(i64::MAX)
+    }
+}
+
+/// Lets somebody in.
+pub(crate) async fn run(context: &CommandContext, Args { who, options }: Args) -> Result<()> {
+    match &who {
+        Who::WithInvitation(invited) => print_invitation(context, invited, &options).await,
+        Who::Program { name, role } => {
+            let program = Program {
+                name,
+                role,
+                address: options.address.as_deref(),
+                valid_for: options.valid_for.unwrap_or(VALID_FOR_MAX),
+            };
+            let explanation = invite_program::invite(context, program).await?;
+            if !options.quiet {
+                context.terminal.note(&explanation);
+            }
+            Ok(())
+        }
     }
 }
 
 /// Makes an invitation and prints how to use it.
-pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
-    let (text, allowed) = match &args.invited {
+async fn print_invitation(context: &CommandContext, invited: &Invited, args: &Options) -> Result<()> {
+    let (text, allowed) = match invited {
         Invited::Node {
             once,
             keys: Some(file),
@@ -86,12 +132,12 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
             let text = early_invitation::add(context, file, addresses, seconds, *once).await?;
             (text, String::new())
         }
-        Invited::Node { keys: None, .. } | Invited::User { .. } => invite(context, &args).await?,
+        Invited::Node { keys: None, .. } | Invited::User { .. } => invite(context, invited, args).await?,
     };
     if args.quiet {
         print_line(&text.to_string())?;
     } else {
-        print_line(&explain(&args, &text, &allowed))?;
+        print_line(&explain(invited, args, &text, &allowed))?;
     }
     if args.address.is_none() && text.addresses.iter().all(|address| is_loopback(address)) {
         context.terminal.warning(
@@ -103,7 +149,11 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
 }
 
 /// Lets the servers make the invitation. Also returns what an invited person may do.
-async fn invite(context: &CommandContext, args: &Args) -> Result<(InvitationText, String)> {
+async fn invite(
+    context: &CommandContext,
+    invited: &Invited,
+    args: &Options,
+) -> Result<(InvitationText, String)> {
     let client = context.client()?;
     let connection = client.describe_connection().await?;
     let addresses = match &args.address {
@@ -118,7 +168,7 @@ async fn invite(context: &CommandContext, args: &Args) -> Result<(InvitationText
         ..Invitation::default()
     };
     let mut allowed = String::new();
-    match &args.invited {
+    match invited {
         Invited::Node { once, keys: _ } => {
             early_invitation::NODE_PREFIX.clone_into(&mut invitation.metadata_mut().generate_name);
             invitation.single_use = *once;
@@ -162,7 +212,7 @@ fn parse_valid_for(text: &str) -> Result<Duration, String> {
 }
 
 /// The person's User, which is created if there is none.
-async fn user(context: &CommandContext, client: &Client, args: &Args, name: &str) -> Result<Arc<User>> {
+async fn user(context: &CommandContext, client: &Client, args: &Options, name: &str) -> Result<Arc<User>> {
     let new = User {
         metadata: Some(ObjectMeta {
             name: name.to_owned(),
@@ -185,10 +235,10 @@ async fn user(context: &CommandContext, client: &Client, args: &Args, name: &str
 }
 
 /// What to do with an invitation, for the person who has asked for it. `allowed` is what an invited person may do.
-fn explain(args: &Args, text: &InvitationText, allowed: &str) -> String {
+fn explain(invited: &Invited, args: &Options, text: &InvitationText, allowed: &str) -> String {
     let (time, id) = (age::duration(args.expiration_seconds()), &text.id);
     // In quotes, because shells expand the brackets of IPv6 addresses.
-    match &args.invited {
+    match invited {
         Invited::Node { once, keys } => {
             let nodes = if *once { "one node" } else { "any number of nodes" };
             let start = match keys {
@@ -214,10 +264,9 @@ mod tests {
     use bosun_host::Host;
 
     fn explained(invited: Invited) -> String {
-        let args = Args {
-            invited,
+        let args = Options {
             address: None,
-            valid_for: Duration::from_hours(24),
+            valid_for: None,
             quiet: false,
         };
         let text = InvitationText {
@@ -226,7 +275,7 @@ mod tests {
             authority: "ab".repeat(32).parse().unwrap(),
             addresses: vec!["[::1]:7600".to_owned()],
         };
-        explain(&args, &text, "look around")
+        explain(&invited, &args, &text, "look around")
     }
 
     #[test]

@@ -37,7 +37,7 @@ pub(crate) async fn run(context: &CommandContext, _args: &Args) -> Result<()> {
 }
 
 /// Such a file knows one address for a cluster, so that each server has a context of its own; the first is the current one.
-fn kubeconfig(addresses: &[String], namespace: &str) -> Value {
+pub(super) fn kubeconfig(addresses: &[String], namespace: &str) -> Value {
     let name = |index: usize| match index {
         0 => "bosun".to_owned(),
         _ => format!("bosun-{}", index + 1),

@@ -86,7 +86,7 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
         addresses: &addresses,
         authority: &accepted.authority_certificate,
         authority_digest: invitation.authority,
-        key: &key,
+        key: &key.named(&accepted.user)?,
         invitation: &invitation.id,
     });
     contexts.write(disk)?;
@@ -147,7 +147,7 @@ fn host_for(context: &CommandContext, invitation: &InvitationText, key: &ClientK
         trust: ServerTrust::Invitation(invitation.authority),
         key: Some(key.clone()),
     };
-    contexts::with_tls(&context.host, &tls)
+    Ok(contexts::with_tls(&context.host, &tls)?)
 }
 
 fn proof(invitation: &InvitationText) -> InvitationProof {

@@ -23,7 +23,8 @@ const RETRIES_MAX: u32 = 1_000;
 #[command(
     after_help = "The failed Job stays as it is, with its pods and its output. A new Job, NAME-retry-1, runs the indexes that have not \
                   completed; without indexes, as many pods as are missing. It starts at once, also if the failed one had to wait for other \
-                  Jobs, and belongs to the same CronJob. If that Job fails too, the same command makes NAME-retry-2 with what is left \
+                  Jobs, and belongs to the same CronJob. It is refused while another Job of that CronJob runs, unless concurrencyPolicy is \
+                  Allow. If the new Job fails too, the same command makes NAME-retry-2 with what is left \
                   then.\n\nExamples:\n  bosun retry job/import\n  bosun retry cronjob/nightly      # its latest Job"
 )]
 pub(crate) struct Args {

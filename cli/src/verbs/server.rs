@@ -143,8 +143,8 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
             bytes: args.keep_logs_size,
         },
         archive: archive.transpose()?,
-        webhooks: Some(args.webhooks.client()),
-        traces: traces::settings(&context.environment),
+        webhooks: Some(args.webhooks.client(&context.environment)),
+        traces: traces::settings(&context.environment, &*context.host.disk),
         nodes: NodeTimeouts {
             heartbeat_interval: args.heartbeat_interval,
             not_ready_after: args.not_ready_after,

@@ -31,7 +31,7 @@ impl ManifestFiles {
     pub(crate) fn load(&self, context: &CommandContext, purpose: Purpose) -> Result<Manifests> {
         let namespace = context.manifest_namespace();
         match &self.kustomize {
-            Some(folder) => manifest::load_kustomization(folder, namespace, purpose),
+            Some(folder) => manifest::load_kustomization(folder, namespace, purpose, context.terminal),
             None => manifest::load(&self.files, self.recursive, namespace, purpose),
         }
     }

@@ -1,4 +1,4 @@
-//! Owns `bosun up`: the embedded cluster, kept running until it is told to stop. What it holds is there again at the next
+//! Owns `bosun up`: runs the embedded cluster or a cluster of processes until a signal arrives. The cluster keeps its objects for the next
 //! start.
 
 use crate::agent_shutdown::ShutdownLimit;
@@ -12,10 +12,14 @@ use crate::traces;
 use crate::verbs::shared_options::LocalUsersOption;
 use crate::webhooks::WebhooksOption;
 use anyhow::Result;
+use bosun_chaos::Layout;
 use bosun_node_agent::runtime::supervisor::Lifetime;
 use clap::Args as ClapArgs;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+
+/// The options that a cluster of several processes does not have. It is for trying things out on one machine.
+const ONLY_EMBEDDED: [&str; 4] = ["runtime", "allow_hosts", "insecure_plaintext", "local_users"];
 
 /// The arguments of `up`.
 #[derive(Debug, ClapArgs)]
@@ -26,6 +30,12 @@ pub(crate) struct Args {
     /// Where to listen; port 0 takes a free one
     #[arg(long, value_name = "IP:PORT", default_value = DEFAULT_SERVER, value_parser = embedded::parse_listen)]
     listen: SocketAddr,
+    /// Run this many servers, each a process of its own that you can kill. They listen at consecutive ports
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(1..=7), conflicts_with_all = ONLY_EMBEDDED)]
+    servers: Option<u8>,
+    /// Run this many nodes, likewise
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(1..=99), conflicts_with_all = ONLY_EMBEDDED)]
+    nodes: Option<u8>,
     /// What runs containers: process (programs of this machine, without images), containerd, docker, or auto, which takes an engine if
     /// there is one. An engine may be followed by =SOCKET
     #[arg(long, value_name = "RUNTIME", default_value = "process", value_parser = runtime::parse)]
@@ -47,7 +57,24 @@ pub(crate) struct Args {
 
 /// Runs the cluster until SIGINT or SIGTERM.
 pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
-    let data_directory = embedded::check_directory(args.data_dir, context.environment.data_home.clone())?;
+    let data_directory =
+        embedded::check_directory(args.data_dir.clone(), context.environment.data_home.clone())?;
+    if args.servers.or(args.nodes).is_none() {
+        return run_embedded(context, args, data_directory).await;
+    }
+    let program = std::env::current_exe()?;
+    let mut layout = Layout::new(program, &data_directory.join("machines"));
+    (layout.servers, layout.nodes, layout.listen) =
+        (args.servers.unwrap_or(1), args.nodes.unwrap_or(1), args.listen);
+    layout.server_options = args.webhooks.words();
+    let limit = args.limit.shutdown_timeout;
+    layout
+        .agent_options
+        .extend(limit.map(|limit| format!("--shutdown-timeout={}ms", limit.as_millis())));
+    super::up_processes::run(context, layout).await
+}
+
+async fn run_embedded(context: &CommandContext, args: Args, data_directory: PathBuf) -> Result<()> {
     let own_names = host_names::names(&*context.host.disk, args.insecure_plaintext);
     let settings = Settings {
         data_directory: data_directory.clone(),
@@ -55,8 +82,8 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
         host_names: [args.allow_hosts, own_names].concat(),
         insecure_plaintext: args.insecure_plaintext,
         local_users: args.local_users.chosen(),
-        webhooks: Some(args.webhooks.client()),
-        traces: traces::settings(&context.environment),
+        webhooks: Some(args.webhooks.client(&context.environment)),
+        traces: traces::settings(&context.environment, &*context.host.disk),
         containers: Lifetime::TheirOwn,
         runtime: args.runtime,
     };

@@ -5,14 +5,14 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, bail, ensure};
+use bosun_chaos::{Machine, Needs, run_tool as run};
 
-use crate::network::run;
 use crate::settings;
 
 /// Where the containers of pods find the folder for their records.
 pub(crate) const RECORDS: &str = "/records";
-/// The service that makes the keys of the servers.
-const KEYS: &str = "keys";
+/// The services that are no machines of the cluster.
+const OTHERS: [&str; 4] = ["keys", "invitation", "client", "node"];
 /// How often an invitation is asked for. Each time, the program in the container waits some seconds for the servers to form a cluster.
 const INVITATIONS_MAX: usize = 20;
 
@@ -25,7 +25,7 @@ pub(crate) struct Compose {
 /// One service of it.
 pub(crate) struct Container {
     /// The service's name.
-    pub(crate) name: String,
+    name: String,
     /// Docker's name for it.
     id: String,
     network: String,
@@ -39,8 +39,8 @@ impl Compose {
             let records = records.display();
             format!("  {service}:\n    image: {image}\n    volumes: [\"{records}:{RECORDS}\"]\n")
         };
-        let keys = KEYS.to_owned();
-        let changes: Vec<String> = services.iter().chain([&keys]).map(change).collect();
+        let others = OTHERS.map(str::to_owned);
+        let changes: Vec<String> = services.iter().chain(&others).map(change).collect();
         let compose = Self {
             project: format!("bosunchaos{}", std::process::id()),
             changes: directory.join("docker-compose.chaos.yml"),
@@ -112,33 +112,44 @@ impl Drop for Compose {
     }
 }
 
-impl Container {
-    /// One that runs already stays as it is.
-    pub(crate) fn start(&self) -> Result<()> {
+impl Machine for Container {
+    fn name(&self) -> &str {
+        &self.name
+    }
+
+    fn can(&self, needs: Needs) -> bool {
+        matches!(needs, Needs::Nothing | Needs::Network)
+    }
+
+    fn start(&mut self) -> Result<()> {
         run(Command::new("docker").args(["start", &self.id])).with_context(|| format!("start {}", self.name))
     }
 
-    pub(crate) fn kill(&self) {
+    fn power_off(&mut self) -> Result<()> {
         self.try_to(&["kill"]);
+        Ok(())
     }
 
-    pub(crate) fn pause(&self) {
+    fn freeze(&self) {
         self.try_to(&["pause"]);
     }
 
-    pub(crate) fn resume(&self) {
+    fn thaw_bosun(&self) {
         self.try_to(&["unpause"]);
     }
 
-    pub(crate) fn unplug(&self) {
+    fn unplug(&self) {
         self.try_to(&["network", "disconnect", &self.network]);
     }
 
-    pub(crate) fn plug_in(&self) {
+    fn heal(&self) -> Result<()> {
         // Without its alias the others would not find it again.
         self.try_to(&["network", "connect", "--alias", &self.name, &self.network]);
+        Ok(())
     }
+}
 
+impl Container {
     /// Refused when the container is in that state already, or has ended by itself: either is as good.
     fn try_to(&self, words: &[&str]) {
         drop(run(Command::new("docker").args(words).arg(&self.id)));

@@ -7,21 +7,13 @@
 )]
 #![expect(clippy::print_stderr, reason = "a long run says what it does")]
 
-mod calendar;
 mod checks;
 mod clients;
 mod cluster;
 mod container;
-mod disk_damage;
-mod faults;
 mod login;
-mod machine;
-mod network;
-mod processes;
-mod random;
 mod run;
 mod settings;
-mod slow_disk;
 
 use bosun_host_testing::skipped;
 use cluster::Cluster;

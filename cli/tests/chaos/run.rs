@@ -2,20 +2,15 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context, Result};
+use bosun_chaos::{Fault, Faults, Random};
 use tokio::time::Instant;
 
 use crate::checks;
 use crate::clients::Clients;
 use crate::cluster::Cluster;
-use crate::faults::Faults;
-use crate::random::Random;
 use crate::settings::Settings;
-
-/// The calm between two faults.
-const CALM: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(3));
 
 /// Runs to the end on the machines that `set_up` makes. Panics with all that is needed to look further when a promise was
 /// broken.
@@ -66,20 +61,23 @@ async fn chaos(settings: &Settings, cluster: &mut Cluster) -> Result<Vec<String>
         .await
         .context("the cluster does not come up")?;
     eprintln!("chaos: the cluster is up");
-    let mut random = Random::new(settings.seed, 1);
-    let mut faults = Faults::new(Random::new(settings.seed, 2), cluster);
-    let mut made = Vec::new();
+    let possible = Fault::ALL.into_iter().filter(|fault| cluster.can(fault.needs()));
+    let mut faults = Faults::new(Random::new(settings.seed, 2), possible.collect());
     let end = Instant::now() + settings.length;
     while Instant::now() < end {
-        pass(random.span(CALM.0, CALM.1)).await;
-        made.push(faults.make_one(cluster).await?);
+        tokio::time::sleep(faults.calm()).await;
+        let planned = faults.draw(cluster, &[]).await;
+        let (server, node) = (
+            cluster.servers[planned.server].name(),
+            cluster.nodes[planned.node].name(),
+        );
+        eprintln!(
+            "chaos: {:?} for {:.1?} ({server}, {node})",
+            planned.fault, planned.length
+        );
+        faults.make(cluster, planned).await?;
     }
-    eprintln!("chaos: {} faults made, healing", made.len());
+    eprintln!("chaos: healing");
     let evidence = Arc::new(clients.stop(cluster).await);
     checks::all(cluster, &evidence, &cluster.records()).await
-}
-
-/// Lets a fault, or the calm after it, last.
-pub(crate) async fn pass(length: Duration) {
-    tokio::time::sleep(length).await;
 }

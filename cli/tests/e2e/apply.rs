@@ -54,7 +54,8 @@ fn a_refused_document_does_not_keep_the_others_back() {
             "{answer:#?}"
         );
         assert_eq!(told.len(), 3, "{answer:#?}");
-        assert_eq!(cluster.names("configmaps").is_empty(), !is_kept, "{verb}");
+        let maps = cluster.names("configmaps --field-selector metadata.name!=kube-root-ca.crt");
+        assert_eq!(maps.is_empty(), !is_kept, "{verb}");
     }
 }
 

@@ -31,6 +31,17 @@ impl Cluster {
         cluster
     }
 
+    /// A server without any node, with these environment variables.
+    pub(crate) fn of_server_in(variables: &[(&str, &str)]) -> Self {
+        let mut cluster = Self::not_started();
+        let data = text(&cluster.place.path("server"));
+        let line = format!("server --listen 127.0.0.1:0 --data-dir {data}");
+        let mut command = cluster.place.command(env!("CARGO_BIN_EXE_bosun"), &line);
+        command.envs(variables.iter().copied());
+        cluster.adopt(Program::start(command, &line, ""), "listening on ");
+        cluster
+    }
+
     fn not_started() -> Self {
         Self {
             place: TestDirectory::new(),
@@ -63,7 +74,10 @@ impl Cluster {
 
     /// Starts it by another command line, which says its address at the end of a line with `part`.
     pub(crate) fn start_as(&mut self, line: &str, part: &str) {
-        let mut server = self.place.start(line);
+        self.adopt(self.place.start(line), part);
+    }
+
+    fn adopt(&mut self, mut server: Program, part: &str) {
         let told = server.until(part);
         let address = told.trim().rsplit(' ').next().expect("the address in the line");
         address.clone_into(&mut self.address);

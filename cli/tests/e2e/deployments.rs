@@ -75,3 +75,30 @@ fn a_pod_with_a_port_makes_room_for_its_successor() {
     cluster.ok(STATUS);
     assert_eq!(version(&cluster), "two");
 }
+
+#[test]
+fn apply_gives_what_the_manifest_says_after_an_undo_and_keeps_what_a_patch_has_set() {
+    let cluster = Cluster::of_server_alone();
+    let with = |container: serde_json::Value| {
+        let mut manifest = deployment("web", 0, "one");
+        manifest["spec"]["template"]["spec"]["containers"] = serde_json::json!([container]);
+        cluster.apply(manifest);
+        cluster.ok(STATUS);
+        cluster.get("deploy/web")["spec"]["template"]["spec"]["containers"].take()
+    };
+    let plain = serde_json::json!({"name": "new", "command": ["true"]});
+    with(serde_json::json!({"name": "old", "command": ["true"]}));
+    let before = with(plain.clone());
+    cluster.ok("rollout undo deploy/web");
+    assert_eq!(with(plain.clone()), before);
+
+    with(serde_json::json!({"name": "new", "command": ["true"], "securityContext": {"runAsUser": 5}}));
+    let path = "/spec/template/spec/containers/0/securityContext/runAsNonRoot";
+    cluster.ok(&format!(
+        r#"patch deploy/web --type json -p [{{"op":"add","path":"{path}","value":true}}]"#
+    ));
+    assert_eq!(
+        with(plain)[0]["securityContext"],
+        serde_json::json!({"runAsNonRoot": true})
+    );
+}

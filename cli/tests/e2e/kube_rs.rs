@@ -75,16 +75,19 @@ async fn kube_rs_creates_changes_and_deletes() {
         let map = config_map(&format!("y-{number}"), "");
         maps.create(&PostParams::default(), &map).await.expect("created");
     }
+    // The server creates it soon after its start.
+    while maps.get("kube-root-ca.crt").await.is_err() {}
     let page = maps.list(&ListParams::default().limit(4)).await.expect("a page");
     assert_eq!(
         (page.items.len(), page.metadata.remaining_item_count),
-        (4, Some(2))
+        (4, Some(3))
     );
     let all = ListParams::default();
     maps.delete_collection(&DeleteParams::default(), &all)
         .await
         .expect("deleted");
-    assert!(maps.list(&all).await.expect("a list").items.is_empty());
+    let own = ListParams::default().fields("metadata.name!=kube-root-ca.crt");
+    assert!(maps.list(&own).await.expect("a list").items.is_empty());
     assert!(maps.get_opt("x").await.expect("an answer").is_none());
 }
 
@@ -193,6 +196,11 @@ async fn kube_rs_reaches_a_port_of_a_pod() {
     forwarder.join().await.expect("it ends in peace");
 }
 
+/// Watches the ConfigMaps of a test, without the one that the server creates.
+fn own_maps() -> watcher::Config {
+    watcher::Config::default().fields("metadata.name!=kube-root-ca.crt")
+}
+
 #[tokio::test]
 async fn kube_rs_follows_changes() {
     let cluster = Cluster::up();
@@ -200,10 +208,7 @@ async fn kube_rs_follows_changes() {
     maps.create(&PostParams::default(), &config_map("before", "1"))
         .await
         .expect("created");
-    for config in [
-        watcher::Config::default(),
-        watcher::Config::default().streaming_lists(),
-    ] {
+    for config in [own_maps(), own_maps().streaming_lists()] {
         let (store, writer) = reflector::store();
         let changes = reflector(writer, watcher(maps.clone(), config)).applied_objects();
         let mut changes = std::pin::pin!(changes);
@@ -235,7 +240,7 @@ async fn a_controller_of_kube_rs_does_its_work() {
         }
         Ok::<_, kube::Error>(Action::await_change())
     };
-    let controller = Controller::new(maps.clone(), watcher::Config::default())
+    let controller = Controller::new(maps.clone(), own_maps())
         .run(
             reconcile,
             |_, _, _| Action::await_change(),

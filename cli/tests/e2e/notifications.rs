@@ -45,6 +45,7 @@ fn a_failed_job_and_the_runs_of_a_cron_job_reach_a_receiver() {
     // The first line and the body of a request.
     let next = || {
         let Request { head, body } = requests.recv_timeout(PATIENCE).expect("a request");
+        assert!(head.to_lowercase().contains("\ncontent-length: "), "{head}");
         let line = head.lines().next().unwrap_or_default().to_owned();
         (line, String::from_utf8(body).expect("text"))
     };
@@ -93,4 +94,26 @@ fn a_server_does_not_connect_to_its_own_machine_for_users() {
     );
     node.signal(Signal::TERM);
     node.end().succeeded();
+}
+
+#[test]
+fn a_server_without_ca_certificates_posts_through_a_proxy_on_its_own_machine() {
+    let (address, requests) = receiver();
+    let proxy = address.replace("127.0.0.1", "localhost");
+    let cluster = Cluster::of_server_in(&[
+        ("HTTP_PROXY", &proxy),
+        ("NO_PROXY", "localhost"),
+        ("SSL_CERT_FILE", "/dev/null"),
+        ("SSL_CERT_DIR", "/nonexistent"),
+    ]);
+    // The name of the proxy is no way for users to reach the machine.
+    notify(&cluster, &proxy);
+    cluster.wait("notification/team", "jsonpath={.status.lastError}");
+    assert!(
+        requests.try_recv().is_err(),
+        "it would have come before the error"
+    );
+    notify(&cluster, "http://chat.invalid");
+    let head = requests.recv_timeout(PATIENCE).expect("a request").head;
+    assert!(head.starts_with("POST http://chat.invalid/hook "), "{head}");
 }

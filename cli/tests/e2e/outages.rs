@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
 use crate::manifests::{WAIT, job, pod, wait_for};
-use crate::program::text;
+use crate::program::{spin, text};
 use crate::supervisor::can_separate_processes;
 
 /// Starts the server again where agents look for it.
@@ -31,7 +31,7 @@ fn an_outage_that_outlasts_the_lease_costs_no_work() {
     }
     let times = "--lease 2s";
     let mut cluster = Cluster::of_server_with(times);
-    let mut agent = cluster.start_agent();
+    let agent = cluster.start_agent();
     let go = cluster.place.path("go");
     cluster.apply(job("long", &format!("echo begun; {}; echo done", wait_for(&go))));
     cluster.apply(waiting_pod());
@@ -40,7 +40,11 @@ fn an_outage_that_outlasts_the_lease_costs_no_work() {
     cluster.wait("pod/waits", "condition=Ready");
 
     cluster.kill_9();
-    agent.until("pausing or stopping fenced pods");
+    // The agent notices the expiry a moment before the supervisor has paused anything.
+    let log = cluster.place.path("agent/supervisor.log");
+    spin("the pause", || {
+        std::fs::read_to_string(&log).is_ok_and(|log| log.contains("paused because"))
+    });
     std::fs::write(&go, "").expect("a file");
     restart_server(&mut cluster, times);
 

@@ -44,3 +44,31 @@ fn a_pod_that_fills_the_disk_of_its_node_is_evicted() {
     agent.signal(rustix::process::Signal::TERM);
     agent.end().succeeded();
 }
+
+#[test]
+fn a_pod_that_exceeds_a_limit_of_disk_space_is_evicted() {
+    let cluster = Cluster::up();
+    let volume = text(&cluster.place.path("volume"));
+    let script = format!("trap 'exit 0' TERM; dd if=/dev/zero of={volume}/file bs=1M count=2; {WAIT}");
+    for (name, of_volume, of_container) in [
+        ("modest", "5Mi", "5Mi"),
+        ("volume", "1Mi", "5Mi"),
+        ("total", "5Mi", "1Mi"),
+    ] {
+        let mut pod = pod(name, &script);
+        pod["spec"]["volumes"] = json!([{"name": "v", "emptyDir": {"sizeLimit": of_volume}}]);
+        let container = &mut pod["spec"]["containers"][0];
+        container["volumeMounts"] = json!([{"name": "v", "mountPath": volume}]);
+        container["resources"] = json!({"limits": {"ephemeral-storage": of_container}});
+        cluster.apply(pod);
+    }
+    for (pod, limit) in [
+        ("pod/volume", "sizeLimit of 1Mi"),
+        ("pod/total", "ephemeral-storage limit of 1Mi"),
+    ] {
+        cluster.wait_field(pod, ".status.reason", "Evicted");
+        let message = cluster.get(pod)["status"]["message"].to_string();
+        assert!(message.contains(limit), "{message}");
+    }
+    assert_eq!(cluster.get("pod/modest")["status"]["phase"], "Running");
+}

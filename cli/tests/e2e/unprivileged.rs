@@ -85,6 +85,22 @@ fn containers_have_processes_and_volumes_of_their_own_without_root() {
     }
 }
 
+/// Starts a copy of `bosun` as a user who is not root. Clusters of processes find the program by its path.
+pub(crate) fn start_without_root(place: &TestDirectory, line: &str) -> Program {
+    let copy = text(&place.path("bosun"));
+    // Another process copies it: a file that this one has open for writing cannot be run while other tests fork.
+    let copied = Command::new("cp")
+        .args([env!("CARGO_BIN_EXE_bosun"), &copy])
+        .status();
+    assert!(copied.expect("cp runs").success());
+    if getuid().is_root() {
+        for name in ["", "home", "tmp"] {
+            chown(place.path(name), Some(USER), Some(USER)).expect("root may do that");
+        }
+    }
+    Program::start(as_user(place.command(&copy, line)), line, "")
+}
+
 /// Root in most containers has no CAP_SYS_ADMIN. Its pods shared all processes, and those with volumes did not start.
 #[test]
 fn containers_have_processes_and_volumes_of_their_own_if_root_may_not_mount() {

@@ -3,10 +3,12 @@
 use std::process::Command;
 
 use bosun_host_testing::skipped;
+use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
-use crate::manifests::job;
+use crate::manifests::{WAIT, cron_job, deployment, job, pod, replica_set};
 use crate::program::{Program, TestDirectory, text};
+use crate::web_page_tab::Tab;
 
 /// The names of the browser in Debian and elsewhere.
 const BROWSERS: [&str; 3] = ["chromium", "chromium-browser", "google-chrome"];
@@ -72,6 +74,161 @@ fn a_handler_that_returns_false_does_not_cancel_a_key() {
     let address = format!("file://{}", place.file("key.html", html));
     let page = loaded_page(browser, &place, &address);
     assert!(page.contains("calls: 1, cancelled: false"), "{page}");
+}
+
+#[test]
+fn workloads_and_claims_have_pages_with_manifest_command_and_changes() {
+    let Some(browser) = browser() else { return };
+    let cluster = Cluster::up();
+    let claim = json!({
+        "metadata": {"name": "data"},
+        "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "10Mi"}}},
+    });
+    let mut tab = overview(browser, &cluster);
+    for (kind, name) in [
+        ("StatefulSet", "db"),
+        ("DaemonSet", "disks"),
+        ("Deployment", "web"),
+    ] {
+        let singular = kind.to_lowercase();
+        let object = format!("{singular}/{name}");
+        for version in ["first", "<b>second</b>"] {
+            let mut manifest = deployment(name, 1, version);
+            manifest["kind"] = json!(kind);
+            let spec = manifest["spec"].as_object_mut().expect("an object");
+            spec.remove("replicas");
+            if kind == "StatefulSet" {
+                spec.insert("volumeClaimTemplates".into(), json!([claim]));
+            }
+            cluster.apply(manifest);
+            cluster.ok(&format!("rollout status {object}"));
+        }
+        let address = cluster.ok(&format!("ui {object} --no-browser"));
+        assert!(
+            address.contains(&format!("#/{singular}s/default/{name}")),
+            "{address}"
+        );
+        tab.click(&format!("{kind}s"))
+            .shows(&["1 of 1 ready"])
+            .click(name);
+        tab.shows(&[
+            "echo serving",
+            r#"containers[main].env[VERSION].value first "<b>second</b>""#,
+        ]);
+        tab.click("Manifest");
+        tab.shows(&[
+            &format!("kind: {kind}"),
+            &format!("bosun get {object} -n default -o yaml"),
+        ]);
+        tab.click("Go back");
+        tab.shows(&[r#"env[VERSION].value "<b>second</b>" first"#]);
+    }
+    tab.click("Claims").click("data-db-0");
+    tab.shows(&["Bound", "10Mi", "its data is deleted", "db-0 Running"]);
+}
+
+#[test]
+fn a_job_that_cannot_be_scheduled_says_so_on_every_page() {
+    let Some(browser) = browser() else { return };
+    let cluster = Cluster::up();
+    let mut huge = cron_job("huge", "0 0 29 2 *", "true");
+    let template = &mut huge["spec"]["jobTemplate"]["spec"]["template"];
+    template["spec"]["containers"][0]["resources"] = json!({"requests": {"cpu": "5000"}});
+    cluster.apply(huge);
+    cluster.apply(job("import", "exit 3"));
+    let mut tab = overview(browser, &cluster);
+    tab.shows(&["1 CronJob: 1 not run yet", "import Job in default failed"]);
+    tab.click("CronJobs").shows(&["huge default No run yet"]);
+    tab.click("huge").click("Run now").shows(&["Unschedulable"]);
+    for place in ["#/cronjobs", "#/jobs", "#/"] {
+        let shown = tab.go(place).shows(&["Unschedulable"]).text();
+        assert!(!shown.contains("Starting"), "{place}: {shown}");
+    }
+    tab.shows(&["1 CronJob: 1 cannot start"]);
+}
+
+#[test]
+fn a_pod_shows_its_usage_and_has_a_terminal_in_a_browser_with_a_link() {
+    let Some(browser) = browser() else { return };
+    let cluster = Cluster::up();
+    let mut manifest = pod("tools", WAIT);
+    manifest["spec"]["containers"][0]["resources"] = json!({"requests": {"memory": "24Mi"}});
+    cluster.apply(manifest);
+    let told = cluster.ok(&format!("ui --link --address {}", cluster.address()));
+    let link = told.split_whitespace().find(|word| word.contains("#link="));
+    let mut tab = Tab::open(browser, &cluster.place, link.expect("a link"));
+    tab.shows(&["Sign out"]).go("#/pods/default/tools");
+    tab.click("Open a shell in main").shows(&["Ctrl+C"]);
+    tab.type_line(r"printf '<i>%d</i>xx\b\b\033[K!\n' $((6 * 7))");
+    tab.shows(&["<i>42</i>!"]);
+    tab.type_line("exit 3").shows(&["exit code 3"]);
+    tab.shows(&["iB requests 24 MiB, no limit"]);
+}
+
+#[test]
+fn a_drain_asks_before_a_pod_is_lost_and_waits_for_budgets() {
+    let Some(browser) = browser() else { return };
+    let cluster = Cluster::up();
+    let mut lone = pod("lone", &format!("trap 'exit 0' TERM; {WAIT}"));
+    lone["spec"]["containers"][0]["resources"] = json!({"requests": {"cpu": "250m"}});
+    cluster.apply(lone);
+    cluster.apply(replica_set("web", 1));
+    cluster.apply(json!({
+        "apiVersion": "policy/v1",
+        "kind": "PodDisruptionBudget",
+        "metadata": {"name": "keep-web"},
+        "spec": {"minAvailable": 1, "selector": {"matchLabels": {"app": "web"}}},
+    }));
+    cluster.wait_field("replicaset/web", ".status.readyReplicas", "1");
+    cluster.wait("pod/lone", "condition=Ready");
+    let mut tab = overview(browser, &cluster);
+    tab.go("#/nodes/node-1");
+    tab.shows(&["Processors requested 0.25 of", "lone default"]);
+    tab.click("Drain…")
+        .shows(&["no controller recreates: default/lone"]);
+    // Without the check mark, the dialog stays.
+    tab.click("Drain").shows(&["Drain node-1?"]);
+    tab.click("Delete the pods").click("Drain");
+    tab.shows(&["Cordoned", "1 pod left: default/web-", "keep-web"]);
+    cluster.ok("delete poddisruptionbudget keep-web");
+    tab.shows(&["node-1 is drained", "No pod is here"]);
+}
+
+#[test]
+fn no_label_of_a_timeline_covers_another() {
+    let Some(browser) = browser() else { return };
+    let cluster = Cluster::of_server_alone();
+    let mut tab = overview(browser, &cluster);
+    let script = "(async () => {
+        const files = ['dom', 'format', 'timeline'].map((name) => import(`/ui/${name}.js`));
+        const [{render}, {learnTime}, {rangeChoice, timeline}] = await Promise.all(files);
+        const place = document.body.appendChild(Object.assign(document.createElement('div'), {className: 'page'}));
+        const wrong = [];
+        for (const [range, minutes] of [['hour', 1], ['day', 11]]) {
+            for (let step = 0; step < 20; step += 1) {
+                learnTime(new Date(2026, 5, 3, 3, step * minutes).toString());
+                render(place, timeline([], {jobs: []}, [], rangeChoice(range).range(), false));
+                const boxes = [...place.querySelectorAll('.track > *')].map((label) => label.getBoundingClientRect());
+                const shown = boxes.filter(({width}) => width > 0).sort((a, b) => a.left - b.left);
+                const overlaps = shown.some((box, index) => index > 0 && box.left < shown[index - 1].right);
+                if (overlaps || shown.length < 4) wrong.push(place.innerText);
+            }
+        }
+        place.remove();
+        return wrong;
+    })()";
+    for width in [360, 770, 900, 1110, 1400] {
+        tab.set_width(width);
+        assert_eq!(tab.evaluate(script), Value::Array(Vec::new()), "{width} px");
+    }
+}
+
+fn overview(browser: &str, cluster: &Cluster) -> Tab {
+    Tab::open(
+        browser,
+        &cluster.place,
+        &format!("http://{}/ui/", cluster.address()),
+    )
 }
 
 /// The name of the installed browser. Without one, the test is reported as skipped.

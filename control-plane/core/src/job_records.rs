@@ -101,14 +101,19 @@ pub fn ended_since(snapshot: &Snapshot, version: u64, now: Time) -> Result<Vec<J
     let changes = snapshot.history().since(version)?;
     let ended = changes.filter_map(|change| Some((change.version, ended_job(change)?)));
     let records = ended.map(|(version, job)| {
-        let present = snapshot.open_pods_of(&job.metadata().uid).take(PODS_READ_MAX);
-        let pod = last_pod(job, present.chain(pods(snapshot, job)));
-        let pod = pod.or_else(|| last_pod(job, removed_pods(snapshot, job, version)));
-        let mut record = record_of(job, version, pod);
+        let mut record = record_at(snapshot, job, version);
         record.end_time.get_or_insert(now.whole_seconds());
         record
     });
     Ok(records.collect())
+}
+
+/// The record of a Job that has ended with the change of this version.
+pub fn record_at(snapshot: &Snapshot, job: &Job, version: u64) -> JobRecord {
+    let present = snapshot.open_pods_of(&job.metadata().uid).take(PODS_READ_MAX);
+    let pod = last_pod(job, present.chain(pods(snapshot, job)));
+    let pod = pod.or_else(|| last_pod(job, removed_pods(snapshot, job, version)));
+    record_of(job, version, pod)
 }
 
 /// The records of the finished Jobs that have changed after `version`. Some may have ended before.

@@ -22,6 +22,7 @@ pub mod metrics;
 pub mod notifications;
 pub mod plan;
 pub mod refusal;
+pub mod root_ca;
 pub mod scheduler;
 pub mod stamp;
 pub mod state;

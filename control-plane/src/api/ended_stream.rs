@@ -2,7 +2,7 @@
 
 use futures::{StreamExt, stream};
 use http::HeaderMap;
-use http_body::Frame;
+use http_body::{Body as _, Frame};
 use http_body_util::{BodyStream, StreamBody};
 use tonic::Status;
 use tonic::body::Body;
@@ -17,6 +17,10 @@ pub(super) fn end_when(
     over: impl Future<Output = Status> + Send + 'static,
     broken: fn(&Status) -> Status,
 ) -> Body {
+    // A refusal has to end with its headers. Clients built on gRPC's C core ignore a status that an empty body follows.
+    if body.is_end_stream() {
+        return body;
+    }
     let state = Some((BodyStream::new(body), Box::pin(over)));
     let frames = stream::unfold(state, move |state| async move {
         let (mut frames, mut over) = state?;

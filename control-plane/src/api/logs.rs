@@ -2,9 +2,13 @@
 //! servers' retained logs have the last lines.
 
 use bosun_core::kinds;
+use bosun_core::kinds::pod::RunState;
 use bosun_core::refusal::{FieldError, Refusal};
+use bosun_core::state::Snapshot;
+use bosun_proto::core_v1::Pod;
 use bosun_proto::node::session_event::Event;
-use bosun_proto::{Key, Kind, Time, api, node};
+use bosun_proto::{Key, Kind, Resource as _, Time, api, node};
+use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{StreamExt, stream};
 use tonic::Status;
@@ -75,6 +79,7 @@ impl Logs {
             since_seconds: since_seconds(&request, self.replica.now()),
             since_time: request.since_time,
             limit_bytes: request.limit_bytes,
+            run: None,
         };
         if !self.agents.send_to(&node_name, Event::OpenLogs(open)).await {
             let refusal = requested.node_disconnected(&node_name, "its output is");
@@ -106,6 +111,57 @@ impl Logs {
         }
         let chunk = |data| api::LogChunk { data };
         Ok(chunks.map(move |data| data.map(chunk).map_err(status_of)).boxed())
+    }
+
+    /// Waits until the requested container has started, or will not start any more.
+    pub(super) async fn until_started(&self, request: &api::LogsRequest) {
+        let is_over = |snapshot: &Snapshot| {
+            let Ok(requested) = RequestedPod::find(snapshot, &request.namespace, &request.pod) else {
+                return true;
+            };
+            let container = requested.container(&request.container).ok();
+            container.is_none_or(|container| kinds::pod::is_past_waiting(requested.pod, &container))
+        };
+        // It fails when the server stops.
+        drop(
+            self.replica
+                .subscribe()
+                .wait_for(|snapshot| is_over(snapshot))
+                .await,
+        );
+    }
+
+    /// All that its node has and gets of one run, with times.
+    pub(super) async fn follow_run(
+        &self,
+        pod: &Pod,
+        container: &str,
+        run: u32,
+    ) -> Result<BoxStream<'static, Result<Bytes, Refusal>>, Refusal> {
+        let has_begun =
+            |later| kinds::pod::run_state(pod, container, run.saturating_add(later)) != RunState::NotBegun;
+        if has_begun(2) {
+            // A node keeps the last two runs.
+            return Ok(stream::empty().boxed());
+        }
+        let node_name = &kinds::pod::spec(pod).node_name;
+        let (relay_id, chunks) = self.log_relays.wait_for_agent(node_name);
+        let open = node::OpenLogs {
+            relay_id,
+            pod_uid: pod.metadata().uid.clone(),
+            container: container.to_owned(),
+            follow: true,
+            previous: has_begun(1),
+            timestamps: true,
+            run: Some(run),
+            ..node::OpenLogs::default()
+        };
+        if !self.agents.send_to(node_name, Event::OpenLogs(open)).await {
+            return Err(Refusal::Unavailable(format!(
+                "node \"{node_name}\" is not connected"
+            )));
+        }
+        Ok(chunks.boxed())
     }
 
     /// The retained output of ended containers.

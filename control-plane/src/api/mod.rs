@@ -14,6 +14,7 @@ pub(crate) mod freshness;
 pub(crate) mod grpc;
 pub(crate) mod guard;
 pub(crate) mod interceptor;
+pub(crate) mod jobs;
 pub(crate) mod joining_server;
 pub(crate) mod list;
 pub(crate) mod logs;
@@ -27,6 +28,7 @@ pub(crate) mod registration;
 mod requested_pod;
 pub(crate) mod requester;
 pub(crate) mod rest;
+pub(crate) mod standard_errors;
 pub(crate) mod watch;
 pub(crate) mod web_sockets;
 

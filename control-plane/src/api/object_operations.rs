@@ -94,11 +94,11 @@ impl Operations {
             );
             self.permit().check_write(snapshot, admitted?)
         };
-        // If a generated name is taken, another one may be free.
+        // If a generated name is taken, another one may be free. The retry of a Job also changes its CronJob, which may be stale.
         self.write(
             request_id,
             options.dry_run,
-            |reason| has_generated_name && *reason == Reason::AlreadyExists,
+            |reason| is_stale(reason) || (has_generated_name && *reason == Reason::AlreadyExists),
             decide,
         )
         .await
@@ -165,7 +165,8 @@ impl Operations {
         let decide = |snapshot: &Snapshot, now| {
             let stored = snapshot.get(key).ok_or_else(|| Refusal::NotFound(key.clone()))?;
             let (patched, warnings) = admission::patched(stored, patch)?;
-            let patched = options.tracked(snapshot, patched, now);
+            let patched =
+                admission::with_undo_tracked(snapshot, stored, options.tracked(snapshot, patched, now));
             let mut admitted = if status {
                 admission::update_status(snapshot, patched, now)
             } else {

@@ -105,6 +105,29 @@ impl Operations {
         Ok(self.permit.revocation().limit(chunks))
     }
 
+    /// Waits until the output of a container can be followed.
+    pub(super) async fn until_started(&self, request: &api::LogsRequest) -> Result<(), Refusal> {
+        let mut revocation = self.permit.revocation();
+        tokio::select! {
+            biased;
+            () = self.parts.logs.until_started(request) => self.permit.check_read(&self.replica().snapshot()),
+            refusal = revocation.ended() => Err(refusal),
+            refusal = self.lead_lost() => Err(refusal),
+        }
+    }
+
+    /// Returns when this server no longer leads. It then reaches no agent and may hear of no change, so the client has to ask again.
+    pub(super) async fn lead_lost(&self) -> Refusal {
+        // It fails when the server stops.
+        drop(self.replica().leadership().wait_for(|seen| !seen.leader).await);
+        Refusal::NotLed("the lead has changed: ask again".into())
+    }
+
+    /// The output of single runs. The caller ends its stream when the right to it ends.
+    pub(super) fn run_logs(&self) -> &Logs {
+        &self.parts.logs
+    }
+
     /// The retained output of ended containers.
     pub(crate) async fn retained_logs(&self, request: api::FindTailsRequest) -> api::FindTailsResponse {
         self.parts.logs.find_retained(request).await

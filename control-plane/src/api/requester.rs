@@ -7,8 +7,9 @@ use bosun_core::access::rights::{
 };
 use bosun_core::access::{KeyOwner, owner_of_key};
 use bosun_core::refusal::Refusal;
-use bosun_core::state::Snapshot;
+use bosun_core::state::{NO_REQUEST, RequestId, Snapshot};
 use bosun_host::KeyDigest;
+use bosun_identity::sha256;
 use bosun_proto::access_v1::User;
 use http::{HeaderMap, HeaderName, HeaderValue, Request};
 use percent_encoding::percent_decode_str;
@@ -18,7 +19,10 @@ use tonic::metadata::MetadataMap;
 
 use super::caller::{Caller, CallerRequest, missing_caller};
 use crate::audit::{AuditedRequest, Identity};
+use crate::headers::REQUEST_ID;
 
+/// The longest request id, in bytes.
+const REQUEST_ID_BYTES_MAX: usize = 256;
 /// How the names of the headers begin by which a caller acts as somebody else. Source: Kubernetes.
 const PREFIX: &str = "impersonate-";
 /// The header of each further thing that is known of them, before its name.
@@ -68,6 +72,26 @@ impl Requester {
             audited: AuditedRequest::default(),
             request,
         }
+    }
+
+    /// The id of a write with these headers; [`NO_REQUEST`] if it has none. A UUID is the id itself. Other text counts only for this
+    /// caller, because two programs may well choose the same.
+    pub(super) fn request_id(&self, headers: &HeaderMap) -> Result<RequestId, Refusal> {
+        let Some(given) = headers.get(REQUEST_ID) else {
+            return Ok(NO_REQUEST);
+        };
+        if !(1..=REQUEST_ID_BYTES_MAX).contains(&given.len()) {
+            return Err(Refusal::BadRequest(format!(
+                "metadata {REQUEST_ID}: must have 1 to {REQUEST_ID_BYTES_MAX} bytes; use a new UUID for each write"
+            )));
+        }
+        let digits = given.to_str().unwrap_or_default().replace('-', "");
+        let id = u128::from_str_radix(&digits, 16).unwrap_or_default();
+        if digits.len() == 32 && id != 0 {
+            return Ok(id.to_be_bytes());
+        }
+        let digest = sha256(&[user_name(&self.caller).as_bytes(), b"\n", given.as_bytes()].concat());
+        Ok(*digest.first_chunk().expect("a digest is longer than an id"))
     }
 
     /// The record of the request for the audit log.
@@ -246,6 +270,22 @@ mod tests {
             assert!(!requester.may_do_everything());
             assert!(requester.subject(&snapshot).is_err(), "{requester:?}");
         }
+    }
+
+    #[test]
+    fn a_request_id_is_a_uuid_or_any_short_text_of_one_caller() {
+        let id = |caller: Caller, text: &str| {
+            let headers = [(HeaderName::from_static(REQUEST_ID), text.parse().unwrap())];
+            requester(caller, &[]).request_id(&headers.into_iter().collect())
+        };
+        let uuid = Ok(0x0123_4567_89ab_cdef_0123_4567_89ab_cdef_u128.to_be_bytes());
+        assert_eq!(id(Caller::Owner, "01234567-89ab-cdef-0123-456789abcdef"), uuid);
+        assert_eq!(id(Caller::Anybody, "0123456789abcdef0123456789ABCDEF"), uuid);
+        assert!(id(Caller::Owner, &"0".repeat(32)).is_ok_and(|id| id != NO_REQUEST));
+        assert_eq!(id(Caller::Owner, "order 7"), id(Caller::Owner, "order 7"));
+        assert_ne!(id(Caller::Owner, "order 7"), id(Caller::Owner, "order 8"));
+        assert_ne!(id(Caller::Owner, "order 7"), id(Caller::Anybody, "order 7"));
+        assert!(id(Caller::Owner, "").is_err() && id(Caller::Owner, &"x".repeat(257)).is_err());
     }
 
     #[test]

@@ -28,6 +28,8 @@ mod data_keys;
 mod job_records;
 #[path = "lasting_session_tests.rs"]
 mod lasting_sessions;
+#[path = "notification_tests.rs"]
+mod notified;
 #[path = "recovery_tests.rs"]
 mod recovered;
 #[path = "removal_tests.rs"]

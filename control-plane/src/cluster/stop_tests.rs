@@ -14,7 +14,7 @@ use crate::traces::{CollectorError, TraceCollector, TraceSampler, TraceSettings}
 struct SilentCollector;
 
 impl TraceCollector for SilentCollector {
-    fn post(&self, _body: Bytes) -> BoxFuture<'_, Result<(), CollectorError>> {
+    fn post(&self, _body: Bytes) -> BoxFuture<'_, Result<Bytes, CollectorError>> {
         std::future::pending().boxed()
     }
 }

@@ -6,6 +6,7 @@
 //! proposes.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bosun_core::access;
@@ -16,7 +17,7 @@ use bosun_core::controllers::{
 };
 use bosun_core::plan::Plan;
 use bosun_core::scheduler;
-use bosun_core::state::{Outcome, Snapshot};
+use bosun_core::state::{Outcome, Reason, Snapshot};
 use bosun_host::Host;
 use bosun_proto::access_v1::Invitation;
 use bosun_proto::{Key, Time};
@@ -309,7 +310,10 @@ impl Driver {
                 item,
                 requeue_at,
                 end,
-            } => settle(&mut self.queue, &item, requeue_at, end, now),
+            } => {
+                let stuck = settle(&mut self.queue, &item, requeue_at, end, now);
+                self.report_stuck(CONTROLLERS[item.controller].name(), &item.key, stuck);
+            }
             FinishedWork::Scheduled { items, ends } => {
                 self.scheduling = false;
                 let mut by_key: BTreeMap<Key, (Option<Time>, PlanResult)> = BTreeMap::new();
@@ -320,9 +324,20 @@ impl Driver {
                 }
                 for item in &items {
                     let (requeue_at, end) = by_key.remove(&item.key).unwrap_or((None, Ok(None)));
-                    settle(&mut self.to_schedule, item, requeue_at, end, now);
+                    let stuck = settle(&mut self.to_schedule, item, requeue_at, end, now);
+                    self.report_stuck(scheduler::NAME, &item.key, stuck);
                 }
             }
+        }
+    }
+
+    fn report_stuck(&self, controller: &str, object: &Key, stuck: Option<Reason>) {
+        if let Some(reason) = stuck {
+            self.replica.stuck_plans.fetch_add(1, Ordering::Relaxed);
+            tracing::warn!(
+                controller, %object, ?reason,
+                "the changes of a controller are rejected again and again, so the object makes no progress; please report this"
+            );
         }
     }
 
@@ -346,16 +361,27 @@ fn join(first: PlanResult, second: PlanResult) -> PlanResult {
     }
 }
 
-fn settle(queue: &mut WorkQueue, item: &Item, requeue_at: Option<Time>, end: PlanResult, now: Time) {
+/// Returns the reason of the last rejection if the item is stuck.
+fn settle(
+    queue: &mut WorkQueue,
+    item: &Item,
+    requeue_at: Option<Time>,
+    end: PlanResult,
+    now: Time,
+) -> Option<Reason> {
     match end {
         Ok(None) => queue.settled(item, requeue_at),
         Ok(Some(version)) => queue.applied(item, version, requeue_at),
-        Err(PlanError::Rejected(reason)) => queue.rejected(item, &reason, now),
+        Err(PlanError::Rejected(reason)) => {
+            queue.rejected(item, &reason, now);
+            return queue.take_stuck(item, now).then_some(reason);
+        }
         Err(PlanError::NotProposed(error)) => {
             tracing::debug!(key = %item.key, %error, "plan not proposed");
             queue.not_proposed(item, now);
         }
     }
+    None
 }
 
 #[cfg(test)]

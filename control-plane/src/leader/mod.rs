@@ -1,7 +1,7 @@
 //! What only the leader does: it runs the controllers and the scheduler, monitors the nodes, creates the default objects, and sends
 //! notifications.
 
-mod default_roles;
+mod default_objects;
 mod driver;
 mod execute_plan;
 mod grace_limit;
@@ -25,8 +25,15 @@ use crate::replica::Replica;
 pub use node_timeouts::NodeTimeouts;
 use routine_events::RoutineEvents;
 
-/// Does the leader's work whenever this server leads, until it stops. If it forms the cluster, the cluster begins with these
-/// invitations.
+/// What the leader stores of its keyring. Empty if it has none.
+pub(crate) struct FromKeyring {
+    /// If it forms the cluster, the cluster begins with these.
+    pub(crate) invitations: Vec<Invitation>,
+    /// In PEM.
+    pub(crate) authority_certificate: Option<String>,
+}
+
+/// Does the leader's work whenever this server leads, until it stops.
 ///
 /// The work goes on while the majority does not answer, because that happens on busy machines without an election. Raft
 /// then commits nothing, no agent gets a longer lease, and no node is given up.
@@ -35,7 +42,7 @@ pub(crate) async fn run(
     sessions: Sessions,
     host: Host,
     settings: NodeTimeouts,
-    invitations: Vec<Invitation>,
+    from_keyring: FromKeyring,
     webhooks: Option<Arc<dyn WebhookClient>>,
     stop: CancellationToken,
 ) {
@@ -61,10 +68,10 @@ pub(crate) async fn run(
             () = stop.cancelled() => return,
             _ = leadership.wait_for(|leadership| !leadership.elected || leadership.term != term) => {}
             () = node_monitor::run(&replica, &sessions, &host, &routine_events, &settings) => {}
-            () = driver::run(&replica, &host, &routine_events, &sessions.right_of_way, &invitations) => {}
+            () = driver::run(&replica, &host, &routine_events, &sessions.right_of_way, &from_keyring.invitations) => {}
             () = recording => {}
             () = wrong_clock::hand_over(&replica) => {}
-            () = default_roles::run(&replica, &host) => {}
+            () = default_objects::run(&replica, &host, from_keyring.authority_certificate.as_deref()) => {}
             () = notifications::run(&replica, &host, webhooks.as_ref()) => {}
         }
         // The new leader takes the sessions over, or their agents join it.

@@ -247,6 +247,8 @@ impl<'a> NodeMonitor<'a> {
                     let lost_for = self.lost_for(self.liveness.silence(node, now));
                     node_lifecycle::is_record_outdated(&snapshot, node, *standing, lost_for)
                 })
+                // Its join has made it ready. To undo that would refuse the join, again and again if the servers are far apart.
+                .filter(|(node, _)| !self.sessions.is_joining(node))
                 .map(|(node, standing)| (node.to_owned(), standing))
                 .collect();
             due.extend(again);

@@ -90,6 +90,16 @@ impl AboutServer {
             "Changes that wait for an entry of the log.",
             self.replica.commands_waiting(),
         );
+        let help =
+            "How often the changes of a controller for one object were rejected for ten seconds in a row.";
+        if let Some(mut samples) = text.metric("bosun_stuck_plans_total", MetricType::Counter, help) {
+            samples.add(
+                &[],
+                self.replica
+                    .stuck_plans
+                    .load(std::sync::atomic::Ordering::Relaxed),
+            );
+        }
         if let Some(traces) = &self.traces {
             traces.write_metrics(text);
         }

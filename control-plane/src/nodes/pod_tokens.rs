@@ -22,6 +22,9 @@ use tokio::time::sleep;
 /// A token is replaced when this part of its time is over, and at least once a day. Source: the kubelet.
 const RENEWAL_PERCENT: i64 = 80;
 const RENEWAL_SECONDS_MAX: i64 = 24 * 3_600;
+/// How long the token for the API is valid, as in Kubernetes: many programs read its file only once. It ends with its pod
+/// anyway.
+const API_TOKEN_SECONDS: i64 = 365 * 24 * 3_600;
 /// Re-check the clock at least this often. Timers pause while the machine is suspended; the time of a token does not.
 const CLOCK_CHECK_INTERVAL: Duration = Duration::from_mins(1);
 
@@ -230,7 +233,7 @@ impl SentTokens {
         }
         let api_access = if pod::wants_api_access(spec, Some(account)) {
             Some(ApiAccess {
-                token: sign("", None)?,
+                token: sign("", Some(API_TOKEN_SECONDS))?,
                 authority_certificate: keys.authority_certificate.clone(),
                 ..ApiAccess::default()
             })

@@ -202,6 +202,7 @@ impl NodeAgents for NodeAgentsService {
         let (name, boot_id) = (node.metadata().name.as_str(), request.boot_id.as_str());
         self.require_unserved(name, boot_id).await?;
         self.require_no_other_lease(&node)?;
+        let _joining = self.sessions.note_joining(name);
         let node_uid = match (invitation, &caller) {
             (Some((key, proof)), _) => self.registration.admit_node(key, &proof, &node).await?,
             (None, Caller::Node { .. }) => self.registration.update_known_node(&node).await?,

@@ -26,6 +26,8 @@ pub(crate) struct Sessions {
 
 #[derive(Default)]
 struct SessionTable {
+    /// The nodes whose agents are joining, once for each request.
+    joining: Vec<String>,
     by_node: BTreeMap<String, Session>,
     /// Nodes that are being given up. Until that is written they get no session, and so no lease.
     given_up: BTreeSet<String>,
@@ -112,6 +114,17 @@ impl Sessions {
     /// How many sessions have opened their stream since the last call.
     pub(crate) fn take_begun(&self) -> usize {
         take(&mut self.lock().begun)
+    }
+
+    /// Notes that the node's agent is joining, until the result is dropped.
+    pub(super) fn note_joining<'a>(&'a self, node: &'a str) -> Joining<'a> {
+        self.lock().joining.push(node.to_owned());
+        Joining { sessions: self, node }
+    }
+
+    /// Whether the node's agent is joining. Its Node is then ready a round trip before it has a session.
+    pub(crate) fn is_joining(&self, node: &str) -> bool {
+        self.lock().joining.iter().any(|joining| joining == node)
     }
 
     /// Keeps an agent's turn in the queue for joining until the first heartbeat of its session.
@@ -285,6 +298,21 @@ impl Sessions {
 
     fn lock(&self) -> MutexGuard<'_, SessionTable> {
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// A request to join that is being answered.
+pub(super) struct Joining<'a> {
+    sessions: &'a Sessions,
+    node: &'a str,
+}
+
+impl Drop for Joining<'_> {
+    fn drop(&mut self) {
+        let joining = &mut self.sessions.lock().joining;
+        if let Some(place) = joining.iter().position(|node| node == self.node) {
+            joining.swap_remove(place);
+        }
     }
 }
 

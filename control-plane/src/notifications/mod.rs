@@ -4,6 +4,7 @@
 //! was sent but not recorded, because the leader has changed, is sent again.
 
 mod client;
+mod delivery;
 mod sender;
 
 use std::collections::BTreeMap;
@@ -17,7 +18,7 @@ use bosun_host::Host;
 use bosun_proto::notifications_v1::Notification;
 use tokio::time::sleep;
 
-pub use client::WebhookClient;
+pub use client::{WebhookClient, WebhookError};
 use sender::Sender;
 
 use crate::replica::Replica;

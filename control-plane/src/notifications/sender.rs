@@ -5,39 +5,38 @@ use std::future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bosun_core::event;
 use bosun_core::notifications::pings::{self, Ping};
-use bosun_core::notifications::post::{self, Post};
-use bosun_core::notifications::{NAME, WebhookRequest};
-use bosun_core::plan::Note;
+use bosun_core::notifications::post;
 use bosun_core::state::Snapshot;
 use bosun_host::Host;
-use bosun_proto::batch_v1::CronJob;
 use bosun_proto::notifications_v1::Notification;
-use bosun_proto::{Key, Resource};
+use bosun_proto::{Key, Resource, Time};
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
-use super::{WebhookClient, write};
+use super::delivery::Delivery;
+use super::{WebhookClient, WebhookError};
 use crate::replica::Replica;
 
 /// How many requests may be under way at once.
 const REQUESTS_MAX: usize = 16;
-/// How long a receiver may take to answer.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause after the first failure. It doubles with each further one.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
-/// The longest pause between two attempts. Somebody who has corrected an address waits this long at most.
+/// The longest pause between two attempts, unless the receiver asks for a longer one.
 const RETRY_PAUSE_MAX: Duration = Duration::from_mins(1);
+/// The longest pause that a receiver can ask for. It is also the pause after the answer that an address is gone.
+const REQUESTED_PAUSE_MAX: Duration = Duration::from_hours(1);
+/// How often Alertmanager hears again of the problems that last.
+const REPEAT_INTERVAL: Duration = Duration::from_mins(1);
 /// The longest pause if nothing is due.
 const PAUSE_MAX: Duration = Duration::from_mins(1);
 /// How many pings of a CronJob wait while its watchdog does not answer. Beyond that, the oldest is given up.
 const PINGS_WAITING_MAX: usize = 20;
 
 /// What a request was about, and whether the receiver has taken it.
-type Sent = (Key, Result<(), String>);
+type Sent = (Key, Result<(), WebhookError>);
 
 /// Sends the messages of Notifications, and the pings of CronJobs one after the other.
 pub(super) struct Sender {
@@ -49,6 +48,7 @@ pub(super) struct Sender {
     pings: BTreeMap<Key, VecDeque<Ping>>,
     /// The Notifications and CronJobs with a request that is under way or has failed.
     attempts: BTreeMap<Key, Attempts>,
+    receivers: BTreeMap<Key, Receiver>,
     in_flight: FuturesUnordered<BoxFuture<'static, Sent>>,
 }
 
@@ -57,6 +57,13 @@ struct Attempts {
     failures: u32,
     /// When to try again; `None` while a request is under way.
     next: Option<Instant>,
+}
+
+/// What the sender remembers about the receiver of a Notification.
+struct Receiver {
+    /// See [`post::address_version`].
+    address_version: u64,
+    next_repetition: Instant,
 }
 
 impl Sender {
@@ -68,6 +75,7 @@ impl Sender {
             observed: None,
             pings: BTreeMap::new(),
             attempts: BTreeMap::new(),
+            receivers: BTreeMap::new(),
             in_flight: FuturesUnordered::new(),
         }
     }
@@ -82,18 +90,14 @@ impl Sender {
         // Those of objects that were deleted while a receiver did not answer.
         self.attempts
             .retain(|key, attempts| attempts.next.is_none() || snapshot.get(key).is_some());
+        self.receivers.retain(|key, _| snapshot.get(key).is_some());
         let mut pause = PAUSE_MAX;
         for notification in snapshot.all::<Notification>(None) {
-            let Some(due) = post::due_at(notification, now) else {
-                continue;
-            };
-            let millis = u64::try_from(due.millis_since(now)).unwrap_or(0);
-            let wait = Duration::from_millis(millis);
-            pause = pause.min(self.start(notification.key(), wait, snapshot));
+            pause = pause.min(self.start_post(notification, snapshot, now));
         }
         let watched: Vec<Key> = self.pings.keys().cloned().collect();
         for cron_job in watched {
-            pause = pause.min(self.start(cron_job, Duration::ZERO, snapshot));
+            pause = pause.min(self.start_ping(&cron_job, snapshot));
         }
         pause
     }
@@ -116,36 +120,95 @@ impl Sender {
         }
     }
 
-    /// Starts the request about this object after `wait`. Returns how long until then; a long time if the end of a request comes first.
-    fn start(&mut self, key: Key, wait: Duration, snapshot: &Snapshot) -> Duration {
-        let retry = match self.attempts.get(&key) {
-            Some(Attempts { next: None, .. }) => return PAUSE_MAX,
+    /// Starts the message or the repetition of a Notification if one is due. Returns how long until the next one may be.
+    fn start_post(&mut self, notification: &Notification, snapshot: &Snapshot, now: Time) -> Duration {
+        let (key, instant) = (notification.key(), self.host.clock.instant());
+        let address_version = post::address_version(snapshot, notification);
+        let receiver = self.receivers.entry(key.clone()).or_insert(Receiver {
+            address_version,
+            next_repetition: instant + REPEAT_INTERVAL,
+        });
+        let until_repetition = receiver.next_repetition.saturating_duration_since(instant);
+        let is_under_way = self
+            .attempts
+            .get(&key)
+            .is_some_and(|attempts| attempts.next.is_none());
+        if receiver.address_version != address_version && !is_under_way {
+            // The pause was for the old address.
+            receiver.address_version = address_version;
+            self.attempts.remove(&key);
+        }
+        if let Some(wait) = self.wait_for(&key) {
+            return wait;
+        }
+        let until_message = post::due_at(notification, now).map_or(PAUSE_MAX, |due| {
+            Duration::from_millis(u64::try_from(due.millis_since(now)).unwrap_or(0))
+        });
+        if until_message.is_zero() {
+            let delivery = self.begin(&key);
+            self.in_flight
+                .push(Box::pin(async move { (key, delivery.message().await) }));
+            return PAUSE_MAX;
+        }
+        if !until_repetition.is_zero() {
+            return until_message.min(until_repetition);
+        }
+        if let Some(receiver) = self.receivers.get_mut(&key) {
+            receiver.next_repetition = instant + REPEAT_INTERVAL;
+        }
+        if let Some(request) = post::repetition(snapshot, notification, now) {
+            let delivery = self.begin(&key);
+            self.in_flight
+                .push(Box::pin(async move { (key, delivery.repetition(request).await) }));
+        }
+        until_message.min(REPEAT_INTERVAL)
+    }
+
+    /// Starts the oldest ping of a CronJob if it may start. Returns how long until the next one may.
+    fn start_ping(&mut self, cron_job: &Key, snapshot: &Snapshot) -> Duration {
+        if let Some(wait) = self.wait_for(cron_job) {
+            return wait;
+        }
+        let ping = self.pings.get(cron_job).and_then(VecDeque::front);
+        let request = ping.and_then(|ping| ping.request(snapshot));
+        let delivery = self.begin(cron_job);
+        self.in_flight.push(Box::pin(async move {
+            let sent = match request {
+                Some(request) => delivery.ping(request).await,
+                // The CronJob has no watchdog any more.
+                None => Ok(()),
+            };
+            (delivery.key, sent)
+        }));
+        PAUSE_MAX
+    }
+
+    /// How long a request about this object has to wait; a long time if the end of a request comes first. `None` if it may start.
+    fn wait_for(&self, key: &Key) -> Option<Duration> {
+        let retry = match self.attempts.get(key) {
+            Some(Attempts { next: None, .. }) => PAUSE_MAX,
             Some(Attempts { next: Some(next), .. }) => {
                 next.saturating_duration_since(self.host.clock.instant())
             }
             None => Duration::ZERO,
         };
-        let wait = wait.max(retry);
-        if !wait.is_zero() {
-            return wait;
+        if retry.is_zero() {
+            (self.in_flight.len() >= REQUESTS_MAX).then_some(PAUSE_MAX)
+        } else {
+            Some(retry)
         }
-        if self.in_flight.len() >= REQUESTS_MAX {
-            return PAUSE_MAX;
+    }
+
+    /// Notes that a request about this object is under way.
+    fn begin(&mut self, key: &Key) -> Delivery {
+        let attempts = self.attempts.entry(key.clone()).or_default();
+        attempts.next = None;
+        Delivery {
+            replica: self.replica.clone(),
+            client: Arc::clone(&self.client),
+            key: key.clone(),
+            failures: attempts.failures,
         }
-        let ping = self.pings.get(&key).and_then(VecDeque::front);
-        let request = ping.map(|ping| ping.request(snapshot));
-        let (replica, client) = (self.replica.clone(), Arc::clone(&self.client));
-        self.attempts.entry(key.clone()).or_default().next = None;
-        self.in_flight.push(Box::pin(async move {
-            let sent = match request {
-                Some(Some(request)) => send(&*client, request).await,
-                // The CronJob has no watchdog any more.
-                Some(None) => Ok(()),
-                None => send_message(&replica, &*client, &key).await,
-            };
-            (key, sent)
-        }));
-        PAUSE_MAX
     }
 
     /// Waits until a request is over.
@@ -155,7 +218,7 @@ impl Sender {
                 self.attempts.remove(&key);
                 self.drop_ping(&key);
             }
-            Some((key, Err(why))) => self.fail(&key, &why),
+            Some((key, Err(error))) => self.fail(&key, &error),
             // Nothing is under way.
             None => future::pending().await,
         }
@@ -170,63 +233,23 @@ impl Sender {
         }
     }
 
-    fn fail(&mut self, key: &Key, why: &str) {
+    fn fail(&mut self, key: &Key, error: &WebhookError) {
         let attempts = self.attempts.entry(key.clone()).or_default();
         attempts.failures = attempts.failures.saturating_add(1);
-        let doublings = attempts.failures.min(10) - 1;
-        let pause = (RETRY_PAUSE * 2_u32.pow(doublings)).min(RETRY_PAUSE_MAX);
-        attempts.next = Some(self.host.clock.instant() + pause);
+        attempts.next = Some(self.host.clock.instant() + retry_pause(attempts.failures, error));
         if attempts.failures == 1 {
-            tracing::warn!(about = %key, why, "cannot send a message; trying again");
-            if self.pings.contains_key(key) {
-                let (replica, key, why) = (self.replica.clone(), key.clone(), why.to_owned());
-                bosun_host::spawn(async move { note_failed_ping(&replica, &key, &why).await });
-            }
+            tracing::warn!(about = %key, why = %error, "cannot send a message; trying again");
         }
     }
 }
 
-/// Posts the next message of a Notification, and records what has become of it.
-async fn send_message(replica: &Replica, client: &dyn WebhookClient, key: &Key) -> Result<(), String> {
-    let Some(Post { message, request }) = post::prepare(&replica.snapshot(), key, replica.now()) else {
-        return Ok(());
-    };
-    let sent = send(client, request).await;
-    let is_recorded = write(replica, |snapshot| {
-        let write = match &sent {
-            Ok(()) => post::record_sent(snapshot, key, &message, replica.now()),
-            Err(why) => post::record_failure(snapshot, key, why),
-        };
-        write.into_iter().collect()
-    });
-    if is_recorded.await {
-        sent
-    } else {
-        Err("it may have been sent, but that could not be recorded".to_owned())
+/// The pause after this many failures, the last of them with this error.
+fn retry_pause(failures: u32, error: &WebhookError) -> Duration {
+    let doublings = failures.clamp(1, 10) - 1;
+    let pause = (RETRY_PAUSE * 2_u32.pow(doublings)).min(RETRY_PAUSE_MAX);
+    match error {
+        WebhookError::Throttled(_, requested) => (*requested).clamp(pause, REQUESTED_PAUSE_MAX),
+        WebhookError::Gone(_) => REQUESTED_PAUSE_MAX,
+        WebhookError::Unavailable(_) | WebhookError::Failed(_) | WebhookError::Refused(_) => pause,
     }
-}
-
-async fn send(client: &dyn WebhookClient, request: Result<WebhookRequest, String>) -> Result<(), String> {
-    match timeout(REQUEST_TIMEOUT, client.post(&request?)).await {
-        Ok(sent) => sent,
-        Err(_) => Err(format!("no answer within {} s", REQUEST_TIMEOUT.as_secs())),
-    }
-}
-
-/// Records an Event about a CronJob whose watchdog hears nothing. It is the only place where its owner would look.
-async fn note_failed_ping(replica: &Replica, key: &Key, why: &str) {
-    write(replica, |snapshot| {
-        let Some(cron_job) = snapshot.find_key::<CronJob>(key) else {
-            return Vec::new();
-        };
-        let note = Note {
-            about: key.clone(),
-            uid: cron_job.metadata().uid.clone(),
-            reason: "FailedPing".to_owned(),
-            message: format!("cannot reach the watchdog: {why}"),
-            warning: true,
-        };
-        vec![event::record(snapshot, &note, NAME, replica.now())]
-    })
-    .await;
 }

@@ -24,6 +24,8 @@ pub struct Members {
     pub servers: Vec<Member>,
     /// No change is under way: the newest membership is agreed on and has one set of voters.
     pub settled: bool,
+    /// The voters whose promotion is not complete. Until it is, the cluster needs a majority without them.
+    pub promoting: BTreeSet<NodeId>,
     /// The index of the newest entry in this server's log.
     pub last_index: u64,
     /// The entry that set this membership; a change decided on it fails once there is a newer one.
@@ -87,6 +89,7 @@ impl Members {
         Self {
             servers,
             settled,
+            promoting: BTreeSet::new(),
             last_index: 0,
             at: None,
         }
@@ -113,7 +116,13 @@ impl Members {
             heard: heard(node_id),
             matched_index: matched(node_id),
         };
+        let agreed = metrics
+            .committed_membership_config
+            .membership()
+            .get_joint_config();
+        let is_promoting = |node_id: &&NodeId| agreed.iter().any(|voters| !voters.contains(node_id));
         Self {
+            promoting: voters.iter().filter(is_promoting).copied().collect(),
             servers: stored.membership().nodes().map(member).collect(),
             settled: stored.membership().get_joint_config().len() == 1
                 && stored.log_id() == metrics.committed_membership_config.log_id(),

@@ -14,6 +14,9 @@ mod shared_value;
 #[cfg(test)]
 pub(crate) mod test_replica;
 
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+
 use bosun_core::state::{Command, NO_REQUEST, Outcome, RequestId, Snapshot, Write};
 use bosun_host::Host;
 use bosun_proto::Time;
@@ -44,6 +47,8 @@ pub(crate) struct Replica {
     /// False while writes are refused.
     accepting: watch::Sender<bool>,
     outage: watch::Sender<Option<Outage>>,
+    /// How often this server has found that the plans of a controller keep being rejected.
+    pub(crate) stuck_plans: Arc<AtomicU64>,
 }
 
 impl Replica {
@@ -64,6 +69,7 @@ impl Replica {
             comparison,
             accepting: watch::Sender::new(true),
             outage: watch::Sender::new(None),
+            stuck_plans: Arc::default(),
         })
     }
 

@@ -8,6 +8,7 @@ use bosun_identity::Keyring;
 use bosun_proto::FILE_DESCRIPTOR_SET;
 use bosun_proto::api::cluster_server::ClusterServer;
 use bosun_proto::api::invitations_server::InvitationsServer;
+use bosun_proto::api::jobs_server::JobsServer;
 use bosun_proto::api::objects_server::ObjectsServer;
 use bosun_proto::node::node_agents_server::NodeAgentsServer;
 use http::Response;
@@ -24,6 +25,7 @@ use crate::api::forward::{Forwarder, Forwarding};
 use crate::api::grpc::{ClusterService, InvitationsService, ObjectsService};
 use crate::api::guard::Guard;
 use crate::api::interceptor::Intercepted;
+use crate::api::jobs::JobsService;
 use crate::api::operations::Api;
 use crate::api::registration::Registration;
 use crate::api::web_sockets::StreamsByWebSocket;
@@ -54,7 +56,9 @@ pub(super) fn with_forwarding(
 
 /// Describes all services to generic clients.
 pub(super) fn reflection() -> tonic_reflection::server::Builder<'static> {
-    tonic_reflection::server::Builder::configure().register_encoded_file_descriptor_set(FILE_DESCRIPTOR_SET)
+    tonic_reflection::server::Builder::configure()
+        .register_encoded_file_descriptor_set(FILE_DESCRIPTOR_SET)
+        .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
 }
 
 /// The output of ended containers that this server keeps.
@@ -161,6 +165,7 @@ pub(super) fn invitations(
 pub(super) async fn health_service() -> HealthServer<impl Health> {
     let (reporter, service) = tonic_health::server::health_reporter();
     reporter.set_serving::<ObjectsServer<ObjectsService>>().await;
+    reporter.set_serving::<JobsServer<JobsService>>().await;
     reporter.set_serving::<ClusterServer<ClusterService>>().await;
     reporter
         .set_serving::<NodeAgentsServer<NodeAgentsService>>()

@@ -20,6 +20,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// The longest pause between two attempts.
 const RETRY_PAUSE_MAX: Duration = Duration::from_mins(1);
+/// The longest pause that a collector can ask for.
+const REQUESTED_PAUSE_MAX: Duration = Duration::from_hours(1);
 /// Each pause is longer by up to this, so that the servers do not all come at once.
 const JITTER_MILLIS: u64 = 1_000;
 /// How long a server that ends waits for the collector.
@@ -32,6 +34,8 @@ pub(super) struct Exporter {
     batch: Vec<Span>,
     /// Whether the collector has not answered the last request.
     is_failing: bool,
+    /// The pause that the collector has asked for in its last answer.
+    requested_pause: Duration,
 }
 
 impl Exporter {
@@ -40,6 +44,7 @@ impl Exporter {
             traces,
             batch: Vec::new(),
             is_failing: false,
+            requested_pause: Duration::ZERO,
         }
     }
 
@@ -53,7 +58,7 @@ impl Exporter {
                 sleep(GATHER_INTERVAL).await;
             } else {
                 let jitter = self.traces.0.host.entropy.next_u64() % JITTER_MILLIS;
-                sleep(pause + Duration::from_millis(jitter)).await;
+                sleep(pause.max(self.requested_pause) + Duration::from_millis(jitter)).await;
                 pause = (pause * 2).min(RETRY_PAUSE_MAX);
             }
         }
@@ -94,12 +99,21 @@ impl Exporter {
                 "no answer within {seconds} s"
             )))
         });
+        self.requested_pause = match &posted {
+            Err(CollectorError::Throttled(_, pause)) => REQUESTED_PAUSE_MAX.min(*pause),
+            Ok(_) | Err(CollectorError::Unavailable(_) | CollectorError::Refused(_)) => Duration::ZERO,
+        };
         match posted {
-            Ok(()) => {
-                parts.sent.fetch_add(count, Ordering::Relaxed);
+            Ok(answer) => {
+                let (rejected, why) = otlp::rejected_spans(&answer);
+                let rejected = rejected.min(count);
+                parts.sent.fetch_add(count - rejected, Ordering::Relaxed);
+                if rejected > 0 {
+                    self.traces.lose(rejected, &why);
+                }
             }
             Err(CollectorError::Refused(why)) => self.traces.lose(count, &why),
-            Err(CollectorError::Unavailable(why)) => {
+            Err(CollectorError::Unavailable(why) | CollectorError::Throttled(why, _)) => {
                 // Logged once until it answers.
                 if !self.is_failing {
                     tracing::warn!(why, "cannot send traces; trying again");

@@ -1,10 +1,12 @@
 //! Encodes spans for a collector: the message `ExportTraceServiceRequest` of OTLP, in the binary form that every collector reads.
+//! Also reads the answer.
 //!
 //! The fields are written here by hand, because the crates of OpenTelemetry would be five more to compile, and would collect the spans in
 //! their own way. The numbers of the fields are those in the .proto files of OTLP.
 
 use bosun_core::traces::{Attribute, Span, SpanKind};
 use bosun_proto::Time;
+use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint};
 
 /// The name by which collectors know that Bosun has made the spans.
@@ -31,6 +33,30 @@ pub(super) fn request(resource: &[(String, String)], spans: &[Span]) -> Vec<u8> 
     let mut request = EncodedMessage::default();
     request.message(1, &of_resource);
     request.0
+}
+
+/// How many spans the collector has rejected by the body of a successful answer, and why. Zero if the body cannot be read.
+pub(super) fn rejected_spans(answer: &[u8]) -> (u64, String) {
+    let response = ExportTraceServiceResponse::decode(answer).unwrap_or_default();
+    let partial = response.partial_success.unwrap_or_default();
+    (
+        u64::try_from(partial.rejected_spans).unwrap_or(0),
+        partial.error_message,
+    )
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct ExportTraceServiceResponse {
+    #[prost(message, optional, tag = "1")]
+    partial_success: Option<ExportTracePartialSuccess>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct ExportTracePartialSuccess {
+    #[prost(int64, tag = "1")]
+    rejected_spans: i64,
+    #[prost(string, tag = "2")]
+    error_message: String,
 }
 
 fn encoded(span: &Span) -> EncodedMessage {

@@ -23,16 +23,16 @@ use crate::audit::AuditedRequest;
 
 /// A collector that gives these answers, and takes everything after them.
 #[derive(Debug)]
-struct PlayedCollector(Mutex<VecDeque<Result<(), CollectorError>>>);
+struct PlayedCollector(Mutex<VecDeque<Result<Bytes, CollectorError>>>);
 
 impl TraceCollector for PlayedCollector {
-    fn post(&self, _body: Bytes) -> BoxFuture<'_, Result<(), CollectorError>> {
+    fn post(&self, _body: Bytes) -> BoxFuture<'_, Result<Bytes, CollectorError>> {
         let answer = self.0.lock().unwrap().pop_front();
-        ready(answer.unwrap_or(Ok(()))).boxed()
+        ready(answer.unwrap_or(Ok(Bytes::new()))).boxed()
     }
 }
 
-fn traces_to(answers: &[Result<(), CollectorError>]) -> Traces {
+fn traces_to(answers: &[Result<Bytes, CollectorError>]) -> Traces {
     let (host, _disk) = bosun_host_testing::host(1, WallTime::UNIX_EPOCH);
     let settings = TraceSettings {
         collector: Arc::new(PlayedCollector(Mutex::new(answers.iter().cloned().collect()))),
@@ -152,7 +152,7 @@ fn counts(traces: &Traces) -> (u64, u64) {
 async fn a_batch_is_repeated_until_the_collector_answers() {
     let down = || Err(CollectorError::Unavailable("down".to_owned()));
     let refused = || Err(CollectorError::Refused("too old".to_owned()));
-    let traces = traces_to(&[down(), down(), Ok(()), refused()]);
+    let traces = traces_to(&[down(), down(), Ok(Bytes::new()), refused()]);
     let mut exporter = Exporter::new(traces.clone());
     traces.add(spans(1_001));
     assert!(
@@ -174,4 +174,28 @@ async fn what_waits_for_a_collector_that_is_down_has_a_limit() {
     // The server ends, and does not try it again.
     Exporter::new(traces.clone()).finish().await;
     assert_eq!(counts(&traces), (0, 5));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_collector_gets_the_pause_that_it_asks_for() {
+    let traces = traces_to(&[Err(CollectorError::Throttled(
+        "busy".to_owned(),
+        Duration::from_mins(5),
+    ))]);
+    traces.add(spans(1));
+    let mut exporter = Exporter::new(traces.clone());
+    let mut running = Box::pin(exporter.run());
+    for (minutes, expected) in [(4, (0, 0)), (2, (1, 0))] {
+        assert!(timeout(Duration::from_mins(minutes), &mut running).await.is_err());
+        assert_eq!(counts(&traces), expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn spans_that_a_collector_rejects_in_a_successful_answer_are_lost() {
+    // partial_success {rejected_spans: 2, error_message: "old"}
+    let traces = traces_to(&[Ok(Bytes::from_static(b"\x0a\x07\x08\x02\x12\x03old"))]);
+    traces.add(spans(5));
+    Exporter::new(traces.clone()).finish().await;
+    assert_eq!(counts(&traces), (3, 2));
 }

@@ -2,9 +2,9 @@
 //! a token.
 //!
 //! Links and sessions are only in the memory of the server that made them: nobody can read them from a disk or a backup, and all of them
-//! end when the server stops. The token is for the header `Authorization`, not for a cookie. Browsers never add that header by
-//! themselves, so a page of another site can do nothing with the session. They also send cookies to all ports of a machine, and
-//! another port there may belong to a pod.
+//! end when the server stops. The token is for the header `Authorization` or the subprotocol of a WebSocket, not for a cookie. Browsers
+//! never add these by themselves, so a page of another site can do nothing with the session. They also send cookies to all ports of a
+//! machine, and another port there may belong to a pod.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

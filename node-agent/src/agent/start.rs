@@ -11,6 +11,7 @@ use tokio::task::JoinSet;
 
 use super::after_restore::AfterRestore;
 use super::claimed_volumes::ClaimedVolumes;
+use super::disk_checks::DiskChecks;
 use super::lease_check::shared_lease;
 use super::stopping::{Stopping, mark_stopped};
 use super::{Agent, Inputs};
@@ -98,6 +99,7 @@ pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(
         log_uploads,
         volumes: VolumeWriter::new(host.clone(), directory.path()),
         claimed_volumes: ClaimedVolumes::new(&host, directory.path(), &mut tasks),
+        disk_checks: DiskChecks::new(),
         pods: Pods::recovered(recovery.inventory, host.clock.wall()),
         freeing_disk_since: None,
         old_outputs_removed_at: host.clock.wall(),

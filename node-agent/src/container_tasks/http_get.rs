@@ -1,10 +1,13 @@
 //! Sends one HTTP request of which only the response status counts. Written by hand: an HTTP client library would
 //! bring connection pools and bodies, which probes do not need.
 
+use std::io::ErrorKind;
+
 use bosun_host::Network;
+use bosun_identity::connect_unverified;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::pod::action::{HttpGet, join};
+use crate::pod::action::{HttpGet, Scheme, join};
 
 /// How much of the response is searched for its status and Location, in bytes.
 const HEAD_BYTES_MAX: usize = 16 << 10;
@@ -17,7 +20,18 @@ pub(super) async fn get(network: &dyn Network, request: &HttpGet) -> Result<(), 
     let mut request = request.clone();
     for _ in 0..=REDIRECTS_MAX {
         let address = join(&request.host, request.port);
-        let answer = exchange(network, &address, &request).await;
+        let mut answer = exchange(network, &address, &request).await;
+        let is_plain = answer
+            .as_ref()
+            .is_err_and(|error| error.kind() == ErrorKind::Unsupported);
+        if is_plain && request.scheme == Scheme::HttpsOrHttp {
+            request.scheme = Scheme::Http;
+            // Its author has meant it to be encrypted.
+            request
+                .headers
+                .retain(|(name, _)| !name.eq_ignore_ascii_case("authorization"));
+            answer = exchange(network, &address, &request).await;
+        }
         let head = answer.map_err(|error| format!("GET {} at {address}: {error}", request.path))?;
         match next(&request, &head)? {
             Some(onward) => request = onward,
@@ -30,7 +44,11 @@ pub(super) async fn get(network: &dyn Network, request: &HttpGet) -> Result<(), 
 /// Returns the head of the response as text.
 async fn exchange(network: &dyn Network, address: &str, request: &HttpGet) -> std::io::Result<String> {
     let mut connection = network.connect(address).await?;
+    if request.scheme != Scheme::Http {
+        connection = connect_unverified(connection, &request.host).await?;
+    }
     connection.write_all(text(address, request).as_bytes()).await?;
+    connection.flush().await?;
     let mut head = Vec::new();
     let mut piece = [0_u8; 2048];
     while head.len() < HEAD_BYTES_MAX && !head.windows(4).any(|end| end == b"\r\n\r\n") {
@@ -94,11 +112,15 @@ fn next(request: &HttpGet, head: &str) -> Result<Option<HttpGet>, String> {
 /// The request for `location`; `None` if that is on another host or uses another protocol.
 fn within(request: &HttpGet, location: &str) -> Option<HttpGet> {
     let mut onward = request.clone();
-    if let Some(rest) = location.strip_prefix("http://") {
+    let (prefix, default_port) = match request.scheme {
+        Scheme::Http => ("http://", 80),
+        Scheme::Https | Scheme::HttpsOrHttp => ("https://", 443),
+    };
+    if let Some(rest) = location.strip_prefix(prefix) {
         let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
         let (host, port) = match authority.rsplit_once(':') {
             Some((host, port)) if !port.ends_with(']') => (host, port.parse().ok()?),
-            _ => (authority, 80),
+            _ => (authority, default_port),
         };
         if host.trim_matches(['[', ']']) != request.host.trim_matches(['[', ']']) {
             return None;
@@ -124,10 +146,18 @@ fn within(request: &HttpGet, location: &str) -> Option<HttpGet> {
 
 #[cfg(test)]
 mod tests {
+    use std::process::Stdio;
+
+    use bosun_host::Host;
+    use bosun_host_testing::skipped;
+    use tokio::io::{AsyncBufReadExt, BufReader};
+    use tokio::process::Command;
+
     use super::*;
 
     fn request() -> HttpGet {
         HttpGet {
+            scheme: Scheme::Http,
             host: "10.0.0.1".to_owned(),
             port: 80,
             path: "/a/b".to_owned(),
@@ -166,5 +196,69 @@ mod tests {
         assert!(text.starts_with("GET /a/b HTTP/1.1\r\n"), "{text}");
         assert!(text.ends_with("\r\nhost: webX: y\r\n\r\n"), "{text}");
         assert!(!text.contains("Host:"), "{text}");
+    }
+
+    /// A port that answers one connection after the other with 500, in plain text.
+    async fn plain_server(network: &dyn Network) -> u16 {
+        let listener = network.listen(([127, 0, 0, 1], 0).into()).await.unwrap();
+        let port = listener.address().port();
+        tokio::spawn(async move {
+            while let Ok(mut connection) = listener.accept().await {
+                assert_ne!(connection.read(&mut [0; 4096]).await.unwrap(), 0);
+                connection.write_all(b"HTTP/1.1 500 Oh\r\n\r\n").await.unwrap();
+            }
+        });
+        port
+    }
+
+    async fn ask(scheme: Scheme, port: u16, path: &str) -> Result<(), String> {
+        let request = HttpGet {
+            scheme,
+            host: "127.0.0.1".to_owned(),
+            port,
+            path: path.to_owned(),
+            headers: Vec::new(),
+        };
+        get(&*Host::system().network, &request).await
+    }
+
+    #[tokio::test]
+    async fn only_hooks_fall_back_to_plain_text() {
+        let port = plain_server(&*Host::system().network).await;
+        let probe = ask(Scheme::Https, port, "/").await.unwrap_err();
+        assert!(probe.ends_with("does not speak TLS"), "{probe}");
+        assert_eq!(
+            ask(Scheme::HttpsOrHttp, port, "/").await.unwrap_err(),
+            "GET /: status 500"
+        );
+    }
+
+    /// OpenSSL sends the file that a path names as the whole response. Its certificate is self-signed and for another name.
+    #[tokio::test]
+    async fn the_status_of_an_https_response_decides() {
+        const SERVE: &str = r#"
+            printf 'HTTP/1.0 200 OK\r\n\r\n' >good; printf 'HTTP/1.0 503 No\r\n\r\n' >bad
+            openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=other -keyout key -out certificate 2>/dev/null
+            exec openssl s_server -accept 127.0.0.1:0 -key key -cert certificate -HTTP "$0" 2>/dev/null"#;
+        for version in ["-tls1_2", "-tls1_3"] {
+            let directory = tempfile::tempdir().unwrap();
+            let mut command = Command::new("sh");
+            command.args(["-c", SERVE, version]).current_dir(&directory);
+            let mut server = command.stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
+            let mut lines = BufReader::new(server.stdout.take().unwrap()).lines();
+            let port = loop {
+                let Some(line) = lines.next_line().await.unwrap() else {
+                    return skipped("HTTPS probes: openssl is not installed");
+                };
+                if let Some(port) = line.strip_prefix("ACCEPT 127.0.0.1:") {
+                    break port.parse().unwrap();
+                }
+            };
+            assert_eq!(ask(Scheme::Https, port, "/good").await, Ok(()));
+            assert_eq!(
+                ask(Scheme::Https, port, "/bad").await.unwrap_err(),
+                "GET /bad: status 503"
+            );
+        }
     }
 }

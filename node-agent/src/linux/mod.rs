@@ -18,6 +18,7 @@ pub(crate) mod orphans;
 pub(crate) mod pid_namespace;
 pub(crate) mod proc;
 pub(crate) mod process_tree;
+pub(crate) mod propagation;
 pub(crate) mod signal_names;
 pub(crate) mod usage;
 pub(crate) mod user;

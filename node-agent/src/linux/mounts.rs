@@ -9,7 +9,9 @@ use rustix::fs::{
     statvfs,
 };
 use rustix::io::Errno;
-use rustix::mount::{MountFlags, UnmountFlags, mount_bind_recursive, mount_remount, unmount};
+use rustix::mount::{
+    MountFlags, MoveMountFlags, UnmountFlags, mount_bind_recursive, mount_remount, move_mount, unmount,
+};
 
 use super::mirror;
 
@@ -19,6 +21,8 @@ const DIRECTORY_MODE: Mode = Mode::from_raw_mode(0o755);
 /// An open source and where to mount it.
 pub(crate) struct OpenedMount {
     pub(crate) source: OwnedFd,
+    /// The source is a mount that is attached nowhere yet, not a file to bind.
+    pub(crate) is_detached: bool,
     pub(crate) target: String,
     pub(crate) read_only: bool,
 }
@@ -28,8 +32,7 @@ pub(crate) struct OpenedMount {
 pub(crate) fn mount_all(mounts: &[OpenedMount]) -> Result<(), String> {
     let mut mirrors = Vec::new();
     for mount in mounts {
-        put(&mount.source, &mount.target, &mut mirrors)
-            .map_err(|problem| format!("{:?}: {problem}", mount.target))?;
+        put(mount, &mut mirrors).map_err(|problem| format!("{:?}: {problem}", mount.target))?;
     }
     for mount in mounts.iter().filter(|mount| mount.read_only) {
         protect(&mount.target)
@@ -40,7 +43,8 @@ pub(crate) fn mount_all(mounts: &[OpenedMount]) -> Result<(), String> {
 
 /// Mounts one source. Where the mount point does not exist and cannot be created, covers the directory above it with a
 /// mirror, and adds that directory to `mirrors`.
-fn put(source: &OwnedFd, target: &str, mirrors: &mut Vec<PathBuf>) -> Result<(), String> {
+fn put(mount: &OpenedMount, mirrors: &mut Vec<PathBuf>) -> Result<(), String> {
+    let OpenedMount { source, target, .. } = mount;
     let is_directory =
         fstat(source).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode) == FileType::Directory);
     let path = Path::new(target);
@@ -52,7 +56,13 @@ fn put(source: &OwnedFd, target: &str, mirrors: &mut Vec<PathBuf>) -> Result<(),
         made => made.map_err(io::Error::from),
     };
     made.map_err(|error| format!("the mount point does not exist and cannot be created: {error}"))?;
-    mount_bind_recursive(path_of(source), target).map_err(|error| error.to_string())
+    let mounted = if mount.is_detached {
+        let flags = MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH | MoveMountFlags::MOVE_MOUNT_T_SYMLINKS;
+        move_mount(source, "", CWD, path, flags)
+    } else {
+        mount_bind_recursive(path_of(source), path)
+    };
+    mounted.map_err(|error| error.to_string())
 }
 
 /// Makes a mount read-only. Keeps nosuid, nodev and noexec: a remount without them would lift them, which the kernel

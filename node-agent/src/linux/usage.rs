@@ -10,7 +10,7 @@ use super::proc::{ProcessStat, all_processes, read_proc};
 /// What a process and everything below it use.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Usage {
-    /// Resident memory in bytes. Shared memory counts once.
+    /// Resident memory in bytes. Shared memory counts once, and so do pages that processes still share after a fork.
     pub memory_bytes: u64,
     /// CPU time since their start, including processes that have exited and were waited for.
     pub cpu: Duration,
@@ -42,7 +42,15 @@ fn read_all<K>(disk: &dyn Disk, first: Vec<(K, i32)>) -> Vec<(K, Usage)> {
     let children = by_parent(&processes);
     let measured = first.into_iter().map(|(key, pid)| {
         let own = processes.iter().find(|process| process.pid == pid);
-        (key, sum(own, &children, |process| memory(disk, process)))
+        let family = family(own, &children);
+        // The kernel walks all page tables of a process for its proportional share, so a single one is spared that.
+        let has_forked = family.len() > 1;
+        let memory = |process: &ProcessStat| {
+            let (own, shared) = memory(disk, process);
+            let share = has_forked.then(|| anonymous_share(disk, process)).flatten();
+            (share.unwrap_or(own), shared)
+        };
+        (key, sum(&family, memory))
     });
     measured.filter(|(_, usage)| usage.threads > 0).collect()
 }
@@ -58,32 +66,45 @@ fn by_parent(processes: &[ProcessStat]) -> BTreeMap<i32, Vec<&ProcessStat>> {
     children
 }
 
-/// Adds up a process and everything below it. `memory` returns private and shared memory, in pages.
-fn sum(
-    first: Option<&ProcessStat>,
-    children: &BTreeMap<i32, Vec<&ProcessStat>>,
-    memory: impl Fn(&ProcessStat) -> (u64, u64),
-) -> Usage {
-    let mut usage = Usage::default();
-    let (mut own_pages, mut shared_pages) = (0, 0);
+/// A process and everything below it.
+fn family<'p>(
+    first: Option<&'p ProcessStat>,
+    children: &BTreeMap<i32, Vec<&'p ProcessStat>>,
+) -> Vec<&'p ProcessStat> {
     let mut waiting: Vec<&ProcessStat> = first.into_iter().collect();
-    let mut seen = BTreeSet::new();
+    let mut found = BTreeMap::new();
     while let Some(process) = waiting.pop() {
-        if !seen.insert(process.pid) {
-            continue;
+        if found.insert(process.pid, process).is_none() {
+            waiting.extend(children.get(&process.pid).into_iter().flatten());
         }
+    }
+    found.into_values().collect()
+}
+
+/// Adds up processes. `memory` returns private and shared memory, in bytes.
+fn sum(processes: &[&ProcessStat], memory: impl Fn(&ProcessStat) -> (u64, u64)) -> Usage {
+    let mut usage = Usage::default();
+    let mut shared_bytes = 0;
+    for process in processes {
         let (own, shared) = memory(process);
-        own_pages += own;
-        shared_pages = shared.max(shared_pages);
+        usage.memory_bytes += own;
+        shared_bytes = shared.max(shared_bytes);
         usage.cpu += process.cpu();
         usage.threads += process.threads;
-        waiting.extend(children.get(&process.pid).into_iter().flatten());
     }
-    usage.memory_bytes = (own_pages + shared_pages).saturating_mul(rustix::param::page_size() as u64);
+    usage.memory_bytes += shared_bytes;
     usage
 }
 
-/// By /proc/PID/statm: size, resident, shared ...
+/// The anonymous memory of a process in bytes, with each page divided among the processes that share it. `None` if the kernel
+/// does not say it, or not to this user.
+fn anonymous_share(disk: &dyn Disk, process: &ProcessStat) -> Option<u64> {
+    let text = read_proc(disk, &format!("/proc/{}/smaps_rollup", process.pid))?;
+    let value = text.lines().find_map(|line| line.strip_prefix("Pss_Anon:"))?;
+    Some(value.split_whitespace().next()?.parse::<u64>().ok()? << 10)
+}
+
+/// Anonymous and other resident memory in bytes, by /proc/PID/statm: size, resident, shared ...
 fn memory(disk: &dyn Disk, process: &ProcessStat) -> (u64, u64) {
     let text = read_proc(disk, &format!("/proc/{}/statm", process.pid)).unwrap_or_default();
     let mut pages = text
@@ -91,7 +112,8 @@ fn memory(disk: &dyn Disk, process: &ProcessStat) -> (u64, u64) {
         .skip(1)
         .map_while(|pages| pages.parse::<u64>().ok());
     let (resident, shared) = (pages.next().unwrap_or(0), pages.next().unwrap_or(0));
-    (resident.saturating_sub(shared), shared)
+    let page_bytes = rustix::param::page_size() as u64;
+    (resident.saturating_sub(shared) * page_bytes, shared * page_bytes)
 }
 
 #[cfg(test)]
@@ -118,10 +140,10 @@ mod tests {
         ];
         let children = by_parent(&processes);
         let memory = |process: &ProcessStat| (1, if process.pid == 12 { 7 } else { 5 });
-        let usage = sum(processes.first(), &children, memory);
+        let usage = sum(&family(processes.first(), &children), memory);
         assert_eq!((usage.threads, usage.cpu), (8, Duration::from_secs(4)));
-        assert_eq!(usage.memory_bytes, (4 + 7) * rustix::param::page_size() as u64);
-        assert_eq!(sum(None, &children, memory), Usage::default());
+        assert_eq!(usage.memory_bytes, 4 + 7);
+        assert_eq!(sum(&family(None, &children), memory), Usage::default());
     }
 
     #[tokio::test]

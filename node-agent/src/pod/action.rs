@@ -39,6 +39,8 @@ pub enum Action {
 /// An HTTP request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HttpGet {
+    /// Whether it is sent with TLS.
+    pub scheme: Scheme,
     /// A name or an IP address.
     pub host: String,
     /// The port.
@@ -49,13 +51,24 @@ pub struct HttpGet {
     pub headers: Vec<(String, String)>,
 }
 
+/// The protocol of an HTTP request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scheme {
+    /// Plain text.
+    Http,
+    /// TLS, with any certificate.
+    Https,
+    /// TLS, or plain text if the program answers in that. Source: the hooks of the kubelet.
+    HttpsOrHttp,
+}
+
 /// The action of a probe. `address` is the pod's.
 pub(super) fn of_probe(handler: &ProbeHandler, container: &Container, address: &str) -> Action {
     if let Some(exec) = &handler.exec {
         return probe_command(exec, container).map_or_else(Action::Impossible, Action::Exec);
     }
     let action = if let Some(get) = &handler.http_get {
-        http_get(get, container, address)
+        http_get(get, container, address, Scheme::Https)
     } else if let Some(socket) = &handler.tcp_socket {
         connect(socket, container, address)
     } else if let Some(GrpcAction { port, service, .. }) = &handler.grpc {
@@ -88,7 +101,7 @@ pub(super) fn of_hook(handler: &LifecycleHandler, container: &Container, address
     let action = if let Some(ExecAction { command }) = &handler.exec {
         Ok(Action::Exec(command.iter().map(OsString::from).collect()))
     } else if let Some(get) = &handler.http_get {
-        http_get(get, container, address)
+        http_get(get, container, address, Scheme::HttpsOrHttp)
     } else if let Some(socket) = &handler.tcp_socket {
         connect(socket, container, address)
     } else if let Some(sleep) = &handler.sleep {
@@ -100,15 +113,20 @@ pub(super) fn of_hook(handler: &LifecycleHandler, container: &Container, address
     action.unwrap_or_else(Action::Impossible)
 }
 
-fn http_get(get: &HttpGetAction, container: &Container, address: &str) -> Result<Action, String> {
+/// `https` is what the scheme HTTPS means.
+fn http_get(
+    get: &HttpGetAction,
+    container: &Container,
+    address: &str,
+    https: Scheme,
+) -> Result<Action, String> {
     let port = port(get.port.as_ref(), container)?;
     let host = host(&get.host, address);
-    if get.scheme.eq_ignore_ascii_case("https") {
-        // The agent has no TLS client, so it only checks whether the port accepts connections.
-        return Ok(Action::Connect {
-            address: join(&host, port),
-        });
-    }
+    let scheme = if get.scheme.eq_ignore_ascii_case("https") {
+        https
+    } else {
+        Scheme::Http
+    };
     let path = if get.path.starts_with('/') {
         get.path.clone()
     } else {
@@ -116,6 +134,7 @@ fn http_get(get: &HttpGetAction, container: &Container, address: &str) -> Result
     };
     let headers = get.http_headers.iter();
     Ok(Action::HttpGet(HttpGet {
+        scheme,
         host,
         port,
         path,
@@ -203,11 +222,13 @@ mod tests {
             (get.path.as_str(), get.headers),
             ("/a?b", vec![("X".to_owned(), "y".to_owned())])
         );
-        assert_eq!(
+        assert!(matches!(
             check(r#"{"httpGet": {"port": 443, "scheme": "HTTPS"}}"#),
-            connect("10.0.0.1:443"),
-            "without TLS only the connection is looked at"
-        );
+            Action::HttpGet(HttpGet {
+                scheme: Scheme::Https,
+                ..
+            })
+        ));
     }
 
     #[test]

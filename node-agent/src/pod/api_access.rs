@@ -20,7 +20,7 @@ use super::security_context::group_of_volumes;
 use super::settings::ApiAccess;
 use super::volumes::{VolumeFile, VolumeFiles};
 use super::{NodeFacts, PodRecord};
-use crate::runtime::{API_HOST, Mount, MountSource};
+use crate::runtime::{API_HOST, Mount, MountSource, Propagation};
 
 /// Where pods with the node's network find the agent. The certificates of the servers have this, too.
 const LOOPBACK: &str = "127.0.0.1";
@@ -32,7 +32,7 @@ const KUBECONFIG: &str = "kubeconfig";
 /// Every user of a container may read the files, as with Kubernetes.
 const FILE_MODE: u32 = 0o644;
 /// How long a new pod waits for its ServiceAccount. A folder of manifests is applied in the order of its files, and Kubernetes creates no
-/// pods before their ServiceAccount. After that time, the pod starts without a token.
+/// pods before their ServiceAccount. After that time, the pod starts, and gets its token later.
 const ACCOUNT_WAIT: TimeDelta = TimeDelta::seconds(5);
 /// How often such a pod checks.
 const ACCOUNT_CHECK: TimeDelta = TimeDelta::milliseconds(200);
@@ -63,6 +63,11 @@ fn access<'n>(pod: &Pod, node: &'n NodeFacts) -> Option<Access<'n>> {
         }),
         ApiAccess::AwaitsAccount | ApiAccess::Refused(_) => None,
     }
+}
+
+/// Whether the servers expect the pod's ServiceAccount to be created in a moment.
+fn awaits_account(pod: &Pod, node: &NodeFacts) -> bool {
+    matches!(node.settings.api_access(uid(pod)), Some(ApiAccess::AwaitsAccount))
 }
 
 fn uid(pod: &Pod) -> &str {
@@ -120,10 +125,13 @@ fn kubeconfig(port: u16, namespace: &str) -> Bytes {
     config.to_string().into()
 }
 
-/// Where the container sees the files, unless it has mounted something else there.
+/// Where the container sees the files, unless it has mounted something else there. While the ServiceAccount is
+/// missing, the directory is mounted empty, because nothing can be mounted into a running container.
 pub(super) fn mount(pod: &Pod, container: &Container, node: &NodeFacts) -> Option<Mount> {
-    access(pod, node)?;
-    (node.mounts_volumes && !covers_files(container)).then(|| Mount {
+    let lacks_account =
+        awaits_account(pod, node) || (is_wanted(pod) && !node.settings.knows_tokens(uid(pod)));
+    let has_directory = lacks_account || access(pod, node).is_some();
+    (has_directory && node.mounts_volumes && !covers_files(container)).then(|| Mount {
         path: DIRECTORY.to_owned(),
         source: MountSource::Volume {
             name: VOLUME.to_owned(),
@@ -133,6 +141,7 @@ pub(super) fn mount(pod: &Pod, container: &Container, node: &NodeFacts) -> Optio
         },
         sub_path: String::new(),
         read_only: true,
+        propagation: Propagation::Private,
     })
 }
 
@@ -142,8 +151,11 @@ fn covers_files(container: &Container) -> bool {
 }
 
 /// The variables by which programs find the API. Those of the container's own spec come later, and win.
+///
+/// A pod whose ServiceAccount may never come gets none: libraries take them as a sign that they have to use the token.
 pub(super) fn variables(pod: &Pod, container: &Container, node: &NodeFacts) -> Vec<(String, OsString)> {
-    let Some(Access { port, .. }) = access(pod, node) else {
+    let expects_token = awaits_account(pod, node) || access(pod, node).is_some();
+    let Some(port) = node.api_port.filter(|_| expects_token) else {
         return Vec::new();
     };
     let mut variables = Vec::new();
@@ -165,10 +177,7 @@ pub(super) fn variables(pod: &Pod, container: &Container, node: &NodeFacts) -> V
 
 /// When to check again whether the pod's ServiceAccount exists. `None` if the pod need not wait for it, or has waited long enough.
 pub(super) fn account_check(record: &PodRecord, node: &NodeFacts, now: WallTime) -> Option<WallTime> {
-    let is_missing = matches!(
-        node.settings.api_access(&record.uid),
-        Some(ApiAccess::AwaitsAccount)
-    );
+    let is_missing = awaits_account(&record.pod, node);
     let age = now - record.start_time;
     let may_wait = age >= TimeDelta::zero() && age < ACCOUNT_WAIT;
     (is_missing && may_wait).then(|| now + ACCOUNT_CHECK)

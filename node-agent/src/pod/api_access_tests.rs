@@ -122,3 +122,27 @@ fn an_event_says_why_there_is_no_token() {
     assert_eq!(life.step(), "start a/0, start b/0");
     assert_eq!(life.notes, ["NoApiAccess: no keyring"]);
 }
+
+#[test]
+fn a_running_container_gets_its_token_when_the_service_account_comes() {
+    let awaited = wire::ApiAccess {
+        awaits_account: true,
+        ..wire::ApiAccess::default()
+    };
+    for (told, has_variables) in [(Some(awaited), true), (None, false)] {
+        let mut life = life("Never", &[], &[container("a")], ACCOUNT);
+        if let Some(told) = told {
+            tell(&mut life.node, told);
+        }
+        let pod = life.record.pod.clone();
+        let spec = &pod.spec.as_ref().unwrap().containers[0];
+        assert_eq!(!variables(&pod, spec, &life.node).is_empty(), has_variables);
+        let mounted = mount(&pod, spec, &life.node);
+        assert!(mounted.is_some());
+        assert_eq!(life.at(5).step(), "start a/0");
+        tell(&mut life.node, granted());
+        life.record.files_due = true;
+        assert_eq!(life.step(), "files bosun.api");
+        assert_eq!(mount(&pod, spec, &life.node), mounted);
+    }
+}

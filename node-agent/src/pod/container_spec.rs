@@ -11,9 +11,9 @@ use super::environment::{environment, expand_command};
 use super::images::{uses_host_network, uses_host_pid};
 use super::security_context::Contexts;
 use super::volumes::mounts;
-use super::{ContainerRecord, NodeFacts, PodRecord};
+use super::{ContainerRecord, NodeFacts, PodRecord, enforcement};
 use crate::linux::signal_names::signal_number;
-use crate::runtime::{ContainerSpec, Limits, SecurityOptions, TerminationMessage};
+use crate::runtime::{ContainerSpec, HostAlias, Limits, SecurityOptions, TerminationMessage};
 
 /// The default path for termination messages. Source: Kubernetes.
 const MESSAGE_PATH: &str = "/dev/termination-log";
@@ -82,6 +82,7 @@ pub(super) fn container_spec(
         environment,
         working_directory: (!spec.working_dir.is_empty()).then(|| spec.working_dir.clone()),
         hostname: hostname(&record.pod),
+        host_aliases: host_aliases(&record.pod),
         limits: limits(spec, node),
         requested_cpu_milli: requested_cpu_milli(spec),
         fenced: OnNodeLoss::of(&record.pod).needs_lease(),
@@ -93,6 +94,11 @@ pub(super) fn container_spec(
         user: contexts.user(container.image.as_ref(), node)?,
         security: if node.has_images {
             contexts.options()?
+        } else if enforcement::applies(&record.pod) {
+            SecurityOptions {
+                groups: contexts.groups()?,
+                ..SecurityOptions::default()
+            }
         } else {
             SecurityOptions::default()
         },
@@ -155,6 +161,18 @@ pub(super) fn hostname(pod: &Pod) -> String {
     };
     let cut = name.get(..HOSTNAME_BYTES_MAX).unwrap_or(name);
     cut.trim_end_matches(['-', '.']).to_owned()
+}
+
+/// The lines that a pod adds to /etc/hosts.
+pub(super) fn host_aliases(pod: &Pod) -> Vec<HostAlias> {
+    let specs = pod.spec.iter().filter(|_| enforcement::applies(pod));
+    let aliases = specs.flat_map(|spec| &spec.host_aliases);
+    aliases
+        .map(|alias| HostAlias {
+            address: alias.ip.clone(),
+            names: alias.hostnames.clone(),
+        })
+        .collect()
 }
 
 fn limits(spec: &Container, node: &NodeFacts) -> Limits {

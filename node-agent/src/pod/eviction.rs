@@ -58,10 +58,7 @@ pub fn pod_to_evict(
     let taken = |uid: &Arc<str>| takes.get(uid).copied().unwrap_or(0);
     // A pod that is already being stopped can be evicted as well: its grace period may be very long.
     let may_go = records.iter().filter(|(uid, record)| {
-        !record.stopped
-            && record.has_begun()
-            && priority(record) < CRITICAL_PRIORITY
-            && taken(uid) >= least.max(1)
+        !record.stopped && record.has_begun() && !is_critical(record) && taken(uid) >= least.max(1)
     });
     let chosen = may_go.max_by_key(|(uid, record)| {
         let (takes, asked) = (taken(uid), requested(record, scarce));
@@ -72,6 +69,11 @@ pub fn pod_to_evict(
         )
     });
     chosen.map(|(uid, _)| Arc::clone(uid))
+}
+
+/// Whether a pod is too important to be evicted.
+pub(super) fn is_critical(record: &PodRecord) -> bool {
+    priority(record) >= CRITICAL_PRIORITY
 }
 
 fn priority(record: &PodRecord) -> i32 {

@@ -5,7 +5,7 @@ use bosun_host::WallTime;
 use bosun_proto::core_v1::{Container, Pod};
 use chrono::TimeDelta;
 
-use super::container_spec::hostname;
+use super::container_spec::{host_aliases, hostname};
 use super::image_name;
 use super::lifecycle::{Advance, Note, Step};
 use super::security_context::is_privileged;
@@ -86,6 +86,7 @@ fn sandbox(pod: &Pod) -> SandboxSpec {
         host_pid: uses_host_pid(pod),
         privileged: containers().any(|container| is_privileged(container.security_context.as_deref())),
         several_containers: containers().count() > 1,
+        host_aliases: host_aliases(pod),
         uses_api: api_access::is_wanted(pod),
         ports: containers()
             .flat_map(mappings)

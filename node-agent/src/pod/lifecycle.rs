@@ -15,7 +15,7 @@ use super::starting::{start, write_files};
 use super::termination::{
     StopOptions, begin_stop, check_deadline, check_deletion, grace, stop, stop_container, stopping_note,
 };
-pub use super::termination::{evict, fence, remove, remove_surplus};
+pub use super::termination::{evict, evict_over_limit, fence, remove, remove_surplus};
 use super::volumes::VolumeFiles;
 use super::{
     Cause, ContainerRecord, ContainerState, NodeFacts, Phase, PodRecord, Role, RunProgress, images, pause,
@@ -366,6 +366,7 @@ fn settle_phase(record: &mut PodRecord) {
             | Cause::InitFailed
             | Cause::Deadline
             | Cause::Evicted(_)
+            | Cause::OverDiskLimit
             | Cause::NodeLost
             | Cause::Forgotten => Phase::Failed,
         },

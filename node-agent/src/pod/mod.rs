@@ -6,6 +6,8 @@ pub mod action;
 pub mod api_access;
 pub(crate) mod claimed_volumes;
 mod container_spec;
+pub mod disk_limits;
+mod enforcement;
 mod environment;
 pub mod eviction;
 mod image_name;
@@ -130,6 +132,8 @@ pub enum Cause {
     Deleted,
     /// The machine runs short of this resource.
     Evicted(ScarceResource),
+    /// It uses more disk space than its spec allows.
+    OverDiskLimit,
     /// The lease on fenced pods has expired, so the pod may be replaced on another node.
     NodeLost,
     /// The agent shuts down, and the pod ends for good.
@@ -321,7 +325,8 @@ impl ContainerRecord {
 /// Everything the agent knows of a pod.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PodRecord {
-    /// The pod as it was assigned. Its status only has the pod's own address and `onNodeLoss`, if it has them.
+    /// The pod as it was assigned. Its status only has the pod's own address, `onNodeLoss` and the condition of
+    /// [`enforcement`], if it has them.
     pub pod: Pod,
     /// Its uid.
     pub uid: Arc<str>,
@@ -333,6 +338,8 @@ pub struct PodRecord {
     pub ending: Option<PodTermination>,
     /// It was evicted. It may also be stopping for another reason.
     pub is_evicted: bool,
+    /// With [`Cause::OverDiskLimit`]: which limit it has exceeded, for users.
+    pub exceeded_limit: String,
     /// All containers have ended, and none will be started.
     pub stopped: bool,
     /// The init containers in order, then the others.

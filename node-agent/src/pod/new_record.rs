@@ -9,6 +9,7 @@ use bosun_proto::core_v1::{
     PodStatus,
 };
 
+use super::enforcement;
 use super::pause::AfterPause;
 use super::status::OWN_CONDITIONS;
 use super::termination::begin_stop;
@@ -50,18 +51,7 @@ pub fn new_record(mut pod: Pod, found: &[(ContainerId, RunState)], now: WallTime
             container.has_started |= container.role == Role::Sidecar;
         }
     }
-    if reported.pod_ip != reported.host_ip {
-        pod.status
-            .get_or_insert_default()
-            .pod_ip
-            .clone_from(&reported.pod_ip);
-    }
-    if reported.on_node_loss.is_some() {
-        pod.status
-            .get_or_insert_default()
-            .on_node_loss
-            .clone_from(&reported.on_node_loss);
-    }
+    keep_decisions(&mut pod, &reported, now);
     let mut record = PodRecord {
         pod,
         uid,
@@ -69,6 +59,7 @@ pub fn new_record(mut pod: Pod, found: &[(ContainerId, RunState)], now: WallTime
         phase: phase(&reported),
         ending: None,
         is_evicted: false,
+        exceeded_limit: String::new(),
         stopped: false,
         containers,
         conditions: reported
@@ -86,6 +77,25 @@ pub fn new_record(mut pod: Pod, found: &[(ContainerId, RunState)], now: WallTime
         record.update_health(index);
     }
     record
+}
+
+/// Puts the parts of the reported status into `pod` that decide how it runs.
+fn keep_decisions(pod: &mut Pod, reported: &PodStatus, now: WallTime) {
+    if reported.pod_ip != reported.host_ip {
+        pod.status
+            .get_or_insert_default()
+            .pod_ip
+            .clone_from(&reported.pod_ip);
+    }
+    if reported.on_node_loss.is_some() {
+        pod.status
+            .get_or_insert_default()
+            .on_node_loss
+            .clone_from(&reported.on_node_loss);
+    }
+    if let Some(condition) = enforcement::decide(pod, reported, now) {
+        pod.status.get_or_insert_default().conditions.push(condition);
+    }
 }
 
 /// The record of a pod of which the agent knows only that it has ended. Nothing of it is started again.

@@ -9,6 +9,7 @@ use bosun_proto::core_v1::{Container, LifecycleHandler};
 use chrono::TimeDelta;
 
 use super::action::{Action, of_hook};
+use super::enforcement;
 use super::lifecycle::{Advance, Note, Step};
 use super::probes::{ProbeKind, ProbeResult, ProbeState, ProbeVerdict};
 use super::termination::grace;
@@ -76,16 +77,17 @@ pub(super) fn run_hooks_and_probes(
         advance.steps.push(Step::Hook(Box::new(HookCall {
             id: id(),
             hook: Hook::PostStart,
-            action: of_hook(handler, spec, record.probe_address(node)),
+            action: enforcement::action(&record.pod, of_hook(handler, spec, record.probe_address(node))),
         })));
     }
     let mut probe = |kind, passes| {
         let address = record.probe_address(node);
         // If the clock was set back since the start, the probe must not wait until then.
         let probing = ProbeState::new(id(), kind, spec, address, started_at.min(now), passes);
-        advance
-            .steps
-            .extend(probing.map(|probing| Step::Probe(Box::new(probing))));
+        if let Some(mut probing) = probing {
+            probing.action = enforcement::action(&record.pod, probing.action);
+            advance.steps.push(Step::Probe(Box::new(probing)));
+        }
     };
     if progress.started {
         if !progress.probed {

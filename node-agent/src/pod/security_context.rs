@@ -1,11 +1,11 @@
 //! Converts the security contexts of a pod and its container into options for the runtime. Source of the rules: the
 //! kubelet.
 
-use bosun_proto::core_v1::{Container, Pod, PodSecurityContext, SecurityContext};
+use bosun_proto::core_v1::{Container, Pod, PodSecurityContext, PodSpec, SecurityContext};
 
-use super::NodeFacts;
 use super::container_spec::SpecError;
 use super::images::Image;
+use super::{NodeFacts, enforcement};
 use crate::runtime::{Seccomp, SecurityOptions, User};
 
 /// Both security contexts. The container's overrides the pod's.
@@ -76,11 +76,6 @@ impl<'a> Contexts<'a> {
     pub(super) fn options(&self) -> Result<SecurityOptions, SpecError> {
         let capabilities = self.own.and_then(|own| own.capabilities.as_ref());
         let named = |names: &[String]| names.iter().map(|name| bare(name)).collect();
-        let groups = self.of_pod.into_iter().flat_map(|of_pod| {
-            let of_volumes = of_pod.fs_group.iter().map(|group| (*group, "fsGroup"));
-            let more = of_pod.supplemental_groups.iter();
-            of_volumes.chain(more.map(|group| (*group, "supplementalGroups")))
-        });
         let says = |field: fn(&SecurityContext) -> Option<bool>| self.own.and_then(field);
         Ok(SecurityOptions {
             privileged: is_privileged(self.own),
@@ -90,10 +85,18 @@ impl<'a> Contexts<'a> {
             read_only_root: says(|own| own.read_only_root_filesystem) == Some(true),
             no_new_privileges: says(|own| own.allow_privilege_escalation) == Some(false),
             seccomp: self.seccomp()?,
-            groups: groups
-                .map(|(group, field)| number(group, field))
-                .collect::<Result<_, _>>()?,
+            groups: self.groups()?,
         })
+    }
+
+    /// The supplementary groups of the container.
+    pub(super) fn groups(&self) -> Result<Vec<u32>, SpecError> {
+        let groups = self.of_pod.into_iter().flat_map(|of_pod| {
+            let of_volumes = of_pod.fs_group.iter().map(|group| (*group, "fsGroup"));
+            let more = of_pod.supplemental_groups.iter();
+            of_volumes.chain(more.map(|group| (*group, "supplementalGroups")))
+        });
+        groups.map(|(group, field)| number(group, field)).collect()
     }
 
     fn seccomp(&self) -> Result<Seccomp, SpecError> {
@@ -112,13 +115,20 @@ impl<'a> Contexts<'a> {
     }
 }
 
-/// The group that owns the pod's volumes, if one is set. Processes of the node do not join it.
+/// The group that owns the pod's volumes, if one is set and its containers can be in it.
 pub(super) fn group_of_volumes(pod: &Pod, node: &NodeFacts) -> Option<u32> {
-    if !node.has_images {
+    let joins_group = node.has_images || (node.is_root && enforcement::applies(pod));
+    if !joins_group {
         return None;
     }
     let context = pod.spec.as_ref()?.security_context.as_deref()?;
     u32::try_from(context.fs_group?).ok()
+}
+
+/// Whether the containers of a pod have supplementary groups.
+pub(super) fn has_groups(spec: &PodSpec) -> bool {
+    let context = spec.security_context.as_deref();
+    context.is_some_and(|context| context.fs_group.is_some() || !context.supplemental_groups.is_empty())
 }
 
 /// Whether a container is privileged.

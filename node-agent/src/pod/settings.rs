@@ -221,6 +221,12 @@ impl KnownSettings {
         refused.or_else(|| entries.get(API_ACCOUNT).map(|_| ApiAccess::AwaitsAccount))
     }
 
+    /// Whether the servers have sent anything about the tokens of a pod. If its ServiceAccount is missing, they do so only
+    /// while it is worth waiting for.
+    pub fn knows_tokens(&self, pod_uid: &str) -> bool {
+        self.by_key.contains_key(&tokens_of(pod_uid))
+    }
+
     /// Forgets the tokens of pods that do not exist any more.
     pub fn forget_tokens(&mut self, pod_uids: &[String]) {
         for key in pod_uids.iter().map(|uid| tokens_of(uid)) {

@@ -9,7 +9,7 @@ use super::images;
 use super::lifecycle::{Advance, Note, Step};
 use super::status::CONTAINER_CREATING;
 use super::volumes::files;
-use super::{ContainerRecord, ContainerState, NodeFacts, PodRecord, api_access};
+use super::{ContainerRecord, ContainerState, NodeFacts, PodRecord, api_access, enforcement};
 use crate::nfs_exports::is_in_export;
 use crate::runtime::{ContainerId, ContainerSpec, Ended, Mount, MountSource};
 
@@ -55,6 +55,7 @@ pub(super) fn start(
             }
             if !record.has_begun() {
                 advance.notes.extend(api_access::obstacle(&record.pod, node));
+                advance.notes.extend(enforcement::obstacles(&record.pod, node));
             }
             record.containers[index].state = ContainerState::Starting;
             advance.steps.push(Step::Start(Box::new(spec)));

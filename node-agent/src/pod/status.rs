@@ -9,6 +9,7 @@ use bosun_proto::core_v1::{
 use bosun_proto::node_loss::NODE_LOST;
 use bosun_proto::scalars::Time;
 
+use super::enforcement;
 use super::pause::Pause;
 use super::{Cause, ContainerRecord, ContainerState, NodeFacts, Phase, PodRecord, Role};
 use crate::runtime::{ContainerId, Ended, is_of_node};
@@ -60,6 +61,8 @@ pub fn status(record: &mut PodRecord, node: &NodeFacts, now: WallTime) -> PodSta
         }
         Some(Cause::Forgotten) => ("ContainerStatusUnknown", FORGOTTEN.to_owned()),
         Some(Cause::Evicted(scarce)) => ("Evicted", scarce.message()),
+        // The pod is at fault, so it gets no condition DisruptionTarget. Source: the kubelet.
+        Some(Cause::OverDiskLimit) => ("Evicted", record.exceeded_limit.clone()),
         _ => ("", String::new()),
     };
     let statuses = |init: bool| {
@@ -348,6 +351,7 @@ fn conditions(record: &PodRecord, now: WallTime) -> Vec<PodCondition> {
         })
         .collect();
     conditions.extend(record.last_pause.map(Pause::condition));
+    conditions.extend(enforcement::condition(&record.pod).cloned());
     let cause = record
         .ending
         .filter(|_| record.stopped)

@@ -7,6 +7,7 @@ use bosun_proto::node_loss::is_fenced;
 use chrono::TimeDelta;
 
 use super::action::of_hook;
+use super::enforcement;
 use super::eviction::ScarceResource;
 use super::lifecycle::{Advance, Note, Step};
 use super::probes_and_hooks::{Hook, HookCall};
@@ -59,6 +60,13 @@ pub fn fence(record: &mut PodRecord, now: WallTime) {
 pub fn evict(record: &mut PodRecord, scarce: ScarceResource, now: WallTime) {
     begin_stop(record, Cause::Evicted(scarce), now + EVICTION_GRACE);
     record.is_evicted = true;
+}
+
+/// Evicts a pod that uses more disk space than its spec allows. `message` names the limit.
+pub fn evict_over_limit(record: &mut PodRecord, message: String, now: WallTime) {
+    begin_stop(record, Cause::OverDiskLimit, now + EVICTION_GRACE);
+    record.is_evicted = true;
+    record.exceeded_limit = message;
 }
 
 /// Starts the grace period when the deletion is first seen. A shorter one that arrives later shortens it.
@@ -260,6 +268,6 @@ fn pre_stop(record: &PodRecord, container: &ContainerRecord, node: &NodeFacts) -
     Some(HookCall {
         id: record.container_id(container),
         hook: Hook::PreStop,
-        action: of_hook(handler, spec, record.probe_address(node)),
+        action: enforcement::action(&record.pod, of_hook(handler, spec, record.probe_address(node))),
     })
 }

@@ -11,14 +11,14 @@ use bosun_proto::core_v1::{
 use bytes::Bytes;
 
 use super::NodeFacts;
-use super::api_access;
 use super::claimed_volumes::outside_source;
 use super::container_spec::SpecError;
 use super::environment::{ExpandedBytes, expand, pod_field, resource_field};
 use super::security_context::group_of_volumes;
 use super::settings::{SettingsKind, referred_name};
 use super::status::CONTAINER_CREATING;
-use crate::runtime::{HostPathKind, Mount, MountSource};
+use super::{api_access, enforcement};
+use crate::runtime::{HostPathKind, Mount, MountSource, Propagation};
 
 /// The default mode of files. Source: Kubernetes.
 const FILE_MODE: i32 = 0o644;
@@ -301,12 +301,25 @@ pub(super) fn mounts(
             source,
             sub_path: sub_path(mount, values, &mut bytes).map_err(|problem| refuse(&problem))?,
             read_only: mount.read_only || is_read_only,
+            propagation: propagation(pod, mount),
         });
     }
     mounts.extend(api_access::mount(pod, container, node));
     // A mount within another one comes after it.
     mounts.sort_by(|a, b| a.path.cmp(&b.path));
     Ok(mounts)
+}
+
+fn propagation(pod: &Pod, mount: &VolumeMount) -> Propagation {
+    match mount
+        .mount_propagation
+        .as_deref()
+        .filter(|_| enforcement::applies(pod))
+    {
+        Some("HostToContainer") => Propagation::HostToContainer,
+        Some("Bidirectional") => Propagation::Bidirectional,
+        _ => Propagation::Private,
+    }
 }
 
 /// Also returns whether the volume has files that the agent writes. Containers cannot write to those.

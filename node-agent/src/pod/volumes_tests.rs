@@ -72,7 +72,9 @@ fn the_group_of_the_volumes_may_read_their_files() {
         r#"{"metadata": {"namespace": "n"}, "spec": {"securityContext": {"fsGroup": 7},
         "volumes": [{"name": "v", "secret": {"secretName": "s", "defaultMode": 256}}]}}"#,
     );
-    // Processes of a node do not join the group.
+    let new = crate::pod::new_record(pod.clone(), &[], crate::pod::testing::at(0)).pod;
+    assert_eq!(files(&new, &knowing()).unwrap()[0].group, Some(7));
+    // The processes of a pod that an older agent has started are not in the group.
     for (has_images, expected) in [(true, (Some(7), 0o440)), (false, (None, 0o400))] {
         let node = NodeFacts {
             has_images,
@@ -198,6 +200,7 @@ fn a_container_sees_its_volumes_the_outer_ones_first() {
             },
             sub_path: "s".to_owned(),
             read_only: false,
+            propagation: Propagation::Private,
         },
         Mount {
             path: "/a/b".to_owned(),
@@ -207,6 +210,7 @@ fn a_container_sees_its_volumes_the_outer_ones_first() {
             },
             sub_path: String::new(),
             read_only: true,
+            propagation: Propagation::Private,
         },
         Mount {
             path: "/c".to_owned(),
@@ -218,6 +222,7 @@ fn a_container_sees_its_volumes_the_outer_ones_first() {
             },
             sub_path: "x/1".to_owned(),
             read_only: true,
+            propagation: Propagation::Private,
         },
     ];
     assert_eq!(found.as_deref(), Ok(expected.as_slice()));

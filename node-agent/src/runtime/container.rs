@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bosun_host::WallTime;
 
-use super::{Ended, Mount, SecurityOptions, TerminationMessage};
+use super::{Ended, HostAlias, Mount, SecurityOptions, TerminationMessage};
 pub use crate::linux::cgroups::Limits;
 pub use crate::linux::user::User;
 
@@ -51,6 +51,8 @@ pub struct ContainerSpec {
     pub working_directory: Option<String>,
     /// The pod's host name.
     pub hostname: String,
+    /// What its pod adds to /etc/hosts.
+    pub host_aliases: Vec<HostAlias>,
     /// The most that it may use.
     pub limits: Limits,
     /// How much CPU time it gets at least, in thousandths of a core. Engines divide busy CPUs in this proportion.
@@ -70,7 +72,7 @@ pub struct ContainerSpec {
     pub stop_signal: Option<i32>,
     /// The user that it runs as; that of the runtime if absent.
     pub user: Option<User>,
-    /// What it may do, if it has an image.
+    /// What it may do. Without an image, only the groups count.
     pub security: SecurityOptions,
     /// It has standard input. Without it, the input is empty.
     pub stdin: bool,

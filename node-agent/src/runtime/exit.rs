@@ -1,11 +1,8 @@
 //! How containers end, also for reasons that are not their own.
 
 use bosun_host::WallTime;
+pub use bosun_proto::node_loss::{LEASE_EXPIRED, NODE_SHUTDOWN};
 
-/// The reason of a container that was killed, or not started, because the lease on fenced containers had expired.
-pub const LEASE_EXPIRED: &str = "LeaseExpired";
-/// The reason of a container that ended because its node stopped all containers.
-pub const NODE_SHUTDOWN: &str = "NodeShutdown";
 /// The exit code of a container that was killed, as shells report it: 128 + SIGKILL.
 pub(super) const KILLED: i32 = 137;
 

@@ -18,6 +18,7 @@ mod engine;
 mod error;
 mod exit;
 mod fence;
+mod hosts_file;
 mod journal;
 mod lease_enforcement;
 mod logs;
@@ -48,9 +49,10 @@ pub use self::container::{
 };
 pub use self::error::RuntimeError;
 pub use self::exit::{Ended, LEASE_EXPIRED, NODE_SHUTDOWN, is_of_node};
+pub use self::hosts_file::HostAlias;
 pub use self::logs::{LogRequest, LogStream};
 pub(crate) use self::mount::set_group;
-pub use self::mount::{HostPathKind, Mount, MountSource, TerminationMessage};
+pub use self::mount::{HostPathKind, Mount, MountSource, Propagation, TerminationMessage};
 pub use self::prepare::{
     Credential, PortMapping, Preparation, PrepareError, Prepared, PullPolicy, SandboxSpec,
 };
@@ -85,7 +87,7 @@ pub enum Cleanup {
 /// | never run one twice | [`extend_lease`](Self::extend_lease), [`resume`](Self::resume) |
 /// | let users see into it | [`logs`](Self::logs), [`connect`](Self::connect) |
 /// | say which pods may run here | [`isolates_pods`](Self::isolates_pods) |
-/// | notice that the node is in trouble | [`usage`](Self::usage), [`problem`](Self::problem) |
+/// | notice that the node is in trouble | [`usage`](Self::usage), [`disk_usage`](Self::disk_usage), [`problem`](Self::problem) |
 pub trait Runtime: Send + Sync + 'static {
     /// Connects to the runtime and returns what it has. Called once, before everything else. Events go to `events` from
     /// now on.
@@ -170,6 +172,14 @@ pub trait Runtime: Send + Sync + 'static {
     ///
     /// For `top`, and to find the pod to evict when the machine runs out of something.
     fn usage(&self) -> impl Future<Output = Option<Vec<(ContainerId, Usage)>>> + Send {
+        std::future::ready(None)
+    }
+
+    /// The disk space that a running container uses for its output and its writable layer, in bytes. `None` if it cannot be
+    /// measured now.
+    ///
+    /// For limits of `ephemeral-storage`. Separate from the other usage, since Docker reads the whole layer for it.
+    fn disk_usage(&self, _id: &ContainerId) -> impl Future<Output = Option<u64>> + Send {
         std::future::ready(None)
     }
 

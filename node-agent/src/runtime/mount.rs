@@ -17,6 +17,19 @@ pub struct Mount {
     pub sub_path: String,
     /// The container cannot change it.
     pub read_only: bool,
+    /// Where later mounts below it become visible.
+    pub propagation: Propagation,
+}
+
+/// Where mounts become visible that are made below a mount after the container has started (mount_namespaces(7)).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Propagation {
+    /// The container's mounts stay in it. A runtime may still show it those of the node.
+    Private,
+    /// The container sees those of the node (rslave).
+    HostToContainer,
+    /// The node also sees those of the container (rshared).
+    Bidirectional,
 }
 
 /// The source of a mount.

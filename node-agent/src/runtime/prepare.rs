@@ -4,7 +4,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use super::ContainerId;
+use super::{ContainerId, HostAlias};
 
 /// What a container needs before it can start.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -82,6 +82,8 @@ pub struct SandboxSpec {
     /// Programs in the pod use the API. If the pod has its own network, they find the agent under the name
     /// [`API_HOST`](super::API_HOST).
     pub uses_api: bool,
+    /// What the pod adds to /etc/hosts.
+    pub host_aliases: Vec<HostAlias>,
     /// Ports of the node that are forwarded to the pod.
     pub ports: Vec<PortMapping>,
 }

@@ -1,7 +1,7 @@
 //! What a container may do, as plain data.
 
 /// The security options of a container that has an image. By default it may do what its engine allows all containers. A
-/// process of the node may do what its user may.
+/// process of the node may do what its user and its `groups` may.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SecurityOptions {
     /// It may do everything that root may do on the node.

@@ -10,8 +10,10 @@ use bosun_host::{Disk, Host};
 use rustix::fs::{Mode, OFlags, chmod, open, stat};
 use rustix::mount::{MountFlags, UnmountFlags, mount, unmount};
 
-use super::{ContainerId, ContainerSpec, HostPathKind, Mount, MountSource, set_group};
+use super::hosts_file::{self, HOSTS};
+use super::{ContainerId, ContainerSpec, HostPathKind, Mount, MountSource, Propagation, set_group};
 use crate::linux::mounts::{create_file, create_target, is_mounted, open_beneath};
+use crate::linux::propagation::make_shared;
 
 /// Every user may write to a pod's own volume.
 const OPEN_MODE: Mode = Mode::from_raw_mode(0o777);
@@ -51,6 +53,9 @@ impl Volumes {
                     let _alone = self.making.lock().unwrap_or_else(PoisonError::into_inner);
                     let made = create_volume(disk, &path, *memory, *size_limit, *group);
                     made.map_err(|error| format!("volume {name:?} cannot be created: {error}"))?;
+                    share_volume(&path, mount.propagation).map_err(|error| {
+                        format!("volume {name:?} cannot be shared: {error}; run the agent as root")
+                    })?;
                     (path, HostPathKind::Directory)
                 }
                 MountSource::Host { path, kind } => (PathBuf::from(path), *kind),
@@ -61,6 +66,7 @@ impl Volumes {
                 sub_path: mount.sub_path.clone(),
                 target: mount.path.clone(),
                 read_only: mount.read_only,
+                propagation: mount.propagation,
             });
         }
         if let Some(target) = &spec.termination_message.path {
@@ -76,9 +82,34 @@ impl Volumes {
                 sub_path: String::new(),
                 target: target.clone(),
                 read_only: false,
+                propagation: Propagation::Private,
             });
         }
         Ok(mounts)
+    }
+
+    /// For a host process: the node's /etc/hosts with the aliases of its pod. `None` if it needs none.
+    pub(super) fn prepare_hosts(
+        &self,
+        disk: &dyn Disk,
+        spec: &ContainerSpec,
+    ) -> Result<Option<VolumeMount>, String> {
+        if spec.host_aliases.is_empty() || spec.mounts.iter().any(|mount| mount.path == HOSTS) {
+            return Ok(None);
+        }
+        let directory = self.root.join(&*spec.id.pod_uid);
+        let source = directory.join(format!(".hosts.{}", spec.id.container));
+        disk.create_directory(&directory)
+            .and_then(|()| hosts_file::write(disk, &source, hosts_file::of_node(disk), &spec.host_aliases))
+            .map_err(|error| format!("{HOSTS} of the container cannot be written: {error}"))?;
+        Ok(Some(VolumeMount {
+            source,
+            kind: HostPathKind::File,
+            sub_path: String::new(),
+            target: HOSTS.to_owned(),
+            read_only: false,
+            propagation: Propagation::Private,
+        }))
     }
 
     /// The file for the termination message of a container. No volume can have such a name.
@@ -106,14 +137,14 @@ impl Volumes {
         }
     }
 
-    /// Unmounts the volumes of a pod that are in memory.
+    /// Unmounts the volumes of a pod that are in memory or shared, with everything that containers have mounted in them.
     fn unmount(&self, disk: &dyn Disk, pod_uid: &str) {
         let directory = self.root.join(pod_uid);
         for name in disk.list(&directory).unwrap_or_default() {
             // An error means that it is not a mount, as most volumes.
             let flags = UnmountFlags::DETACH | UnmountFlags::NOFOLLOW;
             while unmount(directory.join(&name), flags).is_ok() {
-                tracing::trace!(name, "unmounted a volume in memory");
+                tracing::trace!(name, "unmounted a volume");
             }
         }
     }
@@ -143,6 +174,7 @@ pub(super) struct VolumeMount {
     pub(super) sub_path: String,
     pub(super) target: String,
     pub(super) read_only: bool,
+    pub(super) propagation: Propagation,
 }
 
 /// A path of the node needs no mount if the container uses the same path.
@@ -151,6 +183,20 @@ pub(super) fn is_there_already(mount: &Mount) -> bool {
             && stat(path.as_str()).is_ok())
         && mount.sub_path.is_empty()
         && !mount.read_only
+}
+
+/// Lets mounts propagate between the containers that have a volume of their pod. It becomes a mount of its own, so that
+/// [`Volumes::unmount`] detaches what they have mounted in it. Otherwise the removal of the pod would delete those files.
+fn share_volume(path: &Path, propagation: Propagation) -> io::Result<()> {
+    if propagation == Propagation::Private {
+        return Ok(());
+    }
+    let shared = make_shared(path);
+    // If the agent may not mount, no container can have it both ways, and there is nothing to receive.
+    if propagation == Propagation::Bidirectional {
+        shared?;
+    }
+    Ok(())
 }
 
 /// Creates the directory of a volume, as a tmpfs if it is kept in memory.

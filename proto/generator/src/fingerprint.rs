@@ -6,18 +6,22 @@
 use std::path::Path;
 use std::{fs, io};
 
-/// The folder of the .proto files, within the folder of bosun-proto.
-pub(crate) const PROTO_FOLDER: &str = "proto";
+/// The folder of the public .proto files, within the folder of bosun-proto.
+pub(crate) const PUBLIC: &str = "proto";
+
+/// The folder of the .proto files that only Bosun's own programs use.
+pub(crate) const INTERNAL: &str = "internal";
 
 /// The kind table, also within the folder of bosun-proto.
 pub(crate) const KIND_TABLE: &str = "src/kinds.rs";
 
 /// The hash of the .proto files and the kind table. `package` is the folder of bosun-proto.
 pub(crate) fn of_inputs(package: &Path) -> io::Result<String> {
-    let mut names: Vec<String> = proto_files(&package.join(PROTO_FOLDER))?
-        .into_iter()
-        .map(|name| format!("{PROTO_FOLDER}/{name}"))
-        .collect();
+    let mut names = Vec::new();
+    for folder in [PUBLIC, INTERNAL] {
+        let files = proto_files(&package.join(folder))?;
+        names.extend(files.iter().map(|name| format!("{folder}/{name}")));
+    }
     names.push(KIND_TABLE.to_owned());
     let mut inputs = Vec::new();
     for name in names {

@@ -93,7 +93,7 @@ fn json_code(code: &mut String, message: &MessageDescriptor) -> std::fmt::Result
                 "crate::json::write_base64(map, {:?}, &self.{rust})?;",
                 field.name()
             )?;
-        } else if is_set(&field, "always") {
+        } else if is_set(&field, "always") || is_set(&field, "printed") {
             writeln!(code, "map.serialize_entry({:?}, &self.{rust})?;", field.name())?;
         } else {
             writeln!(

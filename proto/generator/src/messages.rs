@@ -48,6 +48,7 @@ const SHARED_LISTS: [(&str, &str); 3] = [
 pub(crate) fn write(folder: &Path, files: FileDescriptorSet) -> Result<(), Box<dyn Error>> {
     let mut prost = tonic_prost_build::Config::new();
     prost.btree_map(["."]).bytes(["."]).include_file("packages.rs");
+    prost.enable_type_names();
     // Written by hand, in proto/src/secret.rs.
     prost.skip_debug([
         ".k8s.io.api.core.v1.Secret",

@@ -1,21 +1,7 @@
-//! Writes `bosun/api/v1/object.proto` from the kind table, so that no kind has to be named twice. The file exists only in memory.
+//! Writes `bosun/api/v1/object.proto` from the kind table, so that no kind has to be named twice.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
-
-use protox::file::{File, FileResolver};
-
-/// Gives protox the file when another file imports it.
-pub(crate) struct ObjectFileResolver;
-
-impl FileResolver for ObjectFileResolver {
-    fn open_file(&self, name: &str) -> Result<File, protox::Error> {
-        if name != "bosun/api/v1/object.proto" {
-            return Err(protox::Error::file_not_found(name));
-        }
-        File::from_source(name, &text().expect("writing to a String does not fail"))
-    }
-}
 
 /// What the schema needs of a line of the kind table.
 struct Row {
@@ -38,7 +24,8 @@ macro_rules! rows {
     };
 }
 
-fn text() -> Result<String, std::fmt::Error> {
+/// The text of the file.
+pub(crate) fn text() -> Result<String, std::fmt::Error> {
     let (mut imports, mut numbers, mut fields) = (BTreeSet::new(), String::new(), String::new());
     for row in for_each_kind!(rows) {
         let Row {
@@ -59,10 +46,12 @@ fn text() -> Result<String, std::fmt::Error> {
     }
     let imports: String = imports.into_iter().collect();
     Ok(format!(
-        "syntax = \"proto3\";\npackage bosun.api.v1;\n{imports}\n\
+        "{}syntax = \"proto3\";\n\npackage bosun.api.v1;\n\n{imports}\n\
+         option go_package = \"bosun.dev/proto/bosun/api/v1;apiv1\";\noption java_package = \"bosun.api.v1\";\n\n\
          // The kinds Bosun knows. The numbers are those of the fields of Object and are never reused.\n\
          enum Kind {{\n  KIND_UNSPECIFIED = 0;\n{numbers}}}\n\n\
          // One object of any kind: what clients exchange, what the log and the snapshots hold.\n\
-         message Object {{\n  oneof kind {{\n{fields}  }}\n}}\n"
+         message Object {{\n  oneof kind {{\n{fields}  }}\n}}\n",
+        super::HEADER
     ))
 }

@@ -21,6 +21,16 @@ pub struct BackupHead {
     #[prost(bytes = "bytes", tag = "5")]
     pub keyring: ::prost::bytes::Bytes,
 }
+impl ::prost::Name for BackupHead {
+    const NAME: &'static str = "BackupHead";
+    const PACKAGE: &'static str = "bosun.log.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.log.v1.BackupHead".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.log.v1.BackupHead".into()
+    }
+}
 /// The payload of one raft entry: commands that were committed with one write to disk, each with an outcome of its own.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Entry {
@@ -32,6 +42,16 @@ pub struct Entry {
     #[prost(uint32, tag = "2")]
     pub format: u32,
 }
+impl ::prost::Name for Entry {
+    const NAME: &'static str = "Entry";
+    const PACKAGE: &'static str = "bosun.log.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.log.v1.Entry".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.log.v1.Entry".into()
+    }
+}
 /// An Entry as it is stored and sent if it is encrypted. A program that does not know this message reads an Entry of a format
 /// that it does not know either, and stops.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -42,6 +62,16 @@ pub struct EncryptedEntry {
     /// An encoded Entry, encrypted as docs/log-format.md says. Empty if these are the bytes of an Entry that is not encrypted.
     #[prost(bytes = "bytes", tag = "3")]
     pub encrypted: ::prost::bytes::Bytes,
+}
+impl ::prost::Name for EncryptedEntry {
+    const NAME: &'static str = "EncryptedEntry";
+    const PACKAGE: &'static str = "bosun.log.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.log.v1.EncryptedEntry".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.log.v1.EncryptedEntry".into()
+    }
 }
 /// One transaction: all of its writes happen, or none.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -57,6 +87,16 @@ pub struct Command {
     >,
     #[prost(message, repeated, tag = "3")]
     pub writes: ::prost::alloc::vec::Vec<Write>,
+}
+impl ::prost::Name for Command {
+    const NAME: &'static str = "Command";
+    const PACKAGE: &'static str = "bosun.log.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.log.v1.Command".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.log.v1.Command".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Write {
@@ -83,6 +123,16 @@ pub mod write {
         Progress(super::Progress),
     }
 }
+impl ::prost::Name for Write {
+    const NAME: &'static str = "Write";
+    const PACKAGE: &'static str = "bosun.log.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.log.v1.Write".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.log.v1.Write".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ObjectKey {
     #[prost(enumeration = "super::super::api::v1::Kind", tag = "1")]
@@ -92,6 +142,16 @@ pub struct ObjectKey {
     #[prost(string, tag = "3")]
     pub name: ::prost::alloc::string::String,
 }
+impl ::prost::Name for ObjectKey {
+    const NAME: &'static str = "ObjectKey";
+    const PACKAGE: &'static str = "bosun.log.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.log.v1.ObjectKey".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.log.v1.ObjectKey".into()
+    }
+}
 /// A new object. Fails when the name is taken, or its namespace is missing or ends.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Create {
@@ -100,6 +160,16 @@ pub struct Create {
     /// What this object has in common with the one that the write before creates. Since format 5.
     #[prost(message, optional, tag = "2")]
     pub omitted: ::core::option::Option<OmittedParts>,
+}
+impl ::prost::Name for Create {
+    const NAME: &'static str = "Create";
+    const PACKAGE: &'static str = "bosun.log.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.log.v1.Create".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.log.v1.Create".into()
+    }
 }
 /// The object as it shall be. Fails unless it still is the one of that uid, at that version.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -111,6 +181,16 @@ pub struct Replace {
     /// What the stored object keeps. Since format 5.
     #[prost(message, optional, tag = "3")]
     pub omitted: ::core::option::Option<OmittedParts>,
+}
+impl ::prost::Name for Replace {
+    const NAME: &'static str = "Replace";
+    const PACKAGE: &'static str = "bosun.log.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.log.v1.Replace".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.log.v1.Replace".into()
+    }
 }
 /// Parts that a pod or Job in a write lacks, because another one has the same.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -126,6 +206,16 @@ pub struct OmittedParts {
     #[prost(bool, tag = "5")]
     pub managed_fields: bool,
 }
+impl ::prost::Name for OmittedParts {
+    const NAME: &'static str = "OmittedParts";
+    const PACKAGE: &'static str = "bosun.log.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.log.v1.OmittedParts".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.log.v1.OmittedParts".into()
+    }
+}
 /// Removes an object for good. Fails unless it still is the one of that uid, at that version.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Delete {
@@ -135,6 +225,16 @@ pub struct Delete {
     pub uid: ::prost::alloc::string::String,
     #[prost(uint64, tag = "3")]
     pub expected_version: u64,
+}
+impl ::prost::Name for Delete {
+    const NAME: &'static str = "Delete";
+    const PACKAGE: &'static str = "bosun.log.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.log.v1.Delete".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.log.v1.Delete".into()
+    }
 }
 /// Gives a pod its node. Fails unless the pod is at that version and has none, and the node takes pods and has room for it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -152,6 +252,16 @@ pub struct Bind {
     pub on_node_loss: ::core::option::Option<
         super::super::super::k8s::io::api::core::v1::NodeLossPolicy,
     >,
+}
+impl ::prost::Name for Bind {
+    const NAME: &'static str = "Bind";
+    const PACKAGE: &'static str = "bosun.log.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.log.v1.Bind".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.log.v1.Bind".into()
+    }
 }
 /// Adds a finished pod to its Job's counters; belongs in the transaction that finishes the pod. Does nothing when the Job is
 /// gone (a Job of the same name and another uid is another Job).
@@ -183,6 +293,16 @@ pub struct Count {
         super::super::super::k8s::io::apimachinery::pkg::apis::meta::v1::Time,
     >,
 }
+impl ::prost::Name for Count {
+    const NAME: &'static str = "Count";
+    const PACKAGE: &'static str = "bosun.log.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.log.v1.Count".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.log.v1.Count".into()
+    }
+}
 /// Says how many of a Job's pods are active, ready, and ending; belongs in the transaction that makes or deletes some of them.
 /// A count that came in between is no conflict, so a busy Job does not starve. Fails unless the Job of that uid still is at that
 /// generation.
@@ -203,6 +323,16 @@ pub struct Progress {
     #[prost(int32, tag = "7")]
     pub terminating: i32,
 }
+impl ::prost::Name for Progress {
+    const NAME: &'static str = "Progress";
+    const PACKAGE: &'static str = "bosun.log.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.log.v1.Progress".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.log.v1.Progress".into()
+    }
+}
 /// No write: the transaction fails unless the object is at that version (0: does not exist).
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Expect {
@@ -210,6 +340,16 @@ pub struct Expect {
     pub key: ::core::option::Option<ObjectKey>,
     #[prost(uint64, tag = "2")]
     pub version: u64,
+}
+impl ::prost::Name for Expect {
+    const NAME: &'static str = "Expect";
+    const PACKAGE: &'static str = "bosun.log.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.log.v1.Expect".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.log.v1.Expect".into()
+    }
 }
 /// The head of a snapshot of the state, before its objects and then the remembered requests.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -229,6 +369,16 @@ pub struct StateHeader {
     #[prost(uint64, tag = "21")]
     pub newest_format_since: u64,
 }
+impl ::prost::Name for StateHeader {
+    const NAME: &'static str = "StateHeader";
+    const PACKAGE: &'static str = "bosun.log.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.log.v1.StateHeader".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.log.v1.StateHeader".into()
+    }
+}
 /// What a client's request did, to answer its repetitions.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DoneRequest {
@@ -247,6 +397,16 @@ pub struct DoneRequest {
     pub version: u64,
     #[prost(bool, tag = "6")]
     pub removed: bool,
+}
+impl ::prost::Name for DoneRequest {
+    const NAME: &'static str = "DoneRequest";
+    const PACKAGE: &'static str = "bosun.log.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.log.v1.DoneRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.log.v1.DoneRequest".into()
+    }
 }
 /// One framed record of a log segment.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -281,6 +441,16 @@ pub mod log_record {
         Checkpoint(super::Checkpoint),
     }
 }
+impl ::prost::Name for LogRecord {
+    const NAME: &'static str = "LogRecord";
+    const PACKAGE: &'static str = "bosun.log.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.log.v1.LogRecord".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.log.v1.LogRecord".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LogId {
     #[prost(uint64, tag = "1")]
@@ -290,6 +460,16 @@ pub struct LogId {
     pub node_id: u64,
     #[prost(uint64, tag = "3")]
     pub index: u64,
+}
+impl ::prost::Name for LogId {
+    const NAME: &'static str = "LogId";
+    const PACKAGE: &'static str = "bosun.log.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.log.v1.LogId".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.log.v1.LogId".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct LogEntry {
@@ -312,13 +492,43 @@ pub mod log_entry {
         Membership(super::Membership),
     }
 }
+impl ::prost::Name for LogEntry {
+    const NAME: &'static str = "LogEntry";
+    const PACKAGE: &'static str = "bosun.log.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.log.v1.LogEntry".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.log.v1.LogEntry".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Blank {}
+impl ::prost::Name for Blank {
+    const NAME: &'static str = "Blank";
+    const PACKAGE: &'static str = "bosun.log.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.log.v1.Blank".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.log.v1.Blank".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Truncate {
     /// The last entry that stays; absent when none does.
     #[prost(message, optional, tag = "1")]
     pub last_kept: ::core::option::Option<LogId>,
+}
+impl ::prost::Name for Truncate {
+    const NAME: &'static str = "Truncate";
+    const PACKAGE: &'static str = "bosun.log.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.log.v1.Truncate".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.log.v1.Truncate".into()
+    }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Checkpoint {
@@ -328,6 +538,16 @@ pub struct Checkpoint {
     pub purged: ::core::option::Option<LogId>,
     #[prost(message, optional, tag = "3")]
     pub committed: ::core::option::Option<LogId>,
+}
+impl ::prost::Name for Checkpoint {
+    const NAME: &'static str = "Checkpoint";
+    const PACKAGE: &'static str = "bosun.log.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.log.v1.Checkpoint".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.log.v1.Checkpoint".into()
+    }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Vote {
@@ -339,6 +559,16 @@ pub struct Vote {
     #[prost(bool, tag = "3")]
     pub committed: bool,
 }
+impl ::prost::Name for Vote {
+    const NAME: &'static str = "Vote";
+    const PACKAGE: &'static str = "bosun.log.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.log.v1.Vote".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.log.v1.Vote".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Membership {
     /// One set of voters, or two while the membership changes.
@@ -348,10 +578,30 @@ pub struct Membership {
     #[prost(btree_map = "uint64, message", tag = "2")]
     pub servers: ::prost::alloc::collections::BTreeMap<u64, Server>,
 }
+impl ::prost::Name for Membership {
+    const NAME: &'static str = "Membership";
+    const PACKAGE: &'static str = "bosun.log.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.log.v1.Membership".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.log.v1.Membership".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VoterSet {
     #[prost(uint64, repeated, tag = "1")]
     pub node_ids: ::prost::alloc::vec::Vec<u64>,
+}
+impl ::prost::Name for VoterSet {
+    const NAME: &'static str = "VoterSet";
+    const PACKAGE: &'static str = "bosun.log.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.log.v1.VoterSet".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.log.v1.VoterSet".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Server {
@@ -367,6 +617,16 @@ pub struct Server {
     #[prost(uint64, repeated, tag = "4")]
     pub data_keys: ::prost::alloc::vec::Vec<u64>,
 }
+impl ::prost::Name for Server {
+    const NAME: &'static str = "Server";
+    const PACKAGE: &'static str = "bosun.log.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.log.v1.Server".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.log.v1.Server".into()
+    }
+}
 /// What a snapshot covers; stands before the state.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SnapshotMetadata {
@@ -377,4 +637,14 @@ pub struct SnapshotMetadata {
     pub membership_log_id: ::core::option::Option<LogId>,
     #[prost(message, optional, tag = "3")]
     pub membership: ::core::option::Option<Membership>,
+}
+impl ::prost::Name for SnapshotMetadata {
+    const NAME: &'static str = "SnapshotMetadata";
+    const PACKAGE: &'static str = "bosun.log.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.log.v1.SnapshotMetadata".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.log.v1.SnapshotMetadata".into()
+    }
 }

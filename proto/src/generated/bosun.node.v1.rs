@@ -11,6 +11,16 @@ pub struct JoinRequest {
     #[prost(message, optional, tag = "3")]
     pub proof: ::core::option::Option<super::super::api::v1::InvitationProof>,
 }
+impl ::prost::Name for JoinRequest {
+    const NAME: &'static str = "JoinRequest";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.JoinRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.JoinRequest".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct JoinResponse {
     #[prost(string, tag = "1")]
@@ -38,12 +48,32 @@ pub struct JoinResponse {
     #[prost(uint64, tag = "8")]
     pub term: u64,
 }
+impl ::prost::Name for JoinResponse {
+    const NAME: &'static str = "JoinResponse";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.JoinResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.JoinResponse".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SessionRequest {
     #[prost(string, tag = "1")]
     pub node_name: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub session_id: ::prost::alloc::string::String,
+}
+impl ::prost::Name for SessionRequest {
+    const NAME: &'static str = "SessionRequest";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.SessionRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.SessionRequest".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LastingSessionRequest {
@@ -53,6 +83,16 @@ pub struct LastingSessionRequest {
     pub session_id: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "3")]
     pub origin: ::core::option::Option<SessionOrigin>,
+}
+impl ::prost::Name for LastingSessionRequest {
+    const NAME: &'static str = "LastingSessionRequest";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.LastingSessionRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.LastingSessionRequest".into()
+    }
 }
 /// What a later leader has to know to take a session over.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -65,6 +105,16 @@ pub struct SessionOrigin {
     pub lease_ms: i64,
     #[prost(uint64, tag = "3")]
     pub term: u64,
+}
+impl ::prost::Name for SessionOrigin {
+    const NAME: &'static str = "SessionOrigin";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.SessionOrigin".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.SessionOrigin".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SessionEvent {
@@ -95,6 +145,16 @@ pub mod session_event {
         RemoveVolumes(super::RemoveVolumes),
     }
 }
+impl ::prost::Name for SessionEvent {
+    const NAME: &'static str = "SessionEvent";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.SessionEvent".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.SessionEvent".into()
+    }
+}
 /// Everything the node shall have, possibly in several parts. A session begins with it, and sends it again if it falls too far
 /// behind. What the node holds beyond it is surplus: stopped and its leavings removed.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -118,6 +178,16 @@ pub struct FullSet {
     #[prost(bool, tag = "5")]
     pub hold_fenced: bool,
 }
+impl ::prost::Name for FullSet {
+    const NAME: &'static str = "FullSet";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.FullSet".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.FullSet".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Assignments {
     /// New or changed pods.
@@ -130,6 +200,16 @@ pub struct Assignments {
     /// grace period.
     #[prost(string, repeated, tag = "3")]
     pub surplus_uids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for Assignments {
+    const NAME: &'static str = "Assignments";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.Assignments".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.Assignments".into()
+    }
 }
 /// ConfigMaps and Secrets that pods of the node name: in env, envFrom and volumes, projected ones included. Only those.
 ///
@@ -157,6 +237,16 @@ pub struct Settings {
     #[prost(message, repeated, tag = "5")]
     pub claimed_volumes: ::prost::alloc::vec::Vec<ClaimedVolume>,
 }
+impl ::prost::Name for Settings {
+    const NAME: &'static str = "Settings";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.Settings".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.Settings".into()
+    }
+}
 /// The volume of a claim.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ClaimedVolume {
@@ -174,12 +264,32 @@ pub struct ClaimedVolume {
         super::super::super::k8s::io::api::core::v1::PersistentVolume,
     >,
 }
+impl ::prost::Name for ClaimedVolume {
+    const NAME: &'static str = "ClaimedVolume";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.ClaimedVolume".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.ClaimedVolume".into()
+    }
+}
 /// Directories that the agent is to remove: their claims were deleted, and nothing can change that any more. Told in each session until
 /// the agent has reported it. The agent obeys only while it has a valid lease.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RemoveVolumes {
     #[prost(message, repeated, tag = "1")]
     pub volumes: ::prost::alloc::vec::Vec<VolumeRemoval>,
+}
+impl ::prost::Name for RemoveVolumes {
+    const NAME: &'static str = "RemoveVolumes";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.RemoveVolumes".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.RemoveVolumes".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VolumeRemoval {
@@ -192,6 +302,16 @@ pub struct VolumeRemoval {
     #[prost(string, tag = "3")]
     pub claim_uid: ::prost::alloc::string::String,
 }
+impl ::prost::Name for VolumeRemoval {
+    const NAME: &'static str = "VolumeRemoval";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.VolumeRemoval".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.VolumeRemoval".into()
+    }
+}
 /// All tokens of a pod. They replace those that were sent for it before.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PodTokens {
@@ -203,6 +323,16 @@ pub struct PodTokens {
     /// API.
     #[prost(message, optional, tag = "3")]
     pub api_access: ::core::option::Option<ApiAccess>,
+}
+impl ::prost::Name for PodTokens {
+    const NAME: &'static str = "PodTokens";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.PodTokens".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.PodTokens".into()
+    }
 }
 /// What programs in a pod need to use the API as the pod's ServiceAccount.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -220,6 +350,16 @@ pub struct ApiAccess {
     #[prost(string, tag = "4")]
     pub obstacle: ::prost::alloc::string::String,
 }
+impl ::prost::Name for ApiAccess {
+    const NAME: &'static str = "ApiAccess";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.ApiAccess".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.ApiAccess".into()
+    }
+}
 /// A token, with what the volume says about it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 #[prost(skip_debug)]
@@ -231,6 +371,16 @@ pub struct ProjectedToken {
     #[prost(string, tag = "3")]
     pub token: ::prost::alloc::string::String,
 }
+impl ::prost::Name for ProjectedToken {
+    const NAME: &'static str = "ProjectedToken";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.ProjectedToken".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.ProjectedToken".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MissingSettings {
     /// A Secret; otherwise a ConfigMap.
@@ -240,6 +390,16 @@ pub struct MissingSettings {
     pub namespace: ::prost::alloc::string::String,
     #[prost(string, tag = "3")]
     pub name: ::prost::alloc::string::String,
+}
+impl ::prost::Name for MissingSettings {
+    const NAME: &'static str = "MissingSettings";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.MissingSettings".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.MissingSettings".into()
+    }
 }
 /// Asks the agent to call SendLogs with this relay_id.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -268,6 +428,19 @@ pub struct OpenLogs {
     pub since_time: ::core::option::Option<
         super::super::super::k8s::io::apimachinery::pkg::apis::meta::v1::Time,
     >,
+    /// Exactly this run. Then previous is for agents that do not know this field.
+    #[prost(uint32, optional, tag = "11")]
+    pub run: ::core::option::Option<u32>,
+}
+impl ::prost::Name for OpenLogs {
+    const NAME: &'static str = "OpenLogs";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.OpenLogs".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.OpenLogs".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct HeartbeatRequest {
@@ -285,6 +458,16 @@ pub struct HeartbeatRequest {
     /// lease stays valid although the server of that stream is gone.
     #[prost(message, optional, tag = "5")]
     pub origin: ::core::option::Option<SessionOrigin>,
+}
+impl ::prost::Name for HeartbeatRequest {
+    const NAME: &'static str = "HeartbeatRequest";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.HeartbeatRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.HeartbeatRequest".into()
+    }
 }
 /// Processor time in billionths of a core, as the mean over the window; memory in bytes.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -306,6 +489,16 @@ pub struct NodeUsage {
     #[prost(uint64, tag = "6")]
     pub cpu_total_nanos: u64,
 }
+impl ::prost::Name for NodeUsage {
+    const NAME: &'static str = "NodeUsage";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.NodeUsage".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.NodeUsage".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ContainerUsage {
     #[prost(string, tag = "1")]
@@ -319,6 +512,16 @@ pub struct ContainerUsage {
     /// Processor time since the container was started, in nanoseconds; it never falls while the agent runs. 0 from older agents.
     #[prost(uint64, tag = "5")]
     pub cpu_total_nanos: u64,
+}
+impl ::prost::Name for ContainerUsage {
+    const NAME: &'static str = "ContainerUsage";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.ContainerUsage".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.ContainerUsage".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HeartbeatResponse {
@@ -343,6 +546,16 @@ pub struct HeartbeatResponse {
     #[prost(int64, tag = "6")]
     pub patience_ms: i64,
 }
+impl ::prost::Name for HeartbeatResponse {
+    const NAME: &'static str = "HeartbeatResponse";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.HeartbeatResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.HeartbeatResponse".into()
+    }
+}
 /// Heartbeats that a server has got from its agents within a few milliseconds.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct HeartbeatBundle {
@@ -351,6 +564,16 @@ pub struct HeartbeatBundle {
     /// The number of that server.
     #[prost(uint64, tag = "2")]
     pub server_id: u64,
+}
+impl ::prost::Name for HeartbeatBundle {
+    const NAME: &'static str = "HeartbeatBundle";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.HeartbeatBundle".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.HeartbeatBundle".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RelayedHeartbeat {
@@ -362,6 +585,16 @@ pub struct RelayedHeartbeat {
     /// Present if the agent has its LastingSession with that server.
     #[prost(message, optional, tag = "3")]
     pub origin: ::core::option::Option<SessionOrigin>,
+}
+impl ::prost::Name for RelayedHeartbeat {
+    const NAME: &'static str = "RelayedHeartbeat";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.RelayedHeartbeat".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.RelayedHeartbeat".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HeartbeatBundleResponse {
@@ -390,6 +623,16 @@ pub struct HeartbeatBundleResponse {
     #[prost(int64, tag = "9")]
     pub patience_ms: i64,
 }
+impl ::prost::Name for HeartbeatBundleResponse {
+    const NAME: &'static str = "HeartbeatBundleResponse";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.HeartbeatBundleResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.HeartbeatBundleResponse".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RelayedRequest {
     #[prost(string, tag = "1")]
@@ -400,11 +643,31 @@ pub struct RelayedRequest {
     #[prost(message, optional, tag = "3")]
     pub request: ::core::option::Option<SessionEvent>,
 }
+impl ::prost::Name for RelayedRequest {
+    const NAME: &'static str = "RelayedRequest";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.RelayedRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.RelayedRequest".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RelayedRequestResponse {
     /// The stream of that session is open, and has taken the request.
     #[prost(bool, tag = "1")]
     pub is_connected: bool,
+}
+impl ::prost::Name for RelayedRequestResponse {
+    const NAME: &'static str = "RelayedRequestResponse";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.RelayedRequestResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.RelayedRequestResponse".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct LeaderContactRequest {
@@ -420,6 +683,16 @@ pub struct LeaderContactRequest {
     /// Their node; empty without paused_pods.
     #[prost(string, tag = "3")]
     pub node_name: ::prost::alloc::string::String,
+}
+impl ::prost::Name for LeaderContactRequest {
+    const NAME: &'static str = "LeaderContactRequest";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.LeaderContactRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.LeaderContactRequest".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct LeaderContactResponse {
@@ -439,6 +712,16 @@ pub struct LeaderContactResponse {
     #[prost(string, repeated, tag = "5")]
     pub replaced_uids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
+impl ::prost::Name for LeaderContactResponse {
+    const NAME: &'static str = "LeaderContactResponse";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.LeaderContactResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.LeaderContactResponse".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Voters {
     /// The entry of the log that made them so.
@@ -452,10 +735,30 @@ pub struct Voters {
     #[prost(message, repeated, tag = "4")]
     pub sets: ::prost::alloc::vec::Vec<VoterSet>,
 }
+impl ::prost::Name for Voters {
+    const NAME: &'static str = "Voters";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.Voters".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.Voters".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VoterSet {
     #[prost(uint64, repeated, tag = "1")]
     pub server_ids: ::prost::alloc::vec::Vec<u64>,
+}
+impl ::prost::Name for VoterSet {
+    const NAME: &'static str = "VoterSet";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.VoterSet".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.VoterSet".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReportRequest {
@@ -486,6 +789,16 @@ pub struct ReportRequest {
     #[prost(bool, tag = "9")]
     pub surplus_stopped: bool,
 }
+impl ::prost::Name for ReportRequest {
+    const NAME: &'static str = "ReportRequest";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.ReportRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.ReportRequest".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VolumeReport {
     /// Of the PersistentVolume.
@@ -499,6 +812,16 @@ pub struct VolumeReport {
     /// Why the directory was not removed. For people. Empty if it is gone.
     #[prost(string, tag = "4")]
     pub kept_because: ::prost::alloc::string::String,
+}
+impl ::prost::Name for VolumeReport {
+    const NAME: &'static str = "VolumeReport";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.VolumeReport".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.VolumeReport".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PodReport {
@@ -515,6 +838,16 @@ pub struct PodReport {
     /// The agent has stopped every process of the pod.
     #[prost(bool, tag = "5")]
     pub stopped: bool,
+}
+impl ::prost::Name for PodReport {
+    const NAME: &'static str = "PodReport";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.PodReport".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.PodReport".into()
+    }
 }
 /// Something worth an Event on a pod.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -536,11 +869,31 @@ pub struct EventReport {
         super::super::super::k8s::io::apimachinery::pkg::apis::meta::v1::Time,
     >,
 }
+impl ::prost::Name for EventReport {
+    const NAME: &'static str = "EventReport";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.EventReport".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.EventReport".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReportResponse {
     /// Reported pods that do not exist (any more): the agent removes them.
     #[prost(string, repeated, tag = "1")]
     pub unknown_uids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for ReportResponse {
+    const NAME: &'static str = "ReportResponse";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.ReportResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.ReportResponse".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LogRelay {
@@ -559,8 +912,28 @@ pub struct LogRelay {
     #[prost(bool, tag = "5")]
     pub last: bool,
 }
+impl ::prost::Name for LogRelay {
+    const NAME: &'static str = "LogRelay";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.LogRelay".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.LogRelay".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SendLogsResponse {}
+impl ::prost::Name for SendLogsResponse {
+    const NAME: &'static str = "SendLogsResponse";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.SendLogsResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.SendLogsResponse".into()
+    }
+}
 /// Asks the agent to call Dialogue with this relay_id.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct OpenDialogue {
@@ -571,6 +944,16 @@ pub struct OpenDialogue {
     /// With a port: that port. With a command: the command, beside the container. Else: what the container runs.
     #[prost(message, optional, tag = "3")]
     pub start: ::core::option::Option<super::super::api::v1::DialogueStart>,
+}
+impl ::prost::Name for OpenDialogue {
+    const NAME: &'static str = "OpenDialogue";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.OpenDialogue".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.OpenDialogue".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DialogueRelay {
@@ -583,6 +966,16 @@ pub struct DialogueRelay {
     /// Not empty: it cannot be had, or not any more, and why. Nothing follows.
     #[prost(string, tag = "3")]
     pub error: ::prost::alloc::string::String,
+}
+impl ::prost::Name for DialogueRelay {
+    const NAME: &'static str = "DialogueRelay";
+    const PACKAGE: &'static str = "bosun.node.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.node.v1.DialogueRelay".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.node.v1.DialogueRelay".into()
+    }
 }
 /// Generated client implementations.
 #[cfg(feature = "grpc")]

@@ -15,6 +15,16 @@ pub struct AppendRequest {
     #[prost(message, optional, tag = "20")]
     pub acknowledged: ::core::option::Option<super::super::log::v1::LogId>,
 }
+impl ::prost::Name for AppendRequest {
+    const NAME: &'static str = "AppendRequest";
+    const PACKAGE: &'static str = "bosun.raft.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.raft.v1.AppendRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.raft.v1.AppendRequest".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AppendResponse {
     #[prost(oneof = "append_response::Result", tags = "1, 2, 3")]
@@ -34,11 +44,31 @@ pub mod append_response {
         HigherVote(super::super::super::log::v1::Vote),
     }
 }
+impl ::prost::Name for AppendResponse {
+    const NAME: &'static str = "AppendResponse";
+    const PACKAGE: &'static str = "bosun.raft.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.raft.v1.AppendResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.raft.v1.AppendResponse".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Appended {
     /// The last entry that is durable at the follower; absent when its log is empty.
     #[prost(message, optional, tag = "1")]
     pub last: ::core::option::Option<super::super::log::v1::LogId>,
+}
+impl ::prost::Name for Appended {
+    const NAME: &'static str = "Appended";
+    const PACKAGE: &'static str = "bosun.raft.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.raft.v1.Appended".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.raft.v1.Appended".into()
+    }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VoteRequest {
@@ -52,6 +82,16 @@ pub struct VoteRequest {
     #[prost(bool, tag = "4")]
     pub leadership_transfer: bool,
 }
+impl ::prost::Name for VoteRequest {
+    const NAME: &'static str = "VoteRequest";
+    const PACKAGE: &'static str = "bosun.raft.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.raft.v1.VoteRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.raft.v1.VoteRequest".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VoteResponse {
     #[prost(message, optional, tag = "1")]
@@ -60,6 +100,16 @@ pub struct VoteResponse {
     pub granted: bool,
     #[prost(message, optional, tag = "3")]
     pub last_log_id: ::core::option::Option<super::super::log::v1::LogId>,
+}
+impl ::prost::Name for VoteResponse {
+    const NAME: &'static str = "VoteResponse";
+    const PACKAGE: &'static str = "bosun.raft.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.raft.v1.VoteResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.raft.v1.VoteResponse".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SnapshotPart {
@@ -78,9 +128,29 @@ pub mod snapshot_part {
         End(super::SnapshotEnd),
     }
 }
+impl ::prost::Name for SnapshotPart {
+    const NAME: &'static str = "SnapshotPart";
+    const PACKAGE: &'static str = "bosun.raft.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.raft.v1.SnapshotPart".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.raft.v1.SnapshotPart".into()
+    }
+}
 /// Nothing is missing. A stream that ends without it was cut.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SnapshotEnd {}
+impl ::prost::Name for SnapshotEnd {
+    const NAME: &'static str = "SnapshotEnd";
+    const PACKAGE: &'static str = "bosun.raft.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.raft.v1.SnapshotEnd".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.raft.v1.SnapshotEnd".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SnapshotHead {
     #[prost(uint64, tag = "1")]
@@ -93,10 +163,30 @@ pub struct SnapshotHead {
     #[prost(message, repeated, tag = "20")]
     pub leader_changes: ::prost::alloc::vec::Vec<super::super::log::v1::LogId>,
 }
+impl ::prost::Name for SnapshotHead {
+    const NAME: &'static str = "SnapshotHead";
+    const PACKAGE: &'static str = "bosun.raft.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.raft.v1.SnapshotHead".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.raft.v1.SnapshotHead".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SnapshotResponse {
     #[prost(message, optional, tag = "1")]
     pub vote: ::core::option::Option<super::super::log::v1::Vote>,
+}
+impl ::prost::Name for SnapshotResponse {
+    const NAME: &'static str = "SnapshotResponse";
+    const PACKAGE: &'static str = "bosun.raft.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.raft.v1.SnapshotResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.raft.v1.SnapshotResponse".into()
+    }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TransferLeaderRequest {
@@ -108,6 +198,16 @@ pub struct TransferLeaderRequest {
     pub to_node_id: u64,
     #[prost(message, optional, tag = "4")]
     pub last_log_id: ::core::option::Option<super::super::log::v1::LogId>,
+}
+impl ::prost::Name for TransferLeaderRequest {
+    const NAME: &'static str = "TransferLeaderRequest";
+    const PACKAGE: &'static str = "bosun.raft.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.raft.v1.TransferLeaderRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.raft.v1.TransferLeaderRequest".into()
+    }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TransferLeaderResponse {
@@ -124,12 +224,32 @@ pub mod transfer_leader_response {
         LogNotFlushed(super::LogNotFlushed),
     }
 }
+impl ::prost::Name for TransferLeaderResponse {
+    const NAME: &'static str = "TransferLeaderResponse";
+    const PACKAGE: &'static str = "bosun.raft.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.raft.v1.TransferLeaderResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.raft.v1.TransferLeaderResponse".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VoteChanged {
     #[prost(message, optional, tag = "1")]
     pub expected: ::core::option::Option<super::super::log::v1::Vote>,
     #[prost(message, optional, tag = "2")]
     pub actual: ::core::option::Option<super::super::log::v1::Vote>,
+}
+impl ::prost::Name for VoteChanged {
+    const NAME: &'static str = "VoteChanged";
+    const PACKAGE: &'static str = "bosun.raft.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.raft.v1.VoteChanged".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.raft.v1.VoteChanged".into()
+    }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LogNotFlushed {
@@ -138,15 +258,45 @@ pub struct LogNotFlushed {
     #[prost(message, optional, tag = "2")]
     pub actual: ::core::option::Option<super::super::log::v1::LogId>,
 }
+impl ::prost::Name for LogNotFlushed {
+    const NAME: &'static str = "LogNotFlushed";
+    const PACKAGE: &'static str = "bosun.raft.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.raft.v1.LogNotFlushed".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.raft.v1.LogNotFlushed".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReadIndexRequest {
     #[prost(uint64, tag = "1")]
     pub target: u64,
 }
+impl ::prost::Name for ReadIndexRequest {
+    const NAME: &'static str = "ReadIndexRequest";
+    const PACKAGE: &'static str = "bosun.raft.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.raft.v1.ReadIndexRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.raft.v1.ReadIndexRequest".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReadIndexResponse {
     #[prost(uint64, tag = "1")]
     pub index: u64,
+}
+impl ::prost::Name for ReadIndexResponse {
+    const NAME: &'static str = "ReadIndexResponse";
+    const PACKAGE: &'static str = "bosun.raft.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.raft.v1.ReadIndexResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.raft.v1.ReadIndexResponse".into()
+    }
 }
 /// Generated client implementations.
 #[cfg(feature = "grpc")]

@@ -8,7 +8,7 @@ pub struct Hello {
     /// The version of the program.
     #[prost(string, tag = "2")]
     pub version: ::prost::alloc::string::String,
-    #[prost(oneof = "hello::Purpose", tags = "3, 4, 5, 6, 7, 8, 9")]
+    #[prost(oneof = "hello::Purpose", tags = "3, 4, 5, 6, 7, 8, 9, 10")]
     pub purpose: ::core::option::Option<hello::Purpose>,
 }
 /// Nested message and enum types in `Hello`.
@@ -29,6 +29,18 @@ pub mod hello {
         Usage(super::UsageQuery),
         #[prost(message, tag = "9")]
         Health(super::HealthQuery),
+        #[prost(message, tag = "10")]
+        Disk(super::DiskQuery),
+    }
+}
+impl ::prost::Name for Hello {
+    const NAME: &'static str = "Hello";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.Hello".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.Hello".into()
     }
 }
 /// First from the supervisor. One with another protocol says only this and closes.
@@ -43,7 +55,8 @@ pub struct Welcome {
     pub pid: i32,
     /// How much it understands: 1 for all fields of StartContainer, 2 for what is said to commands, too, 3 for credentials of images,
     /// 4 for UsageQuery and free_images, 5 for Rights and HealthQuery, 6 for commands and variables that are not valid UTF-8,
-    /// 7 for requested_cpu_milli, 8 for uses_api and mounts_volumes.
+    /// 7 for requested_cpu_milli, 8 for uses_api and mounts_volumes, 9 for pauses, 10 for host_aliases, propagation, DiskQuery
+    /// and the groups of host processes.
     #[prost(uint32, tag = "4")]
     pub abilities: u32,
     /// Name and version of what runs the containers, such as docker://20.10.24. Empty for processes of the node.
@@ -53,12 +66,32 @@ pub struct Welcome {
     #[prost(bool, tag = "6")]
     pub mounts_volumes: bool,
 }
+impl ::prost::Name for Welcome {
+    const NAME: &'static str = "Welcome";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.Welcome".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.Welcome".into()
+    }
+}
 /// An agent connects, in place of any agent before it. Inventory follows, then events.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TakeOver {
     /// When this connection ends, so do all containers and the supervisor.
     #[prost(bool, tag = "1")]
     pub end_with_agent: bool,
+}
+impl ::prost::Name for TakeOver {
+    const NAME: &'static str = "TakeOver";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.TakeOver".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.TakeOver".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ContainerId {
@@ -68,6 +101,16 @@ pub struct ContainerId {
     pub container: ::prost::alloc::string::String,
     #[prost(uint32, tag = "3")]
     pub run: u32,
+}
+impl ::prost::Name for ContainerId {
+    const NAME: &'static str = "ContainerId";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.ContainerId".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.ContainerId".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FromAgent {
@@ -104,6 +147,16 @@ pub mod from_agent {
         Resume(super::ResumeContainer),
     }
 }
+impl ::prost::Name for FromAgent {
+    const NAME: &'static str = "FromAgent";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.FromAgent".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.FromAgent".into()
+    }
+}
 /// Lets a paused container go on. Nothing happens if it is not paused, or if the request comes too late.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ResumeContainer {
@@ -112,6 +165,16 @@ pub struct ResumeContainer {
     /// The end of the lease under which the agent has decided this, as lease_until.
     #[prost(uint64, tag = "2")]
     pub lease_until: u64,
+}
+impl ::prost::Name for ResumeContainer {
+    const NAME: &'static str = "ResumeContainer";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.ResumeContainer".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.ResumeContainer".into()
+    }
 }
 /// Nothing happens if this run was begun before.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -181,8 +244,39 @@ pub struct StartContainer {
     pub lease_delay_seconds: u32,
     #[prost(uint32, tag = "25")]
     pub pause_limit_seconds: u32,
+    /// Supervisors from before this field say less than 10 as their abilities, and ignore it.
+    #[prost(message, repeated, tag = "26")]
+    pub host_aliases: ::prost::alloc::vec::Vec<HostAlias>,
 }
-/// What a container with an image may do.
+impl ::prost::Name for StartContainer {
+    const NAME: &'static str = "StartContainer";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.StartContainer".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.StartContainer".into()
+    }
+}
+/// A line to add to /etc/hosts.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HostAlias {
+    #[prost(string, tag = "1")]
+    pub address: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "2")]
+    pub names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for HostAlias {
+    const NAME: &'static str = "HostAlias";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.HostAlias".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.HostAlias".into()
+    }
+}
+/// What a container may do. Host processes only get the groups.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Rights {
     #[prost(bool, tag = "1")]
@@ -201,6 +295,16 @@ pub struct Rights {
     #[prost(uint32, repeated, tag = "7")]
     pub groups: ::prost::alloc::vec::Vec<u32>,
 }
+impl ::prost::Name for Rights {
+    const NAME: &'static str = "Rights";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.Rights".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.Rights".into()
+    }
+}
 /// What a container sees at a path of its own.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Mount {
@@ -210,6 +314,9 @@ pub struct Mount {
     pub sub_path: ::prost::alloc::string::String,
     #[prost(bool, tag = "3")]
     pub read_only: bool,
+    /// Supervisors from before this field say less than 10 as their abilities, and ignore it.
+    #[prost(enumeration = "Propagation", tag = "6")]
+    pub propagation: i32,
     #[prost(oneof = "mount::Source", tags = "4, 5")]
     pub source: ::core::option::Option<mount::Source>,
 }
@@ -221,6 +328,16 @@ pub mod mount {
         Volume(super::PodVolume),
         #[prost(message, tag = "5")]
         HostPath(super::HostPath),
+    }
+}
+impl ::prost::Name for Mount {
+    const NAME: &'static str = "Mount";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.Mount".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.Mount".into()
     }
 }
 /// A directory that goes with its pod.
@@ -236,6 +353,16 @@ pub struct PodVolume {
     #[prost(uint32, optional, tag = "4")]
     pub group: ::core::option::Option<u32>,
 }
+impl ::prost::Name for PodVolume {
+    const NAME: &'static str = "PodVolume";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.PodVolume".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.PodVolume".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HostPath {
     #[prost(string, tag = "1")]
@@ -244,6 +371,16 @@ pub struct HostPath {
     #[prost(string, tag = "2")]
     pub kind: ::prost::alloc::string::String,
 }
+impl ::prost::Name for HostPath {
+    const NAME: &'static str = "HostPath";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.HostPath".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.HostPath".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct User {
     #[prost(uint32, optional, tag = "1")]
@@ -251,12 +388,32 @@ pub struct User {
     #[prost(uint32, optional, tag = "2")]
     pub gid: ::core::option::Option<u32>,
 }
+impl ::prost::Name for User {
+    const NAME: &'static str = "User";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.User".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.User".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EnvironmentVariable {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
     #[prost(bytes = "bytes", tag = "2")]
     pub value: ::prost::bytes::Bytes,
+}
+impl ::prost::Name for EnvironmentVariable {
+    const NAME: &'static str = "EnvironmentVariable";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.EnvironmentVariable".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.EnvironmentVariable".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SignalContainer {
@@ -266,26 +423,86 @@ pub struct SignalContainer {
     #[prost(bool, tag = "2")]
     pub kill: bool,
 }
+impl ::prost::Name for SignalContainer {
+    const NAME: &'static str = "SignalContainer";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.SignalContainer".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.SignalContainer".into()
+    }
+}
 /// The pods of which something is to be kept.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Retain {
     #[prost(string, repeated, tag = "1")]
     pub pod_uids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
+impl ::prost::Name for Retain {
+    const NAME: &'static str = "Retain";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.Retain".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.Retain".into()
+    }
+}
 /// Ends every container and then the supervisor.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StopAll {}
+impl ::prost::Name for StopAll {
+    const NAME: &'static str = "StopAll";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.StopAll".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.StopAll".into()
+    }
+}
 /// Has images removed that no container uses.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FreeImages {}
+impl ::prost::Name for FreeImages {
+    const NAME: &'static str = "FreeImages";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.FreeImages".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.FreeImages".into()
+    }
+}
 /// What do containers take of the machine just now?
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UsageQuery {}
+impl ::prost::Name for UsageQuery {
+    const NAME: &'static str = "UsageQuery";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.UsageQuery".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.UsageQuery".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Usages {
     /// Those that run and can be seen.
     #[prost(message, repeated, tag = "1")]
     pub containers: ::prost::alloc::vec::Vec<ContainerUsage>,
+}
+impl ::prost::Name for Usages {
+    const NAME: &'static str = "Usages";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.Usages".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.Usages".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ContainerUsage {
@@ -299,14 +516,76 @@ pub struct ContainerUsage {
     #[prost(uint64, tag = "4")]
     pub threads: u64,
 }
+impl ::prost::Name for ContainerUsage {
+    const NAME: &'static str = "ContainerUsage";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.ContainerUsage".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.ContainerUsage".into()
+    }
+}
+/// Asks how much disk space a running container uses. If that cannot be measured, the supervisor closes the connection.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DiskQuery {
+    #[prost(message, optional, tag = "1")]
+    pub id: ::core::option::Option<ContainerId>,
+}
+impl ::prost::Name for DiskQuery {
+    const NAME: &'static str = "DiskQuery";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.DiskQuery".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.DiskQuery".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DiskUsage {
+    /// Its output and its writable layer, without volumes.
+    #[prost(uint64, tag = "1")]
+    pub bytes: u64,
+}
+impl ::prost::Name for DiskUsage {
+    const NAME: &'static str = "DiskUsage";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.DiskUsage".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.DiskUsage".into()
+    }
+}
 /// Does anything keep containers from starting?
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HealthQuery {}
+impl ::prost::Name for HealthQuery {
+    const NAME: &'static str = "HealthQuery";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.HealthQuery".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.HealthQuery".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Health {
     /// Absent if nothing does.
     #[prost(string, optional, tag = "1")]
     pub problem: ::core::option::Option<::prost::alloc::string::String>,
+}
+impl ::prost::Name for Health {
+    const NAME: &'static str = "Health";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.Health".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.Health".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FromSupervisor {
@@ -327,6 +606,16 @@ pub mod from_supervisor {
         AllStopped(super::AllStopped),
     }
 }
+impl ::prost::Name for FromSupervisor {
+    const NAME: &'static str = "FromSupervisor";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.FromSupervisor".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.FromSupervisor".into()
+    }
+}
 /// Everything the supervisor knows, in one or more parts.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Inventory {
@@ -339,6 +628,16 @@ pub struct Inventory {
     /// True in the last part.
     #[prost(bool, tag = "3")]
     pub complete: bool,
+}
+impl ::prost::Name for Inventory {
+    const NAME: &'static str = "Inventory";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.Inventory".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.Inventory".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ContainerState {
@@ -361,12 +660,32 @@ pub mod container_state {
         Paused(super::Paused),
     }
 }
+impl ::prost::Name for ContainerState {
+    const NAME: &'static str = "ContainerState";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.ContainerState".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.ContainerState".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Paused {
     #[prost(int64, tag = "1")]
     pub started_at: i64,
     #[prost(int64, tag = "2")]
     pub paused_at: i64,
+}
+impl ::prost::Name for Paused {
+    const NAME: &'static str = "Paused";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.Paused".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.Paused".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Ended {
@@ -386,8 +705,28 @@ pub struct Ended {
     #[prost(bool, tag = "7")]
     pub silent: bool,
 }
+impl ::prost::Name for Ended {
+    const NAME: &'static str = "Ended";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.Ended".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.Ended".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AllStopped {}
+impl ::prost::Name for AllStopped {
+    const NAME: &'static str = "AllStopped";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.AllStopped".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.AllStopped".into()
+    }
+}
 /// Asks for output; it follows in pieces, and then the connection is closed.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LogQuery {
@@ -410,6 +749,16 @@ pub struct LogQuery {
     #[prost(uint64, optional, tag = "9")]
     pub limit_bytes: ::core::option::Option<u64>,
 }
+impl ::prost::Name for LogQuery {
+    const NAME: &'static str = "LogQuery";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.LogQuery".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.LogQuery".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LogPiece {
     #[prost(bytes = "bytes", tag = "1")]
@@ -420,6 +769,16 @@ pub struct LogPiece {
     /// True in the last piece: a connection that ends without it was cut off.
     #[prost(bool, tag = "3")]
     pub complete: bool,
+}
+impl ::prost::Name for LogPiece {
+    const NAME: &'static str = "LogPiece";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.LogPiece".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.LogPiece".into()
+    }
 }
 /// Asks for a command to be run beside a container; what it says follows in pieces, and its end last. It ends with the
 /// connection.
@@ -437,6 +796,16 @@ pub struct ExecQuery {
     #[prost(bool, tag = "4")]
     pub tty: bool,
 }
+impl ::prost::Name for ExecQuery {
+    const NAME: &'static str = "ExecQuery";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.ExecQuery".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.ExecQuery".into()
+    }
+}
 /// Asks for what a container says from now on; the rest is as with a command, but the container does not end with the connection.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AttachQuery {
@@ -445,6 +814,16 @@ pub struct AttachQuery {
     /// ToCommand follows with data. Otherwise at most with sizes.
     #[prost(bool, tag = "2")]
     pub stdin: bool,
+}
+impl ::prost::Name for AttachQuery {
+    const NAME: &'static str = "AttachQuery";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.AttachQuery".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.AttachQuery".into()
+    }
 }
 /// What a command is told. Each of these needs an ExecPiece.room, so that the supervisor can take in whatever comes and notices
 /// the end of the connection at once, also while the command reads nothing.
@@ -465,14 +844,44 @@ pub mod to_command {
         Resize(super::WindowSize),
     }
 }
+impl ::prost::Name for ToCommand {
+    const NAME: &'static str = "ToCommand";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.ToCommand".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.ToCommand".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CommandInputEnd {}
+impl ::prost::Name for CommandInputEnd {
+    const NAME: &'static str = "CommandInputEnd";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.CommandInputEnd".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.CommandInputEnd".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WindowSize {
     #[prost(uint32, tag = "1")]
     pub columns: u32,
     #[prost(uint32, tag = "2")]
     pub rows: u32,
+}
+impl ::prost::Name for WindowSize {
+    const NAME: &'static str = "WindowSize";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.WindowSize".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.WindowSize".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ExecPiece {
@@ -495,6 +904,16 @@ pub mod exec_piece {
         /// How many further ToCommand may be sent. The first piece with this field says that the command runs.
         #[prost(uint32, tag = "5")]
         Room(u32),
+    }
+}
+impl ::prost::Name for ExecPiece {
+    const NAME: &'static str = "ExecPiece";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.ExecPiece".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.ExecPiece".into()
     }
 }
 /// Asks for what a container needs before its start; Preparedness follows, perhaps after a long time. It ends with the connection.
@@ -531,6 +950,19 @@ pub struct PrepareQuery {
     /// abilities.
     #[prost(bool, tag = "13")]
     pub uses_api: bool,
+    /// As in StartContainer.
+    #[prost(message, repeated, tag = "14")]
+    pub host_aliases: ::prost::alloc::vec::Vec<HostAlias>,
+}
+impl ::prost::Name for PrepareQuery {
+    const NAME: &'static str = "PrepareQuery";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.PrepareQuery".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.PrepareQuery".into()
+    }
 }
 /// What a registry wants to know.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -542,6 +974,16 @@ pub struct Credential {
     #[prost(string, tag = "3")]
     pub password: ::prost::alloc::string::String,
 }
+impl ::prost::Name for Credential {
+    const NAME: &'static str = "Credential";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.Credential".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.Credential".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PortMapping {
     #[prost(string, tag = "1")]
@@ -552,6 +994,16 @@ pub struct PortMapping {
     pub port: u32,
     #[prost(string, tag = "4")]
     pub protocol: ::prost::alloc::string::String,
+}
+impl ::prost::Name for PortMapping {
+    const NAME: &'static str = "PortMapping";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.PortMapping".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.PortMapping".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Preparedness {
@@ -574,6 +1026,16 @@ pub mod preparedness {
         Error(::prost::alloc::string::String),
     }
 }
+impl ::prost::Name for Preparedness {
+    const NAME: &'static str = "Preparedness";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.Preparedness".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.Preparedness".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Prepared {
     /// The pod's own address, if it has one.
@@ -587,9 +1049,29 @@ pub struct Prepared {
     #[prost(uint64, optional, tag = "4")]
     pub pulled_in: ::core::option::Option<u64>,
 }
+impl ::prost::Name for Prepared {
+    const NAME: &'static str = "Prepared";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.Prepared".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.Prepared".into()
+    }
+}
 /// It is not there and must not be pulled.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NoImage {}
+impl ::prost::Name for NoImage {
+    const NAME: &'static str = "NoImage";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.NoImage".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.NoImage".into()
+    }
+}
 /// Which calls to the kernel it may make.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -617,6 +1099,36 @@ impl Seccomp {
             "UNSAID" => Some(Self::Unsaid),
             "FILTERED" => Some(Self::Filtered),
             "UNCONFINED" => Some(Self::Unconfined),
+            _ => None,
+        }
+    }
+}
+/// In which directions later mounts below a mount become visible.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Propagation {
+    Private = 0,
+    HostToContainer = 1,
+    Bidirectional = 2,
+}
+impl Propagation {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Private => "PRIVATE",
+            Self::HostToContainer => "HOST_TO_CONTAINER",
+            Self::Bidirectional => "BIDIRECTIONAL",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "PRIVATE" => Some(Self::Private),
+            "HOST_TO_CONTAINER" => Some(Self::HostToContainer),
+            "BIDIRECTIONAL" => Some(Self::Bidirectional),
             _ => None,
         }
     }

@@ -9,8 +9,28 @@ pub struct KillRequest {
     #[prost(uint32, tag = "3")]
     pub signal: u32,
 }
+impl ::prost::Name for KillRequest {
+    const NAME: &'static str = "KillRequest";
+    const PACKAGE: &'static str = "containerd.services.tasks.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "containerd.services.tasks.v1.KillRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/containerd.services.tasks.v1.KillRequest".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct KillResponse {}
+impl ::prost::Name for KillResponse {
+    const NAME: &'static str = "KillResponse";
+    const PACKAGE: &'static str = "containerd.services.tasks.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "containerd.services.tasks.v1.KillResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/containerd.services.tasks.v1.KillResponse".into()
+    }
+}
 /// Generated client implementations.
 #[cfg(feature = "grpc")]
 pub mod tasks_client {

@@ -369,178 +369,6 @@ crate::times::cut(&mut self.start_time);
 crate::times::cut(&mut self.end_time);
 }
 }
-impl crate::json::Message for crate::generated::k8s::io::api::access::v1::User {
-fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
-match field {
-"metadata" => self.metadata = ReadJson::read(value, unknown)?,
-"groups" => self.groups = ReadJson::read(value, unknown)?,
-_ => return Ok(Some(value)),
-}
-Ok(None)
-}
-fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-crate::json::write_entry(map, "metadata", &self.metadata)?;
-crate::json::write_entry(map, "groups", &self.groups)?;
-Ok(())
-}
-}
-crate::json::implement_serde!(crate::generated::k8s::io::api::access::v1::User);
-impl crate::times::Times for crate::generated::k8s::io::api::access::v1::User {
-fn drop_zero_times(&mut self) {
-self.metadata.drop_zero_times();
-}
-fn has_finer_times(&self) -> bool {
-false || self.metadata.has_finer_times()
-}
-fn cut_times(&mut self) {
-self.metadata.cut_times();
-}
-}
-impl crate::json::Message for crate::generated::k8s::io::api::access::v1::UserList {
-fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
-match field {
-"metadata" => self.metadata = ReadJson::read(value, unknown)?,
-"items" => self.items = ReadJson::read(value, unknown)?,
-_ => return Ok(Some(value)),
-}
-Ok(None)
-}
-fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-crate::json::write_entry(map, "metadata", &self.metadata)?;
-map.serialize_entry("items", &self.items)?;
-Ok(())
-}
-}
-crate::json::implement_serde!(crate::generated::k8s::io::api::access::v1::UserList);
-impl crate::times::Times for crate::generated::k8s::io::api::access::v1::UserList {
-fn drop_zero_times(&mut self) {
-self.items.drop_zero_times();
-}
-fn has_finer_times(&self) -> bool {
-false || self.items.has_finer_times()
-}
-fn cut_times(&mut self) {
-self.items.cut_times();
-}
-}
-impl crate::json::Message for crate::generated::k8s::io::api::access::v1::Credential {
-fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
-match field {
-"metadata" => self.metadata = ReadJson::read(value, unknown)?,
-"invitation" => self.invitation = ReadJson::read(value, unknown)?,
-"machine" => self.machine = ReadJson::read(value, unknown)?,
-_ => return Ok(Some(value)),
-}
-Ok(None)
-}
-fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-crate::json::write_entry(map, "metadata", &self.metadata)?;
-crate::json::write_entry(map, "invitation", &self.invitation)?;
-crate::json::write_entry(map, "machine", &self.machine)?;
-Ok(())
-}
-}
-crate::json::implement_serde!(crate::generated::k8s::io::api::access::v1::Credential);
-impl crate::times::Times for crate::generated::k8s::io::api::access::v1::Credential {
-fn drop_zero_times(&mut self) {
-self.metadata.drop_zero_times();
-}
-fn has_finer_times(&self) -> bool {
-false || self.metadata.has_finer_times()
-}
-fn cut_times(&mut self) {
-self.metadata.cut_times();
-}
-}
-impl crate::json::Message for crate::generated::k8s::io::api::access::v1::CredentialList {
-fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
-match field {
-"metadata" => self.metadata = ReadJson::read(value, unknown)?,
-"items" => self.items = ReadJson::read(value, unknown)?,
-_ => return Ok(Some(value)),
-}
-Ok(None)
-}
-fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-crate::json::write_entry(map, "metadata", &self.metadata)?;
-map.serialize_entry("items", &self.items)?;
-Ok(())
-}
-}
-crate::json::implement_serde!(crate::generated::k8s::io::api::access::v1::CredentialList);
-impl crate::times::Times for crate::generated::k8s::io::api::access::v1::CredentialList {
-fn drop_zero_times(&mut self) {
-self.items.drop_zero_times();
-}
-fn has_finer_times(&self) -> bool {
-false || self.items.has_finer_times()
-}
-fn cut_times(&mut self) {
-self.items.cut_times();
-}
-}
-impl crate::json::Message for crate::generated::k8s::io::api::access::v1::Invitation {
-fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
-match field {
-"metadata" => self.metadata = ReadJson::read(value, unknown)?,
-"user" => self.user = ReadJson::read(value, unknown)?,
-"secretHash" => self.secret_hash = ReadJson::read(value, unknown)?,
-"expirationSeconds" => self.expiration_seconds = ReadJson::read(value, unknown)?,
-"singleUse" => self.single_use = ReadJson::read(value, unknown)?,
-"usedBy" => self.used_by = ReadJson::read(value, unknown)?,
-_ => return Ok(Some(value)),
-}
-Ok(None)
-}
-fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-crate::json::write_entry(map, "metadata", &self.metadata)?;
-crate::json::write_entry(map, "user", &self.user)?;
-crate::json::write_entry(map, "secretHash", &self.secret_hash)?;
-crate::json::write_entry(map, "expirationSeconds", &self.expiration_seconds)?;
-crate::json::write_entry(map, "singleUse", &self.single_use)?;
-crate::json::write_entry(map, "usedBy", &self.used_by)?;
-Ok(())
-}
-}
-crate::json::implement_serde!(crate::generated::k8s::io::api::access::v1::Invitation);
-impl crate::times::Times for crate::generated::k8s::io::api::access::v1::Invitation {
-fn drop_zero_times(&mut self) {
-self.metadata.drop_zero_times();
-}
-fn has_finer_times(&self) -> bool {
-false || self.metadata.has_finer_times()
-}
-fn cut_times(&mut self) {
-self.metadata.cut_times();
-}
-}
-impl crate::json::Message for crate::generated::k8s::io::api::access::v1::InvitationList {
-fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
-match field {
-"metadata" => self.metadata = ReadJson::read(value, unknown)?,
-"items" => self.items = ReadJson::read(value, unknown)?,
-_ => return Ok(Some(value)),
-}
-Ok(None)
-}
-fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-crate::json::write_entry(map, "metadata", &self.metadata)?;
-map.serialize_entry("items", &self.items)?;
-Ok(())
-}
-}
-crate::json::implement_serde!(crate::generated::k8s::io::api::access::v1::InvitationList);
-impl crate::times::Times for crate::generated::k8s::io::api::access::v1::InvitationList {
-fn drop_zero_times(&mut self) {
-self.items.drop_zero_times();
-}
-fn has_finer_times(&self) -> bool {
-false || self.items.has_finer_times()
-}
-fn cut_times(&mut self) {
-self.items.cut_times();
-}
-}
 impl crate::json::Message for crate::generated::k8s::io::api::core::v1::AwsElasticBlockStoreVolumeSource {
 fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
 match field {
@@ -5204,6 +5032,848 @@ Ok(())
 }
 }
 crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::WindowsSecurityContextOptions);
+impl crate::json::Message for crate::generated::k8s::io::api::scheduling::v1alpha3::TopologyConstraint {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"key" => self.key = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("key", &self.key)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::scheduling::v1alpha3::TopologyConstraint);
+impl crate::json::Message for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupAllDisruptionMode {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupAllDisruptionMode);
+impl crate::json::Message for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupBasicSchedulingPolicy {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupBasicSchedulingPolicy);
+impl crate::json::Message for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupDisruptionMode {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"single" => self.single = ReadJson::read(value, unknown)?,
+"all" => self.all = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "single", &self.single)?;
+crate::json::write_entry(map, "all", &self.all)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupDisruptionMode);
+impl crate::json::Message for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupGangSchedulingPolicy {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"minCount" => self.min_count = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "minCount", &self.min_count)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupGangSchedulingPolicy);
+impl crate::json::Message for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupResourceClaim {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"name" => self.name = ReadJson::read(value, unknown)?,
+"resourceClaimName" => self.resource_claim_name = ReadJson::read(value, unknown)?,
+"resourceClaimTemplateName" => self.resource_claim_template_name = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("name", &self.name)?;
+crate::json::write_entry(map, "resourceClaimName", &self.resource_claim_name)?;
+crate::json::write_entry(map, "resourceClaimTemplateName", &self.resource_claim_template_name)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupResourceClaim);
+impl crate::json::Message for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupSchedulingConstraints {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"topology" => self.topology = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "topology", &self.topology)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupSchedulingConstraints);
+impl crate::json::Message for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupSchedulingPolicy {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"basic" => self.basic = ReadJson::read(value, unknown)?,
+"gang" => self.gang = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "basic", &self.basic)?;
+crate::json::write_entry(map, "gang", &self.gang)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupSchedulingPolicy);
+impl crate::json::Message for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupSingleDisruptionMode {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupSingleDisruptionMode);
+impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::CronJob {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"spec" => self.spec = ReadJson::read(value, unknown)?,
+"status" => self.status = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+crate::json::write_entry(map, "spec", &self.spec)?;
+crate::json::write_entry(map, "status", &self.status)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::CronJob);
+impl crate::times::Times for crate::generated::k8s::io::api::batch::v1::CronJob {
+fn drop_zero_times(&mut self) {
+self.metadata.drop_zero_times();
+self.spec.drop_zero_times();
+self.status.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.metadata.has_finer_times()
+|| self.spec.has_finer_times()
+|| self.status.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.metadata.cut_times();
+self.spec.cut_times();
+self.status.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::CronJobList {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"items" => self.items = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+map.serialize_entry("items", &self.items)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::CronJobList);
+impl crate::times::Times for crate::generated::k8s::io::api::batch::v1::CronJobList {
+fn drop_zero_times(&mut self) {
+self.items.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.items.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.items.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::CronJobSpec {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"schedule" => self.schedule = ReadJson::read(value, unknown)?,
+"startingDeadlineSeconds" => self.starting_deadline_seconds = ReadJson::read(value, unknown)?,
+"concurrencyPolicy" => self.concurrency_policy = ReadJson::read(value, unknown)?,
+"suspend" => self.suspend = ReadJson::read(value, unknown)?,
+"jobTemplate" => self.job_template = ReadJson::read(value, unknown)?,
+"successfulJobsHistoryLimit" => self.successful_jobs_history_limit = ReadJson::read(value, unknown)?,
+"failedJobsHistoryLimit" => self.failed_jobs_history_limit = ReadJson::read(value, unknown)?,
+"timeZone" => self.time_zone = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("schedule", &self.schedule)?;
+crate::json::write_entry(map, "startingDeadlineSeconds", &self.starting_deadline_seconds)?;
+crate::json::write_entry(map, "concurrencyPolicy", &self.concurrency_policy)?;
+crate::json::write_entry(map, "suspend", &self.suspend)?;
+crate::json::write_entry(map, "jobTemplate", &self.job_template)?;
+crate::json::write_entry(map, "successfulJobsHistoryLimit", &self.successful_jobs_history_limit)?;
+crate::json::write_entry(map, "failedJobsHistoryLimit", &self.failed_jobs_history_limit)?;
+crate::json::write_entry(map, "timeZone", &self.time_zone)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::CronJobSpec);
+impl crate::times::Times for crate::generated::k8s::io::api::batch::v1::CronJobSpec {
+fn drop_zero_times(&mut self) {
+self.job_template.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.job_template.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.job_template.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::CronJobStatus {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"active" => self.active = ReadJson::read(value, unknown)?,
+"lastScheduleTime" => self.last_schedule_time = ReadJson::read(value, unknown)?,
+"lastSuccessfulTime" => self.last_successful_time = ReadJson::read(value, unknown)?,
+"nextScheduleTime" => self.next_schedule_time = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "active", &self.active)?;
+crate::json::write_entry(map, "lastScheduleTime", &self.last_schedule_time)?;
+crate::json::write_entry(map, "lastSuccessfulTime", &self.last_successful_time)?;
+crate::json::write_entry(map, "nextScheduleTime", &self.next_schedule_time)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::CronJobStatus);
+impl crate::times::Times for crate::generated::k8s::io::api::batch::v1::CronJobStatus {
+fn drop_zero_times(&mut self) {
+crate::times::drop_zero_time(&mut self.last_schedule_time);
+crate::times::drop_zero_time(&mut self.last_successful_time);
+crate::times::drop_zero_time(&mut self.next_schedule_time);
+}
+fn has_finer_times(&self) -> bool {
+false || crate::times::is_finer(self.last_schedule_time)
+|| crate::times::is_finer(self.last_successful_time)
+|| crate::times::is_finer(self.next_schedule_time)
+}
+fn cut_times(&mut self) {
+crate::times::cut(&mut self.last_schedule_time);
+crate::times::cut(&mut self.last_successful_time);
+crate::times::cut(&mut self.next_schedule_time);
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::Job {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"spec" => self.spec = ReadJson::read(value, unknown)?,
+"status" => self.status = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+crate::json::write_entry(map, "spec", &self.spec)?;
+crate::json::write_entry(map, "status", &self.status)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::Job);
+impl crate::times::Times for crate::generated::k8s::io::api::batch::v1::Job {
+fn drop_zero_times(&mut self) {
+self.metadata.drop_zero_times();
+self.spec.drop_zero_times();
+self.status.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.metadata.has_finer_times()
+|| self.spec.has_finer_times()
+|| self.status.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.metadata.cut_times();
+self.spec.cut_times();
+self.status.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::JobCondition {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"type" => self.r#type = ReadJson::read(value, unknown)?,
+"status" => self.status = ReadJson::read(value, unknown)?,
+"lastProbeTime" => self.last_probe_time = ReadJson::read(value, unknown)?,
+"lastTransitionTime" => self.last_transition_time = ReadJson::read(value, unknown)?,
+"reason" => self.reason = ReadJson::read(value, unknown)?,
+"message" => self.message = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("type", &self.r#type)?;
+map.serialize_entry("status", &self.status)?;
+crate::json::write_entry(map, "lastProbeTime", &self.last_probe_time)?;
+crate::json::write_entry(map, "lastTransitionTime", &self.last_transition_time)?;
+crate::json::write_entry(map, "reason", &self.reason)?;
+crate::json::write_entry(map, "message", &self.message)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::JobCondition);
+impl crate::times::Times for crate::generated::k8s::io::api::batch::v1::JobCondition {
+fn drop_zero_times(&mut self) {
+crate::times::drop_zero_time(&mut self.last_probe_time);
+crate::times::drop_zero_time(&mut self.last_transition_time);
+}
+fn has_finer_times(&self) -> bool {
+false || crate::times::is_finer(self.last_probe_time)
+|| crate::times::is_finer(self.last_transition_time)
+}
+fn cut_times(&mut self) {
+crate::times::cut(&mut self.last_probe_time);
+crate::times::cut(&mut self.last_transition_time);
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::JobList {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"items" => self.items = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+map.serialize_entry("items", &self.items)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::JobList);
+impl crate::times::Times for crate::generated::k8s::io::api::batch::v1::JobList {
+fn drop_zero_times(&mut self) {
+self.items.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.items.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.items.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::JobSchedulingConfiguration {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"schedulingPolicy" => self.scheduling_policy = ReadJson::read(value, unknown)?,
+"schedulingConstraints" => self.scheduling_constraints = ReadJson::read(value, unknown)?,
+"disruptionMode" => self.disruption_mode = ReadJson::read(value, unknown)?,
+"resourceClaims" => self.resource_claims = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "schedulingPolicy", &self.scheduling_policy)?;
+crate::json::write_entry(map, "schedulingConstraints", &self.scheduling_constraints)?;
+crate::json::write_entry(map, "disruptionMode", &self.disruption_mode)?;
+crate::json::write_entry(map, "resourceClaims", &self.resource_claims)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::JobSchedulingConfiguration);
+impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::JobSpec {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"parallelism" => self.parallelism = ReadJson::read(value, unknown)?,
+"completions" => self.completions = ReadJson::read(value, unknown)?,
+"activeDeadlineSeconds" => self.active_deadline_seconds = ReadJson::read(value, unknown)?,
+"selector" => self.selector = ReadJson::read(value, unknown)?,
+"manualSelector" => self.manual_selector = ReadJson::read(value, unknown)?,
+"template" => self.template = ReadJson::read(value, unknown)?,
+"backoffLimit" => self.backoff_limit = ReadJson::read(value, unknown)?,
+"ttlSecondsAfterFinished" => self.ttl_seconds_after_finished = ReadJson::read(value, unknown)?,
+"completionMode" => self.completion_mode = ReadJson::read(value, unknown)?,
+"suspend" => self.suspend = ReadJson::read(value, unknown)?,
+"podFailurePolicy" => self.pod_failure_policy = ReadJson::read(value, unknown)?,
+"backoffLimitPerIndex" => self.backoff_limit_per_index = ReadJson::read(value, unknown)?,
+"maxFailedIndexes" => self.max_failed_indexes = ReadJson::read(value, unknown)?,
+"podReplacementPolicy" => self.pod_replacement_policy = ReadJson::read(value, unknown)?,
+"managedBy" => self.managed_by = ReadJson::read(value, unknown)?,
+"successPolicy" => self.success_policy = ReadJson::read(value, unknown)?,
+"scheduling" => self.scheduling = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "parallelism", &self.parallelism)?;
+crate::json::write_entry(map, "completions", &self.completions)?;
+crate::json::write_entry(map, "activeDeadlineSeconds", &self.active_deadline_seconds)?;
+crate::json::write_entry(map, "selector", &self.selector)?;
+crate::json::write_entry(map, "manualSelector", &self.manual_selector)?;
+crate::json::write_entry(map, "template", &self.template)?;
+crate::json::write_entry(map, "backoffLimit", &self.backoff_limit)?;
+crate::json::write_entry(map, "ttlSecondsAfterFinished", &self.ttl_seconds_after_finished)?;
+crate::json::write_entry(map, "completionMode", &self.completion_mode)?;
+crate::json::write_entry(map, "suspend", &self.suspend)?;
+crate::json::write_entry(map, "podFailurePolicy", &self.pod_failure_policy)?;
+crate::json::write_entry(map, "backoffLimitPerIndex", &self.backoff_limit_per_index)?;
+crate::json::write_entry(map, "maxFailedIndexes", &self.max_failed_indexes)?;
+crate::json::write_entry(map, "podReplacementPolicy", &self.pod_replacement_policy)?;
+crate::json::write_entry(map, "managedBy", &self.managed_by)?;
+crate::json::write_entry(map, "successPolicy", &self.success_policy)?;
+crate::json::write_entry(map, "scheduling", &self.scheduling)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::JobSpec);
+impl crate::times::Times for crate::generated::k8s::io::api::batch::v1::JobSpec {
+fn drop_zero_times(&mut self) {
+self.template.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.template.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.template.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::JobStatus {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"conditions" => self.conditions = ReadJson::read(value, unknown)?,
+"startTime" => self.start_time = ReadJson::read(value, unknown)?,
+"completionTime" => self.completion_time = ReadJson::read(value, unknown)?,
+"active" => self.active = ReadJson::read(value, unknown)?,
+"succeeded" => self.succeeded = ReadJson::read(value, unknown)?,
+"failed" => self.failed = ReadJson::read(value, unknown)?,
+"completedIndexes" => self.completed_indexes = ReadJson::read(value, unknown)?,
+"uncountedTerminatedPods" => self.uncounted_terminated_pods = ReadJson::read(value, unknown)?,
+"ready" => self.ready = ReadJson::read(value, unknown)?,
+"failedIndexes" => self.failed_indexes = ReadJson::read(value, unknown)?,
+"terminating" => self.terminating = ReadJson::read(value, unknown)?,
+"nodeLosses" => self.node_losses = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "conditions", &self.conditions)?;
+crate::json::write_entry(map, "startTime", &self.start_time)?;
+crate::json::write_entry(map, "completionTime", &self.completion_time)?;
+crate::json::write_entry(map, "active", &self.active)?;
+crate::json::write_entry(map, "succeeded", &self.succeeded)?;
+crate::json::write_entry(map, "failed", &self.failed)?;
+crate::json::write_entry(map, "completedIndexes", &self.completed_indexes)?;
+crate::json::write_entry(map, "uncountedTerminatedPods", &self.uncounted_terminated_pods)?;
+crate::json::write_entry(map, "ready", &self.ready)?;
+crate::json::write_entry(map, "failedIndexes", &self.failed_indexes)?;
+crate::json::write_entry(map, "terminating", &self.terminating)?;
+crate::json::write_entry(map, "nodeLosses", &self.node_losses)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::JobStatus);
+impl crate::times::Times for crate::generated::k8s::io::api::batch::v1::JobStatus {
+fn drop_zero_times(&mut self) {
+self.conditions.drop_zero_times();
+crate::times::drop_zero_time(&mut self.start_time);
+crate::times::drop_zero_time(&mut self.completion_time);
+self.node_losses.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.conditions.has_finer_times()
+|| crate::times::is_finer(self.start_time)
+|| crate::times::is_finer(self.completion_time)
+|| self.node_losses.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.conditions.cut_times();
+crate::times::cut(&mut self.start_time);
+crate::times::cut(&mut self.completion_time);
+self.node_losses.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::JobNodeLoss {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"node" => self.node = ReadJson::read(value, unknown)?,
+"time" => self.time = ReadJson::read(value, unknown)?,
+"pods" => self.pods = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "node", &self.node)?;
+crate::json::write_entry(map, "time", &self.time)?;
+crate::json::write_entry(map, "pods", &self.pods)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::JobNodeLoss);
+impl crate::times::Times for crate::generated::k8s::io::api::batch::v1::JobNodeLoss {
+fn drop_zero_times(&mut self) {
+crate::times::drop_zero_time(&mut self.time);
+}
+fn has_finer_times(&self) -> bool {
+false || crate::times::is_finer(self.time)
+}
+fn cut_times(&mut self) {
+crate::times::cut(&mut self.time);
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::JobTemplateSpec {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"spec" => self.spec = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+crate::json::write_entry(map, "spec", &self.spec)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::JobTemplateSpec);
+impl crate::times::Times for crate::generated::k8s::io::api::batch::v1::JobTemplateSpec {
+fn drop_zero_times(&mut self) {
+self.metadata.drop_zero_times();
+self.spec.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.metadata.has_finer_times()
+|| self.spec.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.metadata.cut_times();
+self.spec.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::PodFailurePolicy {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"rules" => self.rules = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("rules", &self.rules)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::PodFailurePolicy);
+impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::PodFailurePolicyOnExitCodesRequirement {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"containerName" => self.container_name = ReadJson::read(value, unknown)?,
+"operator" => self.operator = ReadJson::read(value, unknown)?,
+"values" => self.values = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "containerName", &self.container_name)?;
+map.serialize_entry("operator", &self.operator)?;
+map.serialize_entry("values", &self.values)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::PodFailurePolicyOnExitCodesRequirement);
+impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::PodFailurePolicyOnPodConditionsPattern {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"type" => self.r#type = ReadJson::read(value, unknown)?,
+"status" => self.status = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("type", &self.r#type)?;
+crate::json::write_entry(map, "status", &self.status)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::PodFailurePolicyOnPodConditionsPattern);
+impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::PodFailurePolicyRule {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"action" => self.action = ReadJson::read(value, unknown)?,
+"onExitCodes" => self.on_exit_codes = ReadJson::read(value, unknown)?,
+"onPodConditions" => self.on_pod_conditions = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("action", &self.action)?;
+crate::json::write_entry(map, "onExitCodes", &self.on_exit_codes)?;
+crate::json::write_entry(map, "onPodConditions", &self.on_pod_conditions)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::PodFailurePolicyRule);
+impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::SuccessPolicy {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"rules" => self.rules = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("rules", &self.rules)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::SuccessPolicy);
+impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::SuccessPolicyRule {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"succeededIndexes" => self.succeeded_indexes = ReadJson::read(value, unknown)?,
+"succeededCount" => self.succeeded_count = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "succeededIndexes", &self.succeeded_indexes)?;
+crate::json::write_entry(map, "succeededCount", &self.succeeded_count)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::SuccessPolicyRule);
+impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::UncountedTerminatedPods {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"succeeded" => self.succeeded = ReadJson::read(value, unknown)?,
+"failed" => self.failed = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "succeeded", &self.succeeded)?;
+crate::json::write_entry(map, "failed", &self.failed)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::UncountedTerminatedPods);
+impl crate::json::Message for crate::generated::k8s::io::api::access::v1::User {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"groups" => self.groups = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+crate::json::write_entry(map, "groups", &self.groups)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::access::v1::User);
+impl crate::times::Times for crate::generated::k8s::io::api::access::v1::User {
+fn drop_zero_times(&mut self) {
+self.metadata.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.metadata.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.metadata.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::access::v1::UserList {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"items" => self.items = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+map.serialize_entry("items", &self.items)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::access::v1::UserList);
+impl crate::times::Times for crate::generated::k8s::io::api::access::v1::UserList {
+fn drop_zero_times(&mut self) {
+self.items.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.items.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.items.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::access::v1::Credential {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"invitation" => self.invitation = ReadJson::read(value, unknown)?,
+"machine" => self.machine = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+crate::json::write_entry(map, "invitation", &self.invitation)?;
+crate::json::write_entry(map, "machine", &self.machine)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::access::v1::Credential);
+impl crate::times::Times for crate::generated::k8s::io::api::access::v1::Credential {
+fn drop_zero_times(&mut self) {
+self.metadata.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.metadata.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.metadata.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::access::v1::CredentialList {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"items" => self.items = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+map.serialize_entry("items", &self.items)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::access::v1::CredentialList);
+impl crate::times::Times for crate::generated::k8s::io::api::access::v1::CredentialList {
+fn drop_zero_times(&mut self) {
+self.items.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.items.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.items.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::access::v1::Invitation {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"user" => self.user = ReadJson::read(value, unknown)?,
+"secretHash" => self.secret_hash = ReadJson::read(value, unknown)?,
+"expirationSeconds" => self.expiration_seconds = ReadJson::read(value, unknown)?,
+"singleUse" => self.single_use = ReadJson::read(value, unknown)?,
+"usedBy" => self.used_by = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+crate::json::write_entry(map, "user", &self.user)?;
+crate::json::write_entry(map, "secretHash", &self.secret_hash)?;
+crate::json::write_entry(map, "expirationSeconds", &self.expiration_seconds)?;
+crate::json::write_entry(map, "singleUse", &self.single_use)?;
+crate::json::write_entry(map, "usedBy", &self.used_by)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::access::v1::Invitation);
+impl crate::times::Times for crate::generated::k8s::io::api::access::v1::Invitation {
+fn drop_zero_times(&mut self) {
+self.metadata.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.metadata.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.metadata.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::access::v1::InvitationList {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"items" => self.items = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+map.serialize_entry("items", &self.items)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::access::v1::InvitationList);
+impl crate::times::Times for crate::generated::k8s::io::api::access::v1::InvitationList {
+fn drop_zero_times(&mut self) {
+self.items.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.items.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.items.cut_times();
+}
+}
 impl crate::json::Message for crate::generated::k8s::io::api::apps::v1::ControllerRevision {
 fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
 match field {
@@ -6054,7 +6724,7 @@ crate::json::write_entry(map, "currentRevision", &self.current_revision)?;
 crate::json::write_entry(map, "updateRevision", &self.update_revision)?;
 crate::json::write_entry(map, "collisionCount", &self.collision_count)?;
 crate::json::write_entry(map, "conditions", &self.conditions)?;
-crate::json::write_entry(map, "availableReplicas", &self.available_replicas)?;
+map.serialize_entry("availableReplicas", &self.available_replicas)?;
 Ok(())
 }
 }
@@ -6086,676 +6756,6 @@ Ok(())
 }
 }
 crate::json::implement_serde!(crate::generated::k8s::io::api::apps::v1::StatefulSetUpdateStrategy);
-impl crate::json::Message for crate::generated::k8s::io::api::scheduling::v1alpha3::TopologyConstraint {
-fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
-match field {
-"key" => self.key = ReadJson::read(value, unknown)?,
-_ => return Ok(Some(value)),
-}
-Ok(None)
-}
-fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-map.serialize_entry("key", &self.key)?;
-Ok(())
-}
-}
-crate::json::implement_serde!(crate::generated::k8s::io::api::scheduling::v1alpha3::TopologyConstraint);
-impl crate::json::Message for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupAllDisruptionMode {
-fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
-match field {
-_ => return Ok(Some(value)),
-}
-Ok(None)
-}
-fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-Ok(())
-}
-}
-crate::json::implement_serde!(crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupAllDisruptionMode);
-impl crate::json::Message for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupBasicSchedulingPolicy {
-fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
-match field {
-_ => return Ok(Some(value)),
-}
-Ok(None)
-}
-fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-Ok(())
-}
-}
-crate::json::implement_serde!(crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupBasicSchedulingPolicy);
-impl crate::json::Message for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupDisruptionMode {
-fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
-match field {
-"single" => self.single = ReadJson::read(value, unknown)?,
-"all" => self.all = ReadJson::read(value, unknown)?,
-_ => return Ok(Some(value)),
-}
-Ok(None)
-}
-fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-crate::json::write_entry(map, "single", &self.single)?;
-crate::json::write_entry(map, "all", &self.all)?;
-Ok(())
-}
-}
-crate::json::implement_serde!(crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupDisruptionMode);
-impl crate::json::Message for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupGangSchedulingPolicy {
-fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
-match field {
-"minCount" => self.min_count = ReadJson::read(value, unknown)?,
-_ => return Ok(Some(value)),
-}
-Ok(None)
-}
-fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-crate::json::write_entry(map, "minCount", &self.min_count)?;
-Ok(())
-}
-}
-crate::json::implement_serde!(crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupGangSchedulingPolicy);
-impl crate::json::Message for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupResourceClaim {
-fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
-match field {
-"name" => self.name = ReadJson::read(value, unknown)?,
-"resourceClaimName" => self.resource_claim_name = ReadJson::read(value, unknown)?,
-"resourceClaimTemplateName" => self.resource_claim_template_name = ReadJson::read(value, unknown)?,
-_ => return Ok(Some(value)),
-}
-Ok(None)
-}
-fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-map.serialize_entry("name", &self.name)?;
-crate::json::write_entry(map, "resourceClaimName", &self.resource_claim_name)?;
-crate::json::write_entry(map, "resourceClaimTemplateName", &self.resource_claim_template_name)?;
-Ok(())
-}
-}
-crate::json::implement_serde!(crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupResourceClaim);
-impl crate::json::Message for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupSchedulingConstraints {
-fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
-match field {
-"topology" => self.topology = ReadJson::read(value, unknown)?,
-_ => return Ok(Some(value)),
-}
-Ok(None)
-}
-fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-crate::json::write_entry(map, "topology", &self.topology)?;
-Ok(())
-}
-}
-crate::json::implement_serde!(crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupSchedulingConstraints);
-impl crate::json::Message for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupSchedulingPolicy {
-fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
-match field {
-"basic" => self.basic = ReadJson::read(value, unknown)?,
-"gang" => self.gang = ReadJson::read(value, unknown)?,
-_ => return Ok(Some(value)),
-}
-Ok(None)
-}
-fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-crate::json::write_entry(map, "basic", &self.basic)?;
-crate::json::write_entry(map, "gang", &self.gang)?;
-Ok(())
-}
-}
-crate::json::implement_serde!(crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupSchedulingPolicy);
-impl crate::json::Message for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupSingleDisruptionMode {
-fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
-match field {
-_ => return Ok(Some(value)),
-}
-Ok(None)
-}
-fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-Ok(())
-}
-}
-crate::json::implement_serde!(crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupSingleDisruptionMode);
-impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::CronJob {
-fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
-match field {
-"metadata" => self.metadata = ReadJson::read(value, unknown)?,
-"spec" => self.spec = ReadJson::read(value, unknown)?,
-"status" => self.status = ReadJson::read(value, unknown)?,
-_ => return Ok(Some(value)),
-}
-Ok(None)
-}
-fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-crate::json::write_entry(map, "metadata", &self.metadata)?;
-crate::json::write_entry(map, "spec", &self.spec)?;
-crate::json::write_entry(map, "status", &self.status)?;
-Ok(())
-}
-}
-crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::CronJob);
-impl crate::times::Times for crate::generated::k8s::io::api::batch::v1::CronJob {
-fn drop_zero_times(&mut self) {
-self.metadata.drop_zero_times();
-self.spec.drop_zero_times();
-self.status.drop_zero_times();
-}
-fn has_finer_times(&self) -> bool {
-false || self.metadata.has_finer_times()
-|| self.spec.has_finer_times()
-|| self.status.has_finer_times()
-}
-fn cut_times(&mut self) {
-self.metadata.cut_times();
-self.spec.cut_times();
-self.status.cut_times();
-}
-}
-impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::CronJobList {
-fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
-match field {
-"metadata" => self.metadata = ReadJson::read(value, unknown)?,
-"items" => self.items = ReadJson::read(value, unknown)?,
-_ => return Ok(Some(value)),
-}
-Ok(None)
-}
-fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-crate::json::write_entry(map, "metadata", &self.metadata)?;
-map.serialize_entry("items", &self.items)?;
-Ok(())
-}
-}
-crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::CronJobList);
-impl crate::times::Times for crate::generated::k8s::io::api::batch::v1::CronJobList {
-fn drop_zero_times(&mut self) {
-self.items.drop_zero_times();
-}
-fn has_finer_times(&self) -> bool {
-false || self.items.has_finer_times()
-}
-fn cut_times(&mut self) {
-self.items.cut_times();
-}
-}
-impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::CronJobSpec {
-fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
-match field {
-"schedule" => self.schedule = ReadJson::read(value, unknown)?,
-"startingDeadlineSeconds" => self.starting_deadline_seconds = ReadJson::read(value, unknown)?,
-"concurrencyPolicy" => self.concurrency_policy = ReadJson::read(value, unknown)?,
-"suspend" => self.suspend = ReadJson::read(value, unknown)?,
-"jobTemplate" => self.job_template = ReadJson::read(value, unknown)?,
-"successfulJobsHistoryLimit" => self.successful_jobs_history_limit = ReadJson::read(value, unknown)?,
-"failedJobsHistoryLimit" => self.failed_jobs_history_limit = ReadJson::read(value, unknown)?,
-"timeZone" => self.time_zone = ReadJson::read(value, unknown)?,
-_ => return Ok(Some(value)),
-}
-Ok(None)
-}
-fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-map.serialize_entry("schedule", &self.schedule)?;
-crate::json::write_entry(map, "startingDeadlineSeconds", &self.starting_deadline_seconds)?;
-crate::json::write_entry(map, "concurrencyPolicy", &self.concurrency_policy)?;
-crate::json::write_entry(map, "suspend", &self.suspend)?;
-crate::json::write_entry(map, "jobTemplate", &self.job_template)?;
-crate::json::write_entry(map, "successfulJobsHistoryLimit", &self.successful_jobs_history_limit)?;
-crate::json::write_entry(map, "failedJobsHistoryLimit", &self.failed_jobs_history_limit)?;
-crate::json::write_entry(map, "timeZone", &self.time_zone)?;
-Ok(())
-}
-}
-crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::CronJobSpec);
-impl crate::times::Times for crate::generated::k8s::io::api::batch::v1::CronJobSpec {
-fn drop_zero_times(&mut self) {
-self.job_template.drop_zero_times();
-}
-fn has_finer_times(&self) -> bool {
-false || self.job_template.has_finer_times()
-}
-fn cut_times(&mut self) {
-self.job_template.cut_times();
-}
-}
-impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::CronJobStatus {
-fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
-match field {
-"active" => self.active = ReadJson::read(value, unknown)?,
-"lastScheduleTime" => self.last_schedule_time = ReadJson::read(value, unknown)?,
-"lastSuccessfulTime" => self.last_successful_time = ReadJson::read(value, unknown)?,
-"nextScheduleTime" => self.next_schedule_time = ReadJson::read(value, unknown)?,
-_ => return Ok(Some(value)),
-}
-Ok(None)
-}
-fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-crate::json::write_entry(map, "active", &self.active)?;
-crate::json::write_entry(map, "lastScheduleTime", &self.last_schedule_time)?;
-crate::json::write_entry(map, "lastSuccessfulTime", &self.last_successful_time)?;
-crate::json::write_entry(map, "nextScheduleTime", &self.next_schedule_time)?;
-Ok(())
-}
-}
-crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::CronJobStatus);
-impl crate::times::Times for crate::generated::k8s::io::api::batch::v1::CronJobStatus {
-fn drop_zero_times(&mut self) {
-crate::times::drop_zero_time(&mut self.last_schedule_time);
-crate::times::drop_zero_time(&mut self.last_successful_time);
-crate::times::drop_zero_time(&mut self.next_schedule_time);
-}
-fn has_finer_times(&self) -> bool {
-false || crate::times::is_finer(self.last_schedule_time)
-|| crate::times::is_finer(self.last_successful_time)
-|| crate::times::is_finer(self.next_schedule_time)
-}
-fn cut_times(&mut self) {
-crate::times::cut(&mut self.last_schedule_time);
-crate::times::cut(&mut self.last_successful_time);
-crate::times::cut(&mut self.next_schedule_time);
-}
-}
-impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::Job {
-fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
-match field {
-"metadata" => self.metadata = ReadJson::read(value, unknown)?,
-"spec" => self.spec = ReadJson::read(value, unknown)?,
-"status" => self.status = ReadJson::read(value, unknown)?,
-_ => return Ok(Some(value)),
-}
-Ok(None)
-}
-fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-crate::json::write_entry(map, "metadata", &self.metadata)?;
-crate::json::write_entry(map, "spec", &self.spec)?;
-crate::json::write_entry(map, "status", &self.status)?;
-Ok(())
-}
-}
-crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::Job);
-impl crate::times::Times for crate::generated::k8s::io::api::batch::v1::Job {
-fn drop_zero_times(&mut self) {
-self.metadata.drop_zero_times();
-self.spec.drop_zero_times();
-self.status.drop_zero_times();
-}
-fn has_finer_times(&self) -> bool {
-false || self.metadata.has_finer_times()
-|| self.spec.has_finer_times()
-|| self.status.has_finer_times()
-}
-fn cut_times(&mut self) {
-self.metadata.cut_times();
-self.spec.cut_times();
-self.status.cut_times();
-}
-}
-impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::JobCondition {
-fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
-match field {
-"type" => self.r#type = ReadJson::read(value, unknown)?,
-"status" => self.status = ReadJson::read(value, unknown)?,
-"lastProbeTime" => self.last_probe_time = ReadJson::read(value, unknown)?,
-"lastTransitionTime" => self.last_transition_time = ReadJson::read(value, unknown)?,
-"reason" => self.reason = ReadJson::read(value, unknown)?,
-"message" => self.message = ReadJson::read(value, unknown)?,
-_ => return Ok(Some(value)),
-}
-Ok(None)
-}
-fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-map.serialize_entry("type", &self.r#type)?;
-map.serialize_entry("status", &self.status)?;
-crate::json::write_entry(map, "lastProbeTime", &self.last_probe_time)?;
-crate::json::write_entry(map, "lastTransitionTime", &self.last_transition_time)?;
-crate::json::write_entry(map, "reason", &self.reason)?;
-crate::json::write_entry(map, "message", &self.message)?;
-Ok(())
-}
-}
-crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::JobCondition);
-impl crate::times::Times for crate::generated::k8s::io::api::batch::v1::JobCondition {
-fn drop_zero_times(&mut self) {
-crate::times::drop_zero_time(&mut self.last_probe_time);
-crate::times::drop_zero_time(&mut self.last_transition_time);
-}
-fn has_finer_times(&self) -> bool {
-false || crate::times::is_finer(self.last_probe_time)
-|| crate::times::is_finer(self.last_transition_time)
-}
-fn cut_times(&mut self) {
-crate::times::cut(&mut self.last_probe_time);
-crate::times::cut(&mut self.last_transition_time);
-}
-}
-impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::JobList {
-fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
-match field {
-"metadata" => self.metadata = ReadJson::read(value, unknown)?,
-"items" => self.items = ReadJson::read(value, unknown)?,
-_ => return Ok(Some(value)),
-}
-Ok(None)
-}
-fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-crate::json::write_entry(map, "metadata", &self.metadata)?;
-map.serialize_entry("items", &self.items)?;
-Ok(())
-}
-}
-crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::JobList);
-impl crate::times::Times for crate::generated::k8s::io::api::batch::v1::JobList {
-fn drop_zero_times(&mut self) {
-self.items.drop_zero_times();
-}
-fn has_finer_times(&self) -> bool {
-false || self.items.has_finer_times()
-}
-fn cut_times(&mut self) {
-self.items.cut_times();
-}
-}
-impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::JobSchedulingConfiguration {
-fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
-match field {
-"schedulingPolicy" => self.scheduling_policy = ReadJson::read(value, unknown)?,
-"schedulingConstraints" => self.scheduling_constraints = ReadJson::read(value, unknown)?,
-"disruptionMode" => self.disruption_mode = ReadJson::read(value, unknown)?,
-"resourceClaims" => self.resource_claims = ReadJson::read(value, unknown)?,
-_ => return Ok(Some(value)),
-}
-Ok(None)
-}
-fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-crate::json::write_entry(map, "schedulingPolicy", &self.scheduling_policy)?;
-crate::json::write_entry(map, "schedulingConstraints", &self.scheduling_constraints)?;
-crate::json::write_entry(map, "disruptionMode", &self.disruption_mode)?;
-crate::json::write_entry(map, "resourceClaims", &self.resource_claims)?;
-Ok(())
-}
-}
-crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::JobSchedulingConfiguration);
-impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::JobSpec {
-fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
-match field {
-"parallelism" => self.parallelism = ReadJson::read(value, unknown)?,
-"completions" => self.completions = ReadJson::read(value, unknown)?,
-"activeDeadlineSeconds" => self.active_deadline_seconds = ReadJson::read(value, unknown)?,
-"selector" => self.selector = ReadJson::read(value, unknown)?,
-"manualSelector" => self.manual_selector = ReadJson::read(value, unknown)?,
-"template" => self.template = ReadJson::read(value, unknown)?,
-"backoffLimit" => self.backoff_limit = ReadJson::read(value, unknown)?,
-"ttlSecondsAfterFinished" => self.ttl_seconds_after_finished = ReadJson::read(value, unknown)?,
-"completionMode" => self.completion_mode = ReadJson::read(value, unknown)?,
-"suspend" => self.suspend = ReadJson::read(value, unknown)?,
-"podFailurePolicy" => self.pod_failure_policy = ReadJson::read(value, unknown)?,
-"backoffLimitPerIndex" => self.backoff_limit_per_index = ReadJson::read(value, unknown)?,
-"maxFailedIndexes" => self.max_failed_indexes = ReadJson::read(value, unknown)?,
-"podReplacementPolicy" => self.pod_replacement_policy = ReadJson::read(value, unknown)?,
-"managedBy" => self.managed_by = ReadJson::read(value, unknown)?,
-"successPolicy" => self.success_policy = ReadJson::read(value, unknown)?,
-"scheduling" => self.scheduling = ReadJson::read(value, unknown)?,
-_ => return Ok(Some(value)),
-}
-Ok(None)
-}
-fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-crate::json::write_entry(map, "parallelism", &self.parallelism)?;
-crate::json::write_entry(map, "completions", &self.completions)?;
-crate::json::write_entry(map, "activeDeadlineSeconds", &self.active_deadline_seconds)?;
-crate::json::write_entry(map, "selector", &self.selector)?;
-crate::json::write_entry(map, "manualSelector", &self.manual_selector)?;
-crate::json::write_entry(map, "template", &self.template)?;
-crate::json::write_entry(map, "backoffLimit", &self.backoff_limit)?;
-crate::json::write_entry(map, "ttlSecondsAfterFinished", &self.ttl_seconds_after_finished)?;
-crate::json::write_entry(map, "completionMode", &self.completion_mode)?;
-crate::json::write_entry(map, "suspend", &self.suspend)?;
-crate::json::write_entry(map, "podFailurePolicy", &self.pod_failure_policy)?;
-crate::json::write_entry(map, "backoffLimitPerIndex", &self.backoff_limit_per_index)?;
-crate::json::write_entry(map, "maxFailedIndexes", &self.max_failed_indexes)?;
-crate::json::write_entry(map, "podReplacementPolicy", &self.pod_replacement_policy)?;
-crate::json::write_entry(map, "managedBy", &self.managed_by)?;
-crate::json::write_entry(map, "successPolicy", &self.success_policy)?;
-crate::json::write_entry(map, "scheduling", &self.scheduling)?;
-Ok(())
-}
-}
-crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::JobSpec);
-impl crate::times::Times for crate::generated::k8s::io::api::batch::v1::JobSpec {
-fn drop_zero_times(&mut self) {
-self.template.drop_zero_times();
-}
-fn has_finer_times(&self) -> bool {
-false || self.template.has_finer_times()
-}
-fn cut_times(&mut self) {
-self.template.cut_times();
-}
-}
-impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::JobStatus {
-fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
-match field {
-"conditions" => self.conditions = ReadJson::read(value, unknown)?,
-"startTime" => self.start_time = ReadJson::read(value, unknown)?,
-"completionTime" => self.completion_time = ReadJson::read(value, unknown)?,
-"active" => self.active = ReadJson::read(value, unknown)?,
-"succeeded" => self.succeeded = ReadJson::read(value, unknown)?,
-"failed" => self.failed = ReadJson::read(value, unknown)?,
-"completedIndexes" => self.completed_indexes = ReadJson::read(value, unknown)?,
-"uncountedTerminatedPods" => self.uncounted_terminated_pods = ReadJson::read(value, unknown)?,
-"ready" => self.ready = ReadJson::read(value, unknown)?,
-"failedIndexes" => self.failed_indexes = ReadJson::read(value, unknown)?,
-"terminating" => self.terminating = ReadJson::read(value, unknown)?,
-"nodeLosses" => self.node_losses = ReadJson::read(value, unknown)?,
-_ => return Ok(Some(value)),
-}
-Ok(None)
-}
-fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-crate::json::write_entry(map, "conditions", &self.conditions)?;
-crate::json::write_entry(map, "startTime", &self.start_time)?;
-crate::json::write_entry(map, "completionTime", &self.completion_time)?;
-crate::json::write_entry(map, "active", &self.active)?;
-crate::json::write_entry(map, "succeeded", &self.succeeded)?;
-crate::json::write_entry(map, "failed", &self.failed)?;
-crate::json::write_entry(map, "completedIndexes", &self.completed_indexes)?;
-crate::json::write_entry(map, "uncountedTerminatedPods", &self.uncounted_terminated_pods)?;
-crate::json::write_entry(map, "ready", &self.ready)?;
-crate::json::write_entry(map, "failedIndexes", &self.failed_indexes)?;
-crate::json::write_entry(map, "terminating", &self.terminating)?;
-crate::json::write_entry(map, "nodeLosses", &self.node_losses)?;
-Ok(())
-}
-}
-crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::JobStatus);
-impl crate::times::Times for crate::generated::k8s::io::api::batch::v1::JobStatus {
-fn drop_zero_times(&mut self) {
-self.conditions.drop_zero_times();
-crate::times::drop_zero_time(&mut self.start_time);
-crate::times::drop_zero_time(&mut self.completion_time);
-self.node_losses.drop_zero_times();
-}
-fn has_finer_times(&self) -> bool {
-false || self.conditions.has_finer_times()
-|| crate::times::is_finer(self.start_time)
-|| crate::times::is_finer(self.completion_time)
-|| self.node_losses.has_finer_times()
-}
-fn cut_times(&mut self) {
-self.conditions.cut_times();
-crate::times::cut(&mut self.start_time);
-crate::times::cut(&mut self.completion_time);
-self.node_losses.cut_times();
-}
-}
-impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::JobNodeLoss {
-fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
-match field {
-"node" => self.node = ReadJson::read(value, unknown)?,
-"time" => self.time = ReadJson::read(value, unknown)?,
-"pods" => self.pods = ReadJson::read(value, unknown)?,
-_ => return Ok(Some(value)),
-}
-Ok(None)
-}
-fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-crate::json::write_entry(map, "node", &self.node)?;
-crate::json::write_entry(map, "time", &self.time)?;
-crate::json::write_entry(map, "pods", &self.pods)?;
-Ok(())
-}
-}
-crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::JobNodeLoss);
-impl crate::times::Times for crate::generated::k8s::io::api::batch::v1::JobNodeLoss {
-fn drop_zero_times(&mut self) {
-crate::times::drop_zero_time(&mut self.time);
-}
-fn has_finer_times(&self) -> bool {
-false || crate::times::is_finer(self.time)
-}
-fn cut_times(&mut self) {
-crate::times::cut(&mut self.time);
-}
-}
-impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::JobTemplateSpec {
-fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
-match field {
-"metadata" => self.metadata = ReadJson::read(value, unknown)?,
-"spec" => self.spec = ReadJson::read(value, unknown)?,
-_ => return Ok(Some(value)),
-}
-Ok(None)
-}
-fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-crate::json::write_entry(map, "metadata", &self.metadata)?;
-crate::json::write_entry(map, "spec", &self.spec)?;
-Ok(())
-}
-}
-crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::JobTemplateSpec);
-impl crate::times::Times for crate::generated::k8s::io::api::batch::v1::JobTemplateSpec {
-fn drop_zero_times(&mut self) {
-self.metadata.drop_zero_times();
-self.spec.drop_zero_times();
-}
-fn has_finer_times(&self) -> bool {
-false || self.metadata.has_finer_times()
-|| self.spec.has_finer_times()
-}
-fn cut_times(&mut self) {
-self.metadata.cut_times();
-self.spec.cut_times();
-}
-}
-impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::PodFailurePolicy {
-fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
-match field {
-"rules" => self.rules = ReadJson::read(value, unknown)?,
-_ => return Ok(Some(value)),
-}
-Ok(None)
-}
-fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-map.serialize_entry("rules", &self.rules)?;
-Ok(())
-}
-}
-crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::PodFailurePolicy);
-impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::PodFailurePolicyOnExitCodesRequirement {
-fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
-match field {
-"containerName" => self.container_name = ReadJson::read(value, unknown)?,
-"operator" => self.operator = ReadJson::read(value, unknown)?,
-"values" => self.values = ReadJson::read(value, unknown)?,
-_ => return Ok(Some(value)),
-}
-Ok(None)
-}
-fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-crate::json::write_entry(map, "containerName", &self.container_name)?;
-map.serialize_entry("operator", &self.operator)?;
-map.serialize_entry("values", &self.values)?;
-Ok(())
-}
-}
-crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::PodFailurePolicyOnExitCodesRequirement);
-impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::PodFailurePolicyOnPodConditionsPattern {
-fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
-match field {
-"type" => self.r#type = ReadJson::read(value, unknown)?,
-"status" => self.status = ReadJson::read(value, unknown)?,
-_ => return Ok(Some(value)),
-}
-Ok(None)
-}
-fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-map.serialize_entry("type", &self.r#type)?;
-crate::json::write_entry(map, "status", &self.status)?;
-Ok(())
-}
-}
-crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::PodFailurePolicyOnPodConditionsPattern);
-impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::PodFailurePolicyRule {
-fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
-match field {
-"action" => self.action = ReadJson::read(value, unknown)?,
-"onExitCodes" => self.on_exit_codes = ReadJson::read(value, unknown)?,
-"onPodConditions" => self.on_pod_conditions = ReadJson::read(value, unknown)?,
-_ => return Ok(Some(value)),
-}
-Ok(None)
-}
-fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-map.serialize_entry("action", &self.action)?;
-crate::json::write_entry(map, "onExitCodes", &self.on_exit_codes)?;
-crate::json::write_entry(map, "onPodConditions", &self.on_pod_conditions)?;
-Ok(())
-}
-}
-crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::PodFailurePolicyRule);
-impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::SuccessPolicy {
-fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
-match field {
-"rules" => self.rules = ReadJson::read(value, unknown)?,
-_ => return Ok(Some(value)),
-}
-Ok(None)
-}
-fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-map.serialize_entry("rules", &self.rules)?;
-Ok(())
-}
-}
-crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::SuccessPolicy);
-impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::SuccessPolicyRule {
-fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
-match field {
-"succeededIndexes" => self.succeeded_indexes = ReadJson::read(value, unknown)?,
-"succeededCount" => self.succeeded_count = ReadJson::read(value, unknown)?,
-_ => return Ok(Some(value)),
-}
-Ok(None)
-}
-fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-crate::json::write_entry(map, "succeededIndexes", &self.succeeded_indexes)?;
-crate::json::write_entry(map, "succeededCount", &self.succeeded_count)?;
-Ok(())
-}
-}
-crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::SuccessPolicyRule);
-impl crate::json::Message for crate::generated::k8s::io::api::batch::v1::UncountedTerminatedPods {
-fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
-match field {
-"succeeded" => self.succeeded = ReadJson::read(value, unknown)?,
-"failed" => self.failed = ReadJson::read(value, unknown)?,
-_ => return Ok(Some(value)),
-}
-Ok(None)
-}
-fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-crate::json::write_entry(map, "succeeded", &self.succeeded)?;
-crate::json::write_entry(map, "failed", &self.failed)?;
-Ok(())
-}
-}
-crate::json::implement_serde!(crate::generated::k8s::io::api::batch::v1::UncountedTerminatedPods);
 impl crate::json::Message for crate::generated::k8s::io::api::coordination::v1::Lease {
 fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
 match field {

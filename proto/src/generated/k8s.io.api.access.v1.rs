@@ -10,6 +10,16 @@ pub struct User {
     #[prost(string, repeated, tag = "2")]
     pub groups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
+impl ::prost::Name for User {
+    const NAME: &'static str = "User";
+    const PACKAGE: &'static str = "k8s.io.api.access.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.access.v1.User".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.access.v1.User".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UserList {
     #[prost(message, optional, tag = "1")]
@@ -18,6 +28,16 @@ pub struct UserList {
     >,
     #[prost(message, repeated, tag = "2")]
     pub items: ::prost::alloc::vec::Vec<User>,
+}
+impl ::prost::Name for UserList {
+    const NAME: &'static str = "UserList";
+    const PACKAGE: &'static str = "k8s.io.api.access.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.access.v1.UserList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.access.v1.UserList".into()
+    }
 }
 /// A key that proves who sends a request. It is named by the SHA-256 hash of the public key. Its owner reference says whose
 /// key it is: a User's or a Node's. Deleting it ends the access by this key at once.
@@ -34,6 +54,16 @@ pub struct Credential {
     #[prost(string, tag = "3")]
     pub machine: ::prost::alloc::string::String,
 }
+impl ::prost::Name for Credential {
+    const NAME: &'static str = "Credential";
+    const PACKAGE: &'static str = "k8s.io.api.access.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.access.v1.Credential".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.access.v1.Credential".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CredentialList {
     #[prost(message, optional, tag = "1")]
@@ -42,6 +72,16 @@ pub struct CredentialList {
     >,
     #[prost(message, repeated, tag = "2")]
     pub items: ::prost::alloc::vec::Vec<Credential>,
+}
+impl ::prost::Name for CredentialList {
+    const NAME: &'static str = "CredentialList";
+    const PACKAGE: &'static str = "k8s.io.api.access.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.access.v1.CredentialList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.access.v1.CredentialList".into()
+    }
 }
 /// Lets a person or new nodes into the cluster. Whoever has its secret may register a key. Deleting it makes the secret
 /// useless; keys that were registered before stay valid.
@@ -67,6 +107,16 @@ pub struct Invitation {
     #[prost(string, tag = "6")]
     pub used_by: ::prost::alloc::string::String,
 }
+impl ::prost::Name for Invitation {
+    const NAME: &'static str = "Invitation";
+    const PACKAGE: &'static str = "k8s.io.api.access.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.access.v1.Invitation".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.access.v1.Invitation".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct InvitationList {
     #[prost(message, optional, tag = "1")]
@@ -75,4 +125,14 @@ pub struct InvitationList {
     >,
     #[prost(message, repeated, tag = "2")]
     pub items: ::prost::alloc::vec::Vec<Invitation>,
+}
+impl ::prost::Name for InvitationList {
+    const NAME: &'static str = "InvitationList";
+    const PACKAGE: &'static str = "k8s.io.api.access.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.access.v1.InvitationList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.access.v1.InvitationList".into()
+    }
 }

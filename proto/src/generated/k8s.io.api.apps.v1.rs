@@ -15,6 +15,16 @@ pub struct ControllerRevision {
     #[prost(int64, tag = "3")]
     pub revision: i64,
 }
+impl ::prost::Name for ControllerRevision {
+    const NAME: &'static str = "ControllerRevision";
+    const PACKAGE: &'static str = "k8s.io.api.apps.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.apps.v1.ControllerRevision".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.apps.v1.ControllerRevision".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ControllerRevisionList {
     #[prost(message, optional, tag = "1")]
@@ -23,6 +33,16 @@ pub struct ControllerRevisionList {
     >,
     #[prost(message, repeated, tag = "2")]
     pub items: ::prost::alloc::vec::Vec<ControllerRevision>,
+}
+impl ::prost::Name for ControllerRevisionList {
+    const NAME: &'static str = "ControllerRevisionList";
+    const PACKAGE: &'static str = "k8s.io.api.apps.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.apps.v1.ControllerRevisionList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.apps.v1.ControllerRevisionList".into()
+    }
 }
 /// Keeps a pod on each node, or on each that the template chooses.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -37,6 +57,16 @@ pub struct DaemonSet {
     /// How many nodes have one.
     #[prost(message, optional, tag = "3")]
     pub status: ::core::option::Option<DaemonSetStatus>,
+}
+impl ::prost::Name for DaemonSet {
+    const NAME: &'static str = "DaemonSet";
+    const PACKAGE: &'static str = "k8s.io.api.apps.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.apps.v1.DaemonSet".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.apps.v1.DaemonSet".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DaemonSetCondition {
@@ -53,6 +83,16 @@ pub struct DaemonSetCondition {
     #[prost(string, tag = "5")]
     pub message: ::prost::alloc::string::String,
 }
+impl ::prost::Name for DaemonSetCondition {
+    const NAME: &'static str = "DaemonSetCondition";
+    const PACKAGE: &'static str = "k8s.io.api.apps.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.apps.v1.DaemonSetCondition".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.apps.v1.DaemonSetCondition".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DaemonSetList {
     #[prost(message, optional, tag = "1")]
@@ -61,6 +101,16 @@ pub struct DaemonSetList {
     >,
     #[prost(message, repeated, tag = "2")]
     pub items: ::prost::alloc::vec::Vec<DaemonSet>,
+}
+impl ::prost::Name for DaemonSetList {
+    const NAME: &'static str = "DaemonSetList";
+    const PACKAGE: &'static str = "k8s.io.api.apps.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.apps.v1.DaemonSetList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.apps.v1.DaemonSetList".into()
+    }
 }
 /// Which pods a DaemonSet keeps, and how it replaces them.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -82,6 +132,16 @@ pub struct DaemonSetSpec {
     /// How many earlier templates are kept, to go back to them; 10 when left out.
     #[prost(int32, optional, tag = "6")]
     pub revision_history_limit: ::core::option::Option<i32>,
+}
+impl ::prost::Name for DaemonSetSpec {
+    const NAME: &'static str = "DaemonSetSpec";
+    const PACKAGE: &'static str = "k8s.io.api.apps.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.apps.v1.DaemonSetSpec".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.apps.v1.DaemonSetSpec".into()
+    }
 }
 /// How many nodes have a pod of a DaemonSet.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -117,6 +177,16 @@ pub struct DaemonSetStatus {
     #[prost(message, repeated, tag = "10")]
     pub conditions: ::prost::alloc::vec::Vec<DaemonSetCondition>,
 }
+impl ::prost::Name for DaemonSetStatus {
+    const NAME: &'static str = "DaemonSetStatus";
+    const PACKAGE: &'static str = "k8s.io.api.apps.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.apps.v1.DaemonSetStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.apps.v1.DaemonSetStatus".into()
+    }
+}
 /// What happens to the pods of a DaemonSet when its template changes.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DaemonSetUpdateStrategy {
@@ -126,6 +196,16 @@ pub struct DaemonSetUpdateStrategy {
     /// How many pods a rolling update replaces at a time.
     #[prost(message, optional, tag = "2")]
     pub rolling_update: ::core::option::Option<RollingUpdateDaemonSet>,
+}
+impl ::prost::Name for DaemonSetUpdateStrategy {
+    const NAME: &'static str = "DaemonSetUpdateStrategy";
+    const PACKAGE: &'static str = "k8s.io.api.apps.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.apps.v1.DaemonSetUpdateStrategy".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.apps.v1.DaemonSetUpdateStrategy".into()
+    }
 }
 /// Keeps a number of equal pods running, and replaces them step by step when their template changes.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -140,6 +220,16 @@ pub struct Deployment {
     /// How many there are, and whether the latest rollout has come to its end.
     #[prost(message, optional, tag = "3")]
     pub status: ::core::option::Option<DeploymentStatus>,
+}
+impl ::prost::Name for Deployment {
+    const NAME: &'static str = "Deployment";
+    const PACKAGE: &'static str = "k8s.io.api.apps.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.apps.v1.Deployment".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.apps.v1.Deployment".into()
+    }
 }
 /// What is known of a rollout.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -167,6 +257,16 @@ pub struct DeploymentCondition {
         super::super::super::apimachinery::pkg::apis::meta::v1::Time,
     >,
 }
+impl ::prost::Name for DeploymentCondition {
+    const NAME: &'static str = "DeploymentCondition";
+    const PACKAGE: &'static str = "k8s.io.api.apps.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.apps.v1.DeploymentCondition".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.apps.v1.DeploymentCondition".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DeploymentList {
     #[prost(message, optional, tag = "1")]
@@ -175,6 +275,16 @@ pub struct DeploymentList {
     >,
     #[prost(message, repeated, tag = "2")]
     pub items: ::prost::alloc::vec::Vec<Deployment>,
+}
+impl ::prost::Name for DeploymentList {
+    const NAME: &'static str = "DeploymentList";
+    const PACKAGE: &'static str = "k8s.io.api.apps.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.apps.v1.DeploymentList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.apps.v1.DeploymentList".into()
+    }
 }
 /// Which pods a Deployment keeps, how many, and how new ones replace old ones.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -205,6 +315,16 @@ pub struct DeploymentSpec {
     /// How many seconds a rollout may make no progress before the condition Progressing says that it hangs; 600 when left out.
     #[prost(int32, optional, tag = "9")]
     pub progress_deadline_seconds: ::core::option::Option<i32>,
+}
+impl ::prost::Name for DeploymentSpec {
+    const NAME: &'static str = "DeploymentSpec";
+    const PACKAGE: &'static str = "k8s.io.api.apps.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.apps.v1.DeploymentSpec".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.apps.v1.DeploymentSpec".into()
+    }
 }
 /// How many pods a Deployment has, and how far its rollout is.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -237,6 +357,16 @@ pub struct DeploymentStatus {
     #[prost(int32, optional, tag = "9")]
     pub terminating_replicas: ::core::option::Option<i32>,
 }
+impl ::prost::Name for DeploymentStatus {
+    const NAME: &'static str = "DeploymentStatus";
+    const PACKAGE: &'static str = "k8s.io.api.apps.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.apps.v1.DeploymentStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.apps.v1.DeploymentStatus".into()
+    }
+}
 /// How new pods replace old ones.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeploymentStrategy {
@@ -246,6 +376,16 @@ pub struct DeploymentStrategy {
     /// How many pods may be missing and surplus during an update; only with RollingUpdate.
     #[prost(message, optional, tag = "2")]
     pub rolling_update: ::core::option::Option<RollingUpdateDeployment>,
+}
+impl ::prost::Name for DeploymentStrategy {
+    const NAME: &'static str = "DeploymentStrategy";
+    const PACKAGE: &'static str = "k8s.io.api.apps.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.apps.v1.DeploymentStrategy".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.apps.v1.DeploymentStrategy".into()
+    }
 }
 /// Keeps a number of equal pods running.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -260,6 +400,16 @@ pub struct ReplicaSet {
     /// How many there are.
     #[prost(message, optional, tag = "3")]
     pub status: ::core::option::Option<ReplicaSetStatus>,
+}
+impl ::prost::Name for ReplicaSet {
+    const NAME: &'static str = "ReplicaSet";
+    const PACKAGE: &'static str = "k8s.io.api.apps.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.apps.v1.ReplicaSet".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.apps.v1.ReplicaSet".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReplicaSetCondition {
@@ -276,6 +426,16 @@ pub struct ReplicaSetCondition {
     #[prost(string, tag = "5")]
     pub message: ::prost::alloc::string::String,
 }
+impl ::prost::Name for ReplicaSetCondition {
+    const NAME: &'static str = "ReplicaSetCondition";
+    const PACKAGE: &'static str = "k8s.io.api.apps.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.apps.v1.ReplicaSetCondition".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.apps.v1.ReplicaSetCondition".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReplicaSetList {
     #[prost(message, optional, tag = "1")]
@@ -284,6 +444,16 @@ pub struct ReplicaSetList {
     >,
     #[prost(message, repeated, tag = "2")]
     pub items: ::prost::alloc::vec::Vec<ReplicaSet>,
+}
+impl ::prost::Name for ReplicaSetList {
+    const NAME: &'static str = "ReplicaSetList";
+    const PACKAGE: &'static str = "k8s.io.api.apps.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.apps.v1.ReplicaSetList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.apps.v1.ReplicaSetList".into()
+    }
 }
 /// Which pods a ReplicaSet keeps, and how many.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -302,6 +472,16 @@ pub struct ReplicaSetSpec {
     /// For how long a pod must be ready before it counts as available.
     #[prost(int32, tag = "4")]
     pub min_ready_seconds: i32,
+}
+impl ::prost::Name for ReplicaSetSpec {
+    const NAME: &'static str = "ReplicaSetSpec";
+    const PACKAGE: &'static str = "k8s.io.api.apps.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.apps.v1.ReplicaSetSpec".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.apps.v1.ReplicaSetSpec".into()
+    }
 }
 /// How many pods a ReplicaSet has.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -328,6 +508,16 @@ pub struct ReplicaSetStatus {
     #[prost(int32, optional, tag = "7")]
     pub terminating_replicas: ::core::option::Option<i32>,
 }
+impl ::prost::Name for ReplicaSetStatus {
+    const NAME: &'static str = "ReplicaSetStatus";
+    const PACKAGE: &'static str = "k8s.io.api.apps.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.apps.v1.ReplicaSetStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.apps.v1.ReplicaSetStatus".into()
+    }
+}
 /// How many pods of a DaemonSet are replaced at a time.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RollingUpdateDaemonSet {
@@ -341,6 +531,16 @@ pub struct RollingUpdateDaemonSet {
     pub max_surge: ::core::option::Option<
         super::super::super::apimachinery::pkg::util::intstr::IntOrString,
     >,
+}
+impl ::prost::Name for RollingUpdateDaemonSet {
+    const NAME: &'static str = "RollingUpdateDaemonSet";
+    const PACKAGE: &'static str = "k8s.io.api.apps.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.apps.v1.RollingUpdateDaemonSet".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.apps.v1.RollingUpdateDaemonSet".into()
+    }
 }
 /// How many pods may be missing and surplus during an update. One of the two has to be more than 0.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -356,6 +556,16 @@ pub struct RollingUpdateDeployment {
         super::super::super::apimachinery::pkg::util::intstr::IntOrString,
     >,
 }
+impl ::prost::Name for RollingUpdateDeployment {
+    const NAME: &'static str = "RollingUpdateDeployment";
+    const PACKAGE: &'static str = "k8s.io.api.apps.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.apps.v1.RollingUpdateDeployment".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.apps.v1.RollingUpdateDeployment".into()
+    }
+}
 /// Which pods of a StatefulSet are replaced, and how many at a time.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RollingUpdateStatefulSetStrategy {
@@ -367,6 +577,16 @@ pub struct RollingUpdateStatefulSetStrategy {
     pub max_unavailable: ::core::option::Option<
         super::super::super::apimachinery::pkg::util::intstr::IntOrString,
     >,
+}
+impl ::prost::Name for RollingUpdateStatefulSetStrategy {
+    const NAME: &'static str = "RollingUpdateStatefulSetStrategy";
+    const PACKAGE: &'static str = "k8s.io.api.apps.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.apps.v1.RollingUpdateStatefulSetStrategy".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.apps.v1.RollingUpdateStatefulSetStrategy".into()
+    }
 }
 /// Keeps pods that each have a lasting name and, if it has claim templates, storage of their own.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -381,6 +601,16 @@ pub struct StatefulSet {
     /// How many there are.
     #[prost(message, optional, tag = "3")]
     pub status: ::core::option::Option<StatefulSetStatus>,
+}
+impl ::prost::Name for StatefulSet {
+    const NAME: &'static str = "StatefulSet";
+    const PACKAGE: &'static str = "k8s.io.api.apps.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.apps.v1.StatefulSet".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.apps.v1.StatefulSet".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StatefulSetCondition {
@@ -397,6 +627,16 @@ pub struct StatefulSetCondition {
     #[prost(string, tag = "5")]
     pub message: ::prost::alloc::string::String,
 }
+impl ::prost::Name for StatefulSetCondition {
+    const NAME: &'static str = "StatefulSetCondition";
+    const PACKAGE: &'static str = "k8s.io.api.apps.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.apps.v1.StatefulSetCondition".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.apps.v1.StatefulSetCondition".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StatefulSetList {
     #[prost(message, optional, tag = "1")]
@@ -406,12 +646,32 @@ pub struct StatefulSetList {
     #[prost(message, repeated, tag = "2")]
     pub items: ::prost::alloc::vec::Vec<StatefulSet>,
 }
+impl ::prost::Name for StatefulSetList {
+    const NAME: &'static str = "StatefulSetList";
+    const PACKAGE: &'static str = "k8s.io.api.apps.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.apps.v1.StatefulSetList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.apps.v1.StatefulSetList".into()
+    }
+}
 /// Which numbers the pods of a StatefulSet have.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StatefulSetOrdinals {
     /// The first number; 0 when left out.
     #[prost(int32, tag = "1")]
     pub start: i32,
+}
+impl ::prost::Name for StatefulSetOrdinals {
+    const NAME: &'static str = "StatefulSetOrdinals";
+    const PACKAGE: &'static str = "k8s.io.api.apps.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.apps.v1.StatefulSetOrdinals".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.apps.v1.StatefulSetOrdinals".into()
+    }
 }
 /// What happens to the claims of pods that are not wanted any more: Retain, which is the default, or Delete.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -422,6 +682,16 @@ pub struct StatefulSetPersistentVolumeClaimRetentionPolicy {
     /// When it gets fewer replicas.
     #[prost(string, tag = "2")]
     pub when_scaled: ::prost::alloc::string::String,
+}
+impl ::prost::Name for StatefulSetPersistentVolumeClaimRetentionPolicy {
+    const NAME: &'static str = "StatefulSetPersistentVolumeClaimRetentionPolicy";
+    const PACKAGE: &'static str = "k8s.io.api.apps.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.apps.v1.StatefulSetPersistentVolumeClaimRetentionPolicy".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.apps.v1.StatefulSetPersistentVolumeClaimRetentionPolicy".into()
+    }
 }
 /// Which pods a StatefulSet keeps, and how it replaces them.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -466,6 +736,16 @@ pub struct StatefulSetSpec {
     #[prost(message, optional, tag = "11")]
     pub ordinals: ::core::option::Option<StatefulSetOrdinals>,
 }
+impl ::prost::Name for StatefulSetSpec {
+    const NAME: &'static str = "StatefulSetSpec";
+    const PACKAGE: &'static str = "k8s.io.api.apps.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.apps.v1.StatefulSetSpec".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.apps.v1.StatefulSetSpec".into()
+    }
+}
 /// How many pods a StatefulSet has.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StatefulSetStatus {
@@ -500,6 +780,16 @@ pub struct StatefulSetStatus {
     #[prost(int32, tag = "11")]
     pub available_replicas: i32,
 }
+impl ::prost::Name for StatefulSetStatus {
+    const NAME: &'static str = "StatefulSetStatus";
+    const PACKAGE: &'static str = "k8s.io.api.apps.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.apps.v1.StatefulSetStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.apps.v1.StatefulSetStatus".into()
+    }
+}
 /// What happens to the pods of a StatefulSet when its template changes.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StatefulSetUpdateStrategy {
@@ -509,4 +799,14 @@ pub struct StatefulSetUpdateStrategy {
     /// Which pods a rolling update replaces, and how many at a time.
     #[prost(message, optional, tag = "2")]
     pub rolling_update: ::core::option::Option<RollingUpdateStatefulSetStrategy>,
+}
+impl ::prost::Name for StatefulSetUpdateStrategy {
+    const NAME: &'static str = "StatefulSetUpdateStrategy";
+    const PACKAGE: &'static str = "k8s.io.api.apps.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.apps.v1.StatefulSetUpdateStrategy".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.apps.v1.StatefulSetUpdateStrategy".into()
+    }
 }

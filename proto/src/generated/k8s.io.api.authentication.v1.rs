@@ -13,6 +13,16 @@ pub struct TokenRequest {
     #[prost(message, optional, tag = "3")]
     pub status: ::core::option::Option<TokenRequestStatus>,
 }
+impl ::prost::Name for TokenRequest {
+    const NAME: &'static str = "TokenRequest";
+    const PACKAGE: &'static str = "k8s.io.api.authentication.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.authentication.v1.TokenRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.authentication.v1.TokenRequest".into()
+    }
+}
 /// What a token shall be like.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TokenRequestSpec {
@@ -26,6 +36,16 @@ pub struct TokenRequestSpec {
     /// The pod with which the token ends.
     #[prost(message, optional, tag = "3")]
     pub bound_object_ref: ::core::option::Option<BoundObjectReference>,
+}
+impl ::prost::Name for TokenRequestSpec {
+    const NAME: &'static str = "TokenRequestSpec";
+    const PACKAGE: &'static str = "k8s.io.api.authentication.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.authentication.v1.TokenRequestSpec".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.authentication.v1.TokenRequestSpec".into()
+    }
 }
 /// The object with which a token ends.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -43,6 +63,16 @@ pub struct BoundObjectReference {
     #[prost(string, tag = "4")]
     pub uid: ::prost::alloc::string::String,
 }
+impl ::prost::Name for BoundObjectReference {
+    const NAME: &'static str = "BoundObjectReference";
+    const PACKAGE: &'static str = "k8s.io.api.authentication.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.authentication.v1.BoundObjectReference".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.authentication.v1.BoundObjectReference".into()
+    }
+}
 /// A token.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TokenRequestStatus {
@@ -55,6 +85,16 @@ pub struct TokenRequestStatus {
         super::super::super::apimachinery::pkg::apis::meta::v1::Time,
     >,
 }
+impl ::prost::Name for TokenRequestStatus {
+    const NAME: &'static str = "TokenRequestStatus";
+    const PACKAGE: &'static str = "k8s.io.api.authentication.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.authentication.v1.TokenRequestStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.authentication.v1.TokenRequestStatus".into()
+    }
+}
 /// Asks whose token it is, and whether it is valid.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TokenReview {
@@ -66,6 +106,16 @@ pub struct TokenReview {
     #[prost(message, optional, tag = "2")]
     pub spec: ::core::option::Option<TokenReviewSpec>,
 }
+impl ::prost::Name for TokenReview {
+    const NAME: &'static str = "TokenReview";
+    const PACKAGE: &'static str = "k8s.io.api.authentication.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.authentication.v1.TokenReview".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.authentication.v1.TokenReview".into()
+    }
+}
 /// The token that somebody has shown to a program.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TokenReviewSpec {
@@ -75,4 +125,14 @@ pub struct TokenReviewSpec {
     /// The names of the program that asks. The token must be for one of them; without any, for the API of this cluster.
     #[prost(string, repeated, tag = "2")]
     pub audiences: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for TokenReviewSpec {
+    const NAME: &'static str = "TokenReviewSpec";
+    const PACKAGE: &'static str = "k8s.io.api.authentication.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.authentication.v1.TokenReviewSpec".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.authentication.v1.TokenReviewSpec".into()
+    }
 }

@@ -13,6 +13,16 @@ pub struct SubjectAccessReview {
     #[prost(message, optional, tag = "3")]
     pub status: ::core::option::Option<SubjectAccessReviewStatus>,
 }
+impl ::prost::Name for SubjectAccessReview {
+    const NAME: &'static str = "SubjectAccessReview";
+    const PACKAGE: &'static str = "k8s.io.api.authorization.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.authorization.v1.SubjectAccessReview".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.authorization.v1.SubjectAccessReview".into()
+    }
+}
 /// Who wants to do what.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SubjectAccessReviewSpec {
@@ -31,6 +41,16 @@ pub struct SubjectAccessReviewSpec {
     /// Their uid. No role depends on it.
     #[prost(string, tag = "6")]
     pub uid: ::prost::alloc::string::String,
+}
+impl ::prost::Name for SubjectAccessReviewSpec {
+    const NAME: &'static str = "SubjectAccessReviewSpec";
+    const PACKAGE: &'static str = "k8s.io.api.authorization.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.authorization.v1.SubjectAccessReviewSpec".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.authorization.v1.SubjectAccessReviewSpec".into()
+    }
 }
 /// What somebody wants to do with objects.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -57,6 +77,16 @@ pub struct ResourceAttributes {
     #[prost(string, tag = "7")]
     pub name: ::prost::alloc::string::String,
 }
+impl ::prost::Name for ResourceAttributes {
+    const NAME: &'static str = "ResourceAttributes";
+    const PACKAGE: &'static str = "k8s.io.api.authorization.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.authorization.v1.ResourceAttributes".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.authorization.v1.ResourceAttributes".into()
+    }
+}
 /// What somebody wants to do with a path.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NonResourceAttributes {
@@ -66,6 +96,16 @@ pub struct NonResourceAttributes {
     /// The HTTP method in small letters.
     #[prost(string, tag = "2")]
     pub verb: ::prost::alloc::string::String,
+}
+impl ::prost::Name for NonResourceAttributes {
+    const NAME: &'static str = "NonResourceAttributes";
+    const PACKAGE: &'static str = "k8s.io.api.authorization.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.authorization.v1.NonResourceAttributes".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.authorization.v1.NonResourceAttributes".into()
+    }
 }
 /// Whether somebody may do something.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -81,6 +121,16 @@ pub struct SubjectAccessReviewStatus {
     #[prost(string, tag = "3")]
     pub evaluation_error: ::prost::alloc::string::String,
 }
+impl ::prost::Name for SubjectAccessReviewStatus {
+    const NAME: &'static str = "SubjectAccessReviewStatus";
+    const PACKAGE: &'static str = "k8s.io.api.authorization.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.authorization.v1.SubjectAccessReviewStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.authorization.v1.SubjectAccessReviewStatus".into()
+    }
+}
 /// Asks for everything that one may do in a namespace.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SelfSubjectRulesReview {
@@ -95,11 +145,31 @@ pub struct SelfSubjectRulesReview {
     #[prost(message, optional, tag = "3")]
     pub status: ::core::option::Option<SubjectRulesReviewStatus>,
 }
+impl ::prost::Name for SelfSubjectRulesReview {
+    const NAME: &'static str = "SelfSubjectRulesReview";
+    const PACKAGE: &'static str = "k8s.io.api.authorization.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.authorization.v1.SelfSubjectRulesReview".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.authorization.v1.SelfSubjectRulesReview".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SelfSubjectRulesReviewSpec {
     /// The namespace.
     #[prost(string, tag = "1")]
     pub namespace: ::prost::alloc::string::String,
+}
+impl ::prost::Name for SelfSubjectRulesReviewSpec {
+    const NAME: &'static str = "SelfSubjectRulesReviewSpec";
+    const PACKAGE: &'static str = "k8s.io.api.authorization.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.authorization.v1.SelfSubjectRulesReviewSpec".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.authorization.v1.SelfSubjectRulesReviewSpec".into()
+    }
 }
 /// What somebody may do in a namespace.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -113,6 +183,16 @@ pub struct SubjectRulesReviewStatus {
     #[prost(string, tag = "4")]
     pub evaluation_error: ::prost::alloc::string::String,
 }
+impl ::prost::Name for SubjectRulesReviewStatus {
+    const NAME: &'static str = "SubjectRulesReviewStatus";
+    const PACKAGE: &'static str = "k8s.io.api.authorization.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.authorization.v1.SubjectRulesReviewStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.authorization.v1.SubjectRulesReviewStatus".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ResourceRule {
     #[prost(string, repeated, tag = "1")]
@@ -124,10 +204,30 @@ pub struct ResourceRule {
     #[prost(string, repeated, tag = "4")]
     pub resource_names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
+impl ::prost::Name for ResourceRule {
+    const NAME: &'static str = "ResourceRule";
+    const PACKAGE: &'static str = "k8s.io.api.authorization.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.authorization.v1.ResourceRule".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.authorization.v1.ResourceRule".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NonResourceRule {
     #[prost(string, repeated, tag = "1")]
     pub verbs: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(string, repeated, tag = "2")]
     pub non_resource_urls: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for NonResourceRule {
+    const NAME: &'static str = "NonResourceRule";
+    const PACKAGE: &'static str = "k8s.io.api.authorization.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.authorization.v1.NonResourceRule".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.authorization.v1.NonResourceRule".into()
+    }
 }

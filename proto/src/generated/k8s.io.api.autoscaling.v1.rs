@@ -10,10 +10,30 @@ pub struct Scale {
     #[prost(message, optional, tag = "3")]
     pub status: ::core::option::Option<ScaleStatus>,
 }
+impl ::prost::Name for Scale {
+    const NAME: &'static str = "Scale";
+    const PACKAGE: &'static str = "k8s.io.api.autoscaling.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.autoscaling.v1.Scale".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.autoscaling.v1.Scale".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ScaleSpec {
     #[prost(int32, tag = "1")]
     pub replicas: i32,
+}
+impl ::prost::Name for ScaleSpec {
+    const NAME: &'static str = "ScaleSpec";
+    const PACKAGE: &'static str = "k8s.io.api.autoscaling.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.autoscaling.v1.ScaleSpec".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.autoscaling.v1.ScaleSpec".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ScaleStatus {
@@ -21,4 +41,14 @@ pub struct ScaleStatus {
     pub replicas: i32,
     #[prost(string, tag = "2")]
     pub selector: ::prost::alloc::string::String,
+}
+impl ::prost::Name for ScaleStatus {
+    const NAME: &'static str = "ScaleStatus";
+    const PACKAGE: &'static str = "k8s.io.api.autoscaling.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.autoscaling.v1.ScaleStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.autoscaling.v1.ScaleStatus".into()
+    }
 }

@@ -13,6 +13,16 @@ pub struct CronJob {
     #[prost(message, optional, tag = "3")]
     pub status: ::core::option::Option<CronJobStatus>,
 }
+impl ::prost::Name for CronJob {
+    const NAME: &'static str = "CronJob";
+    const PACKAGE: &'static str = "k8s.io.api.batch.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.batch.v1.CronJob".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.batch.v1.CronJob".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CronJobList {
     #[prost(message, optional, tag = "1")]
@@ -21,6 +31,16 @@ pub struct CronJobList {
     >,
     #[prost(message, repeated, tag = "2")]
     pub items: ::prost::alloc::vec::Vec<CronJob>,
+}
+impl ::prost::Name for CronJobList {
+    const NAME: &'static str = "CronJobList";
+    const PACKAGE: &'static str = "k8s.io.api.batch.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.batch.v1.CronJobList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.batch.v1.CronJobList".into()
+    }
 }
 /// When a CronJob makes Jobs, and which.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -50,6 +70,16 @@ pub struct CronJobSpec {
     #[prost(string, optional, tag = "8")]
     pub time_zone: ::core::option::Option<::prost::alloc::string::String>,
 }
+impl ::prost::Name for CronJobSpec {
+    const NAME: &'static str = "CronJobSpec";
+    const PACKAGE: &'static str = "k8s.io.api.batch.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.batch.v1.CronJobSpec".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.batch.v1.CronJobSpec".into()
+    }
+}
 /// What a CronJob does at present.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CronJobStatus {
@@ -73,6 +103,16 @@ pub struct CronJobStatus {
         super::super::super::apimachinery::pkg::apis::meta::v1::Time,
     >,
 }
+impl ::prost::Name for CronJobStatus {
+    const NAME: &'static str = "CronJobStatus";
+    const PACKAGE: &'static str = "k8s.io.api.batch.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.batch.v1.CronJobStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.batch.v1.CronJobStatus".into()
+    }
+}
 /// Runs pods until enough of them have succeeded.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Job {
@@ -86,6 +126,16 @@ pub struct Job {
     /// How far it is.
     #[prost(message, optional, tag = "3")]
     pub status: ::core::option::Option<JobStatus>,
+}
+impl ::prost::Name for Job {
+    const NAME: &'static str = "Job";
+    const PACKAGE: &'static str = "k8s.io.api.batch.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.batch.v1.Job".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.batch.v1.Job".into()
+    }
 }
 /// One thing that is true of a Job or not.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -113,6 +163,16 @@ pub struct JobCondition {
     #[prost(string, tag = "6")]
     pub message: ::prost::alloc::string::String,
 }
+impl ::prost::Name for JobCondition {
+    const NAME: &'static str = "JobCondition";
+    const PACKAGE: &'static str = "k8s.io.api.batch.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.batch.v1.JobCondition".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.batch.v1.JobCondition".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct JobList {
     #[prost(message, optional, tag = "1")]
@@ -121,6 +181,16 @@ pub struct JobList {
     >,
     #[prost(message, repeated, tag = "2")]
     pub items: ::prost::alloc::vec::Vec<Job>,
+}
+impl ::prost::Name for JobList {
+    const NAME: &'static str = "JobList";
+    const PACKAGE: &'static str = "k8s.io.api.batch.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.batch.v1.JobList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.batch.v1.JobList".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct JobSchedulingConfiguration {
@@ -140,6 +210,16 @@ pub struct JobSchedulingConfiguration {
     pub resource_claims: ::prost::alloc::vec::Vec<
         super::super::scheduling::v1alpha3::WorkloadPodGroupResourceClaim,
     >,
+}
+impl ::prost::Name for JobSchedulingConfiguration {
+    const NAME: &'static str = "JobSchedulingConfiguration";
+    const PACKAGE: &'static str = "k8s.io.api.batch.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.batch.v1.JobSchedulingConfiguration".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.batch.v1.JobSchedulingConfiguration".into()
+    }
 }
 /// What a Job runs, and when it counts as done or failed.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -199,6 +279,16 @@ pub struct JobSpec {
     #[prost(message, optional, tag = "17")]
     pub scheduling: ::core::option::Option<JobSchedulingConfiguration>,
 }
+impl ::prost::Name for JobSpec {
+    const NAME: &'static str = "JobSpec";
+    const PACKAGE: &'static str = "k8s.io.api.batch.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.batch.v1.JobSpec".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.batch.v1.JobSpec".into()
+    }
+}
 /// How far a Job is.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct JobStatus {
@@ -244,6 +334,16 @@ pub struct JobStatus {
     #[prost(message, repeated, tag = "1000")]
     pub node_losses: ::prost::alloc::vec::Vec<JobNodeLoss>,
 }
+impl ::prost::Name for JobStatus {
+    const NAME: &'static str = "JobStatus";
+    const PACKAGE: &'static str = "k8s.io.api.batch.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.batch.v1.JobStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.batch.v1.JobStatus".into()
+    }
+}
 /// The pods that a Job has lost by one failure or shutdown of a node. Bosun's own.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct JobNodeLoss {
@@ -259,6 +359,16 @@ pub struct JobNodeLoss {
     #[prost(int32, tag = "3")]
     pub pods: i32,
 }
+impl ::prost::Name for JobNodeLoss {
+    const NAME: &'static str = "JobNodeLoss";
+    const PACKAGE: &'static str = "k8s.io.api.batch.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.batch.v1.JobNodeLoss".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.batch.v1.JobNodeLoss".into()
+    }
+}
 /// The Jobs that are made from it.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct JobTemplateSpec {
@@ -271,12 +381,32 @@ pub struct JobTemplateSpec {
     #[prost(message, optional, boxed, tag = "2")]
     pub spec: ::core::option::Option<crate::shared::Shared<JobSpec>>,
 }
+impl ::prost::Name for JobTemplateSpec {
+    const NAME: &'static str = "JobTemplateSpec";
+    const PACKAGE: &'static str = "k8s.io.api.batch.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.batch.v1.JobTemplateSpec".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.batch.v1.JobTemplateSpec".into()
+    }
+}
 /// What the failure of a pod means for its Job.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PodFailurePolicy {
     /// The first one that matches decides. When none does, the failure counts towards backoffLimit.
     #[prost(message, repeated, tag = "1")]
     pub rules: ::prost::alloc::vec::Vec<PodFailurePolicyRule>,
+}
+impl ::prost::Name for PodFailurePolicy {
+    const NAME: &'static str = "PodFailurePolicy";
+    const PACKAGE: &'static str = "k8s.io.api.batch.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.batch.v1.PodFailurePolicy".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.batch.v1.PodFailurePolicy".into()
+    }
 }
 /// Exit codes that a rule looks for.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -291,6 +421,16 @@ pub struct PodFailurePolicyOnExitCodesRequirement {
     #[prost(int32, repeated, packed = "false", tag = "3")]
     pub values: ::prost::alloc::vec::Vec<i32>,
 }
+impl ::prost::Name for PodFailurePolicyOnExitCodesRequirement {
+    const NAME: &'static str = "PodFailurePolicyOnExitCodesRequirement";
+    const PACKAGE: &'static str = "k8s.io.api.batch.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.batch.v1.PodFailurePolicyOnExitCodesRequirement".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.batch.v1.PodFailurePolicyOnExitCodesRequirement".into()
+    }
+}
 /// A condition that a rule looks for.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PodFailurePolicyOnPodConditionsPattern {
@@ -300,6 +440,16 @@ pub struct PodFailurePolicyOnPodConditionsPattern {
     /// Its status; True when left out.
     #[prost(string, tag = "2")]
     pub status: ::prost::alloc::string::String,
+}
+impl ::prost::Name for PodFailurePolicyOnPodConditionsPattern {
+    const NAME: &'static str = "PodFailurePolicyOnPodConditionsPattern";
+    const PACKAGE: &'static str = "k8s.io.api.batch.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.batch.v1.PodFailurePolicyOnPodConditionsPattern".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.batch.v1.PodFailurePolicyOnPodConditionsPattern".into()
+    }
 }
 /// What to do about failures of one sort.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -316,12 +466,32 @@ pub struct PodFailurePolicyRule {
         PodFailurePolicyOnPodConditionsPattern,
     >,
 }
+impl ::prost::Name for PodFailurePolicyRule {
+    const NAME: &'static str = "PodFailurePolicyRule";
+    const PACKAGE: &'static str = "k8s.io.api.batch.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.batch.v1.PodFailurePolicyRule".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.batch.v1.PodFailurePolicyRule".into()
+    }
+}
 /// When a Job has succeeded early.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SuccessPolicy {
     /// One that is met is enough.
     #[prost(message, repeated, tag = "1")]
     pub rules: ::prost::alloc::vec::Vec<SuccessPolicyRule>,
+}
+impl ::prost::Name for SuccessPolicy {
+    const NAME: &'static str = "SuccessPolicy";
+    const PACKAGE: &'static str = "k8s.io.api.batch.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.batch.v1.SuccessPolicy".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.batch.v1.SuccessPolicy".into()
+    }
 }
 /// What has to have succeeded.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -333,6 +503,16 @@ pub struct SuccessPolicyRule {
     #[prost(int32, optional, tag = "2")]
     pub succeeded_count: ::core::option::Option<i32>,
 }
+impl ::prost::Name for SuccessPolicyRule {
+    const NAME: &'static str = "SuccessPolicyRule";
+    const PACKAGE: &'static str = "k8s.io.api.batch.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.batch.v1.SuccessPolicyRule".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.batch.v1.SuccessPolicyRule".into()
+    }
+}
 /// Pods that have ended and are not counted yet.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UncountedTerminatedPods {
@@ -342,4 +522,14 @@ pub struct UncountedTerminatedPods {
     /// The uids of those that failed.
     #[prost(string, repeated, tag = "2")]
     pub failed: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for UncountedTerminatedPods {
+    const NAME: &'static str = "UncountedTerminatedPods";
+    const PACKAGE: &'static str = "k8s.io.api.batch.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.batch.v1.UncountedTerminatedPods".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.batch.v1.UncountedTerminatedPods".into()
+    }
 }

@@ -10,6 +10,16 @@ pub struct Lease {
     #[prost(message, optional, tag = "2")]
     pub spec: ::core::option::Option<LeaseSpec>,
 }
+impl ::prost::Name for Lease {
+    const NAME: &'static str = "Lease";
+    const PACKAGE: &'static str = "k8s.io.api.coordination.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.coordination.v1.Lease".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.coordination.v1.Lease".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct LeaseList {
     #[prost(message, optional, tag = "1")]
@@ -18,6 +28,16 @@ pub struct LeaseList {
     >,
     #[prost(message, repeated, tag = "2")]
     pub items: ::prost::alloc::vec::Vec<Lease>,
+}
+impl ::prost::Name for LeaseList {
+    const NAME: &'static str = "LeaseList";
+    const PACKAGE: &'static str = "k8s.io.api.coordination.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.coordination.v1.LeaseList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.coordination.v1.LeaseList".into()
+    }
 }
 /// Who has something, and for how long.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -45,4 +65,14 @@ pub struct LeaseSpec {
     pub strategy: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "7")]
     pub preferred_holder: ::core::option::Option<::prost::alloc::string::String>,
+}
+impl ::prost::Name for LeaseSpec {
+    const NAME: &'static str = "LeaseSpec";
+    const PACKAGE: &'static str = "k8s.io.api.coordination.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.coordination.v1.LeaseSpec".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.coordination.v1.LeaseSpec".into()
+    }
 }

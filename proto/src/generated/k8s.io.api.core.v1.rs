@@ -10,6 +10,16 @@ pub struct AwsElasticBlockStoreVolumeSource {
     #[prost(bool, tag = "4")]
     pub read_only: bool,
 }
+impl ::prost::Name for AwsElasticBlockStoreVolumeSource {
+    const NAME: &'static str = "AWSElasticBlockStoreVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.AWSElasticBlockStoreVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.AWSElasticBlockStoreVolumeSource".into()
+    }
+}
 /// Which nodes, and which neighbours, a pod needs or prefers.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Affinity {
@@ -23,6 +33,16 @@ pub struct Affinity {
     #[prost(message, optional, tag = "3")]
     pub pod_anti_affinity: ::core::option::Option<PodAntiAffinity>,
 }
+impl ::prost::Name for Affinity {
+    const NAME: &'static str = "Affinity";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.Affinity".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.Affinity".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AppArmorProfile {
     #[prost(string, tag = "1")]
@@ -30,12 +50,32 @@ pub struct AppArmorProfile {
     #[prost(string, optional, tag = "2")]
     pub localhost_profile: ::core::option::Option<::prost::alloc::string::String>,
 }
+impl ::prost::Name for AppArmorProfile {
+    const NAME: &'static str = "AppArmorProfile";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.AppArmorProfile".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.AppArmorProfile".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AttachedVolume {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub device_path: ::prost::alloc::string::String,
+}
+impl ::prost::Name for AttachedVolume {
+    const NAME: &'static str = "AttachedVolume";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.AttachedVolume".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.AttachedVolume".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AzureDiskVolumeSource {
@@ -52,6 +92,16 @@ pub struct AzureDiskVolumeSource {
     #[prost(string, optional, tag = "6")]
     pub kind: ::core::option::Option<::prost::alloc::string::String>,
 }
+impl ::prost::Name for AzureDiskVolumeSource {
+    const NAME: &'static str = "AzureDiskVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.AzureDiskVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.AzureDiskVolumeSource".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AzureFilePersistentVolumeSource {
     #[prost(string, tag = "1")]
@@ -63,6 +113,16 @@ pub struct AzureFilePersistentVolumeSource {
     #[prost(string, optional, tag = "4")]
     pub secret_namespace: ::core::option::Option<::prost::alloc::string::String>,
 }
+impl ::prost::Name for AzureFilePersistentVolumeSource {
+    const NAME: &'static str = "AzureFilePersistentVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.AzureFilePersistentVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.AzureFilePersistentVolumeSource".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AzureFileVolumeSource {
     #[prost(string, tag = "1")]
@@ -72,6 +132,16 @@ pub struct AzureFileVolumeSource {
     #[prost(bool, tag = "3")]
     pub read_only: bool,
 }
+impl ::prost::Name for AzureFileVolumeSource {
+    const NAME: &'static str = "AzureFileVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.AzureFileVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.AzureFileVolumeSource".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Binding {
     #[prost(message, optional, tag = "1")]
@@ -80,6 +150,16 @@ pub struct Binding {
     >,
     #[prost(message, optional, tag = "2")]
     pub target: ::core::option::Option<ObjectReference>,
+}
+impl ::prost::Name for Binding {
+    const NAME: &'static str = "Binding";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.Binding".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.Binding".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CsiPersistentVolumeSource {
@@ -107,6 +187,16 @@ pub struct CsiPersistentVolumeSource {
     #[prost(message, optional, tag = "10")]
     pub node_expand_secret_ref: ::core::option::Option<SecretReference>,
 }
+impl ::prost::Name for CsiPersistentVolumeSource {
+    const NAME: &'static str = "CSIPersistentVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.CSIPersistentVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.CSIPersistentVolumeSource".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CsiVolumeSource {
     #[prost(string, tag = "1")]
@@ -123,12 +213,32 @@ pub struct CsiVolumeSource {
     #[prost(message, optional, tag = "5")]
     pub node_publish_secret_ref: ::core::option::Option<LocalObjectReference>,
 }
+impl ::prost::Name for CsiVolumeSource {
+    const NAME: &'static str = "CSIVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.CSIVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.CSIVolumeSource".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Capabilities {
     #[prost(string, repeated, tag = "1")]
     pub add: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(string, repeated, tag = "2")]
     pub drop: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for Capabilities {
+    const NAME: &'static str = "Capabilities";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.Capabilities".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.Capabilities".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CephFsPersistentVolumeSource {
@@ -145,6 +255,16 @@ pub struct CephFsPersistentVolumeSource {
     #[prost(bool, tag = "6")]
     pub read_only: bool,
 }
+impl ::prost::Name for CephFsPersistentVolumeSource {
+    const NAME: &'static str = "CephFSPersistentVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.CephFSPersistentVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.CephFSPersistentVolumeSource".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CephFsVolumeSource {
     #[prost(string, repeated, tag = "1")]
@@ -160,6 +280,16 @@ pub struct CephFsVolumeSource {
     #[prost(bool, tag = "6")]
     pub read_only: bool,
 }
+impl ::prost::Name for CephFsVolumeSource {
+    const NAME: &'static str = "CephFSVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.CephFSVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.CephFSVolumeSource".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CinderPersistentVolumeSource {
     #[prost(string, tag = "1")]
@@ -171,6 +301,16 @@ pub struct CinderPersistentVolumeSource {
     #[prost(message, optional, tag = "4")]
     pub secret_ref: ::core::option::Option<SecretReference>,
 }
+impl ::prost::Name for CinderPersistentVolumeSource {
+    const NAME: &'static str = "CinderPersistentVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.CinderPersistentVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.CinderPersistentVolumeSource".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CinderVolumeSource {
     #[prost(string, tag = "1")]
@@ -181,6 +321,16 @@ pub struct CinderVolumeSource {
     pub read_only: bool,
     #[prost(message, optional, tag = "4")]
     pub secret_ref: ::core::option::Option<LocalObjectReference>,
+}
+impl ::prost::Name for CinderVolumeSource {
+    const NAME: &'static str = "CinderVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.CinderVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.CinderVolumeSource".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ClusterTrustBundleProjection {
@@ -198,6 +348,16 @@ pub struct ClusterTrustBundleProjection {
     pub optional: ::core::option::Option<bool>,
     #[prost(int64, optional, tag = "6")]
     pub user: ::core::option::Option<i64>,
+}
+impl ::prost::Name for ClusterTrustBundleProjection {
+    const NAME: &'static str = "ClusterTrustBundleProjection";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ClusterTrustBundleProjection".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ClusterTrustBundleProjection".into()
+    }
 }
 /// Settings for pods, as text.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -222,6 +382,16 @@ pub struct ConfigMap {
     #[prost(bool, optional, tag = "4")]
     pub immutable: ::core::option::Option<bool>,
 }
+impl ::prost::Name for ConfigMap {
+    const NAME: &'static str = "ConfigMap";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ConfigMap".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ConfigMap".into()
+    }
+}
 /// A ConfigMap whose entries become variables.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ConfigMapEnvSource {
@@ -230,6 +400,16 @@ pub struct ConfigMapEnvSource {
     /// Go on without it when it does not exist.
     #[prost(bool, optional, tag = "2")]
     pub optional: ::core::option::Option<bool>,
+}
+impl ::prost::Name for ConfigMapEnvSource {
+    const NAME: &'static str = "ConfigMapEnvSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ConfigMapEnvSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ConfigMapEnvSource".into()
+    }
 }
 /// An entry of a ConfigMap.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -243,6 +423,16 @@ pub struct ConfigMapKeySelector {
     #[prost(bool, optional, tag = "3")]
     pub optional: ::core::option::Option<bool>,
 }
+impl ::prost::Name for ConfigMapKeySelector {
+    const NAME: &'static str = "ConfigMapKeySelector";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ConfigMapKeySelector".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ConfigMapKeySelector".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ConfigMapList {
     #[prost(message, optional, tag = "1")]
@@ -251,6 +441,16 @@ pub struct ConfigMapList {
     >,
     #[prost(message, repeated, tag = "2")]
     pub items: ::prost::alloc::vec::Vec<ConfigMap>,
+}
+impl ::prost::Name for ConfigMapList {
+    const NAME: &'static str = "ConfigMapList";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ConfigMapList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ConfigMapList".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ConfigMapNodeConfigSource {
@@ -265,6 +465,16 @@ pub struct ConfigMapNodeConfigSource {
     #[prost(string, tag = "5")]
     pub kubelet_config_key: ::prost::alloc::string::String,
 }
+impl ::prost::Name for ConfigMapNodeConfigSource {
+    const NAME: &'static str = "ConfigMapNodeConfigSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ConfigMapNodeConfigSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ConfigMapNodeConfigSource".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ConfigMapProjection {
     #[prost(message, optional, tag = "1")]
@@ -273,6 +483,16 @@ pub struct ConfigMapProjection {
     pub items: ::prost::alloc::vec::Vec<KeyToPath>,
     #[prost(bool, optional, tag = "4")]
     pub optional: ::core::option::Option<bool>,
+}
+impl ::prost::Name for ConfigMapProjection {
+    const NAME: &'static str = "ConfigMapProjection";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ConfigMapProjection".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ConfigMapProjection".into()
+    }
 }
 /// The entries of a ConfigMap as files.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -290,6 +510,16 @@ pub struct ConfigMapVolumeSource {
     pub optional: ::core::option::Option<bool>,
     #[prost(int64, optional, tag = "5")]
     pub default_user: ::core::option::Option<i64>,
+}
+impl ::prost::Name for ConfigMapVolumeSource {
+    const NAME: &'static str = "ConfigMapVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ConfigMapVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ConfigMapVolumeSource".into()
+    }
 }
 /// One program of a pod.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -372,6 +602,16 @@ pub struct Container {
     #[prost(message, repeated, tag = "25")]
     pub restart_policy_rules: ::prost::alloc::vec::Vec<ContainerRestartRule>,
 }
+impl ::prost::Name for Container {
+    const NAME: &'static str = "Container";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.Container".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.Container".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ContainerExtendedResourceRequest {
     #[prost(string, tag = "1")]
@@ -381,12 +621,32 @@ pub struct ContainerExtendedResourceRequest {
     #[prost(string, tag = "3")]
     pub request_name: ::prost::alloc::string::String,
 }
+impl ::prost::Name for ContainerExtendedResourceRequest {
+    const NAME: &'static str = "ContainerExtendedResourceRequest";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ContainerExtendedResourceRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ContainerExtendedResourceRequest".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ContainerImage {
     #[prost(string, repeated, tag = "1")]
     pub names: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(int64, tag = "2")]
     pub size_bytes: i64,
+}
+impl ::prost::Name for ContainerImage {
+    const NAME: &'static str = "ContainerImage";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ContainerImage".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ContainerImage".into()
+    }
 }
 /// A port that a container listens on.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -407,12 +667,32 @@ pub struct ContainerPort {
     #[prost(string, tag = "5")]
     pub host_ip: ::prost::alloc::string::String,
 }
+impl ::prost::Name for ContainerPort {
+    const NAME: &'static str = "ContainerPort";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ContainerPort".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ContainerPort".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ContainerResizePolicy {
     #[prost(string, tag = "1")]
     pub resource_name: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub restart_policy: ::prost::alloc::string::String,
+}
+impl ::prost::Name for ContainerResizePolicy {
+    const NAME: &'static str = "ContainerResizePolicy";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ContainerResizePolicy".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ContainerResizePolicy".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ContainerRestartRule {
@@ -421,12 +701,32 @@ pub struct ContainerRestartRule {
     #[prost(message, optional, tag = "2")]
     pub exit_codes: ::core::option::Option<ContainerRestartRuleOnExitCodes>,
 }
+impl ::prost::Name for ContainerRestartRule {
+    const NAME: &'static str = "ContainerRestartRule";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ContainerRestartRule".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ContainerRestartRule".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ContainerRestartRuleOnExitCodes {
     #[prost(string, tag = "1")]
     pub operator: ::prost::alloc::string::String,
     #[prost(int32, repeated, packed = "false", tag = "2")]
     pub values: ::prost::alloc::vec::Vec<i32>,
+}
+impl ::prost::Name for ContainerRestartRuleOnExitCodes {
+    const NAME: &'static str = "ContainerRestartRuleOnExitCodes";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ContainerRestartRuleOnExitCodes".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ContainerRestartRuleOnExitCodes".into()
+    }
 }
 /// What a container does.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -441,6 +741,16 @@ pub struct ContainerState {
     #[prost(message, optional, tag = "3")]
     pub terminated: ::core::option::Option<ContainerStateTerminated>,
 }
+impl ::prost::Name for ContainerState {
+    const NAME: &'static str = "ContainerState";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ContainerState".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ContainerState".into()
+    }
+}
 /// A container that runs.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ContainerStateRunning {
@@ -449,6 +759,16 @@ pub struct ContainerStateRunning {
     pub started_at: ::core::option::Option<
         super::super::super::apimachinery::pkg::apis::meta::v1::Time,
     >,
+}
+impl ::prost::Name for ContainerStateRunning {
+    const NAME: &'static str = "ContainerStateRunning";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ContainerStateRunning".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ContainerStateRunning".into()
+    }
 }
 /// How a container has ended.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -478,6 +798,16 @@ pub struct ContainerStateTerminated {
     #[prost(string, tag = "7")]
     pub container_id: ::prost::alloc::string::String,
 }
+impl ::prost::Name for ContainerStateTerminated {
+    const NAME: &'static str = "ContainerStateTerminated";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ContainerStateTerminated".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ContainerStateTerminated".into()
+    }
+}
 /// Why a container does not run.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ContainerStateWaiting {
@@ -487,6 +817,16 @@ pub struct ContainerStateWaiting {
     /// In words for people.
     #[prost(string, tag = "2")]
     pub message: ::prost::alloc::string::String,
+}
+impl ::prost::Name for ContainerStateWaiting {
+    const NAME: &'static str = "ContainerStateWaiting";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ContainerStateWaiting".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ContainerStateWaiting".into()
+    }
 }
 /// How a container is.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -534,20 +874,60 @@ pub struct ContainerStatus {
     #[prost(string, optional, tag = "15")]
     pub stop_signal: ::core::option::Option<::prost::alloc::string::String>,
 }
+impl ::prost::Name for ContainerStatus {
+    const NAME: &'static str = "ContainerStatus";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ContainerStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ContainerStatus".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ContainerUser {
     #[prost(message, optional, tag = "1")]
     pub linux: ::core::option::Option<LinuxContainerUser>,
+}
+impl ::prost::Name for ContainerUser {
+    const NAME: &'static str = "ContainerUser";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ContainerUser".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ContainerUser".into()
+    }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DaemonEndpoint {
     #[prost(int32, tag = "1")]
     pub port: i32,
 }
+impl ::prost::Name for DaemonEndpoint {
+    const NAME: &'static str = "DaemonEndpoint";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.DaemonEndpoint".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.DaemonEndpoint".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DownwardApiProjection {
     #[prost(message, repeated, tag = "1")]
     pub items: ::prost::alloc::vec::Vec<DownwardApiVolumeFile>,
+}
+impl ::prost::Name for DownwardApiProjection {
+    const NAME: &'static str = "DownwardAPIProjection";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.DownwardAPIProjection".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.DownwardAPIProjection".into()
+    }
 }
 /// A file that holds something about the pod.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -567,6 +947,16 @@ pub struct DownwardApiVolumeFile {
     #[prost(int64, optional, tag = "5")]
     pub user: ::core::option::Option<i64>,
 }
+impl ::prost::Name for DownwardApiVolumeFile {
+    const NAME: &'static str = "DownwardAPIVolumeFile";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.DownwardAPIVolumeFile".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.DownwardAPIVolumeFile".into()
+    }
+}
 /// Fields of the pod as files.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DownwardApiVolumeSource {
@@ -578,6 +968,16 @@ pub struct DownwardApiVolumeSource {
     pub default_mode: ::core::option::Option<i32>,
     #[prost(int64, optional, tag = "3")]
     pub default_user: ::core::option::Option<i64>,
+}
+impl ::prost::Name for DownwardApiVolumeSource {
+    const NAME: &'static str = "DownwardAPIVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.DownwardAPIVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.DownwardAPIVolumeSource".into()
+    }
 }
 /// An empty directory that lives as long as the pod.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -593,6 +993,16 @@ pub struct EmptyDirVolumeSource {
     #[prost(int32, optional, tag = "3")]
     pub mode: ::core::option::Option<i32>,
 }
+impl ::prost::Name for EmptyDirVolumeSource {
+    const NAME: &'static str = "EmptyDirVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.EmptyDirVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.EmptyDirVolumeSource".into()
+    }
+}
 /// Variables from all entries of a ConfigMap or Secret.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EnvFromSource {
@@ -606,6 +1016,16 @@ pub struct EnvFromSource {
     #[prost(message, optional, tag = "3")]
     pub secret_ref: ::core::option::Option<SecretEnvSource>,
 }
+impl ::prost::Name for EnvFromSource {
+    const NAME: &'static str = "EnvFromSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.EnvFromSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.EnvFromSource".into()
+    }
+}
 /// An environment variable.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EnvVar {
@@ -618,6 +1038,16 @@ pub struct EnvVar {
     /// Where the value comes from instead.
     #[prost(message, optional, boxed, tag = "3")]
     pub value_from: ::core::option::Option<crate::shared::Shared<EnvVarSource>>,
+}
+impl ::prost::Name for EnvVar {
+    const NAME: &'static str = "EnvVar";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.EnvVar".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.EnvVar".into()
+    }
 }
 /// Where the value of a variable comes from.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -638,12 +1068,32 @@ pub struct EnvVarSource {
     #[prost(message, optional, tag = "5")]
     pub file_key_ref: ::core::option::Option<FileKeySelector>,
 }
+impl ::prost::Name for EnvVarSource {
+    const NAME: &'static str = "EnvVarSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.EnvVarSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.EnvVarSource".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EphemeralContainer {
     #[prost(message, optional, tag = "1")]
     pub ephemeral_container_common: ::core::option::Option<EphemeralContainerCommon>,
     #[prost(string, tag = "2")]
     pub target_container_name: ::prost::alloc::string::String,
+}
+impl ::prost::Name for EphemeralContainer {
+    const NAME: &'static str = "EphemeralContainer";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.EphemeralContainer".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.EphemeralContainer".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EphemeralContainerCommon {
@@ -700,10 +1150,30 @@ pub struct EphemeralContainerCommon {
     #[prost(message, repeated, tag = "25")]
     pub restart_policy_rules: ::prost::alloc::vec::Vec<ContainerRestartRule>,
 }
+impl ::prost::Name for EphemeralContainerCommon {
+    const NAME: &'static str = "EphemeralContainerCommon";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.EphemeralContainerCommon".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.EphemeralContainerCommon".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EphemeralVolumeSource {
     #[prost(message, optional, tag = "1")]
     pub volume_claim_template: ::core::option::Option<PersistentVolumeClaimTemplate>,
+}
+impl ::prost::Name for EphemeralVolumeSource {
+    const NAME: &'static str = "EphemeralVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.EphemeralVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.EphemeralVolumeSource".into()
+    }
 }
 /// Something that has happened to an object.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -760,6 +1230,16 @@ pub struct Event {
     #[prost(string, tag = "15")]
     pub reporting_instance: ::prost::alloc::string::String,
 }
+impl ::prost::Name for Event {
+    const NAME: &'static str = "Event";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.Event".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.Event".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct EventList {
     #[prost(message, optional, tag = "1")]
@@ -768,6 +1248,16 @@ pub struct EventList {
     >,
     #[prost(message, repeated, tag = "2")]
     pub items: ::prost::alloc::vec::Vec<Event>,
+}
+impl ::prost::Name for EventList {
+    const NAME: &'static str = "EventList";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.EventList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.EventList".into()
+    }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EventSeries {
@@ -778,12 +1268,32 @@ pub struct EventSeries {
         super::super::super::apimachinery::pkg::apis::meta::v1::MicroTime,
     >,
 }
+impl ::prost::Name for EventSeries {
+    const NAME: &'static str = "EventSeries";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.EventSeries".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.EventSeries".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EventSource {
     #[prost(string, tag = "1")]
     pub component: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub host: ::prost::alloc::string::String,
+}
+impl ::prost::Name for EventSource {
+    const NAME: &'static str = "EventSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.EventSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.EventSource".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EvictionResponder {
@@ -792,12 +1302,32 @@ pub struct EvictionResponder {
     #[prost(int32, tag = "2")]
     pub priority: i32,
 }
+impl ::prost::Name for EvictionResponder {
+    const NAME: &'static str = "EvictionResponder";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.EvictionResponder".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.EvictionResponder".into()
+    }
+}
 /// A program that is run in the container.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ExecAction {
     /// The program and its arguments. No shell is involved.
     #[prost(string, repeated, tag = "1")]
     pub command: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for ExecAction {
+    const NAME: &'static str = "ExecAction";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ExecAction".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ExecAction".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FcVolumeSource {
@@ -812,6 +1342,16 @@ pub struct FcVolumeSource {
     #[prost(string, repeated, tag = "5")]
     pub wwids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
+impl ::prost::Name for FcVolumeSource {
+    const NAME: &'static str = "FCVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.FCVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.FCVolumeSource".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FileKeySelector {
     #[prost(string, tag = "1")]
@@ -822,6 +1362,16 @@ pub struct FileKeySelector {
     pub key: ::prost::alloc::string::String,
     #[prost(bool, optional, tag = "4")]
     pub optional: ::core::option::Option<bool>,
+}
+impl ::prost::Name for FileKeySelector {
+    const NAME: &'static str = "FileKeySelector";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.FileKeySelector".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.FileKeySelector".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FlexPersistentVolumeSource {
@@ -839,6 +1389,16 @@ pub struct FlexPersistentVolumeSource {
         ::prost::alloc::string::String,
     >,
 }
+impl ::prost::Name for FlexPersistentVolumeSource {
+    const NAME: &'static str = "FlexPersistentVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.FlexPersistentVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.FlexPersistentVolumeSource".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FlexVolumeSource {
     #[prost(string, tag = "1")]
@@ -855,12 +1415,32 @@ pub struct FlexVolumeSource {
         ::prost::alloc::string::String,
     >,
 }
+impl ::prost::Name for FlexVolumeSource {
+    const NAME: &'static str = "FlexVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.FlexVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.FlexVolumeSource".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FlockerVolumeSource {
     #[prost(string, tag = "1")]
     pub dataset_name: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub dataset_uuid: ::prost::alloc::string::String,
+}
+impl ::prost::Name for FlockerVolumeSource {
+    const NAME: &'static str = "FlockerVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.FlockerVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.FlockerVolumeSource".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GcePersistentDiskVolumeSource {
@@ -872,6 +1452,16 @@ pub struct GcePersistentDiskVolumeSource {
     pub partition: i32,
     #[prost(bool, tag = "4")]
     pub read_only: bool,
+}
+impl ::prost::Name for GcePersistentDiskVolumeSource {
+    const NAME: &'static str = "GCEPersistentDiskVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.GCEPersistentDiskVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.GCEPersistentDiskVolumeSource".into()
+    }
 }
 /// A question to the health service of gRPC.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -885,6 +1475,16 @@ pub struct GrpcAction {
     #[prost(string, optional, tag = "3")]
     pub mode: ::core::option::Option<::prost::alloc::string::String>,
 }
+impl ::prost::Name for GrpcAction {
+    const NAME: &'static str = "GRPCAction";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.GRPCAction".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.GRPCAction".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GitRepoVolumeSource {
     #[prost(string, tag = "1")]
@@ -893,6 +1493,16 @@ pub struct GitRepoVolumeSource {
     pub revision: ::prost::alloc::string::String,
     #[prost(string, tag = "3")]
     pub directory: ::prost::alloc::string::String,
+}
+impl ::prost::Name for GitRepoVolumeSource {
+    const NAME: &'static str = "GitRepoVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.GitRepoVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.GitRepoVolumeSource".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GlusterfsPersistentVolumeSource {
@@ -905,6 +1515,16 @@ pub struct GlusterfsPersistentVolumeSource {
     #[prost(string, optional, tag = "4")]
     pub endpoints_namespace: ::core::option::Option<::prost::alloc::string::String>,
 }
+impl ::prost::Name for GlusterfsPersistentVolumeSource {
+    const NAME: &'static str = "GlusterfsPersistentVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.GlusterfsPersistentVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.GlusterfsPersistentVolumeSource".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GlusterfsVolumeSource {
     #[prost(string, tag = "1")]
@@ -913,6 +1533,16 @@ pub struct GlusterfsVolumeSource {
     pub path: ::prost::alloc::string::String,
     #[prost(bool, tag = "3")]
     pub read_only: bool,
+}
+impl ::prost::Name for GlusterfsVolumeSource {
+    const NAME: &'static str = "GlusterfsVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.GlusterfsVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.GlusterfsVolumeSource".into()
+    }
 }
 /// A request by HTTP.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -937,12 +1567,32 @@ pub struct HttpGetAction {
     #[prost(string, optional, tag = "6")]
     pub protocol: ::core::option::Option<::prost::alloc::string::String>,
 }
+impl ::prost::Name for HttpGetAction {
+    const NAME: &'static str = "HTTPGetAction";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.HTTPGetAction".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.HTTPGetAction".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HttpHeader {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub value: ::prost::alloc::string::String,
+}
+impl ::prost::Name for HttpHeader {
+    const NAME: &'static str = "HTTPHeader";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.HTTPHeader".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.HTTPHeader".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HostAlias {
@@ -951,10 +1601,30 @@ pub struct HostAlias {
     #[prost(string, repeated, tag = "2")]
     pub hostnames: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
+impl ::prost::Name for HostAlias {
+    const NAME: &'static str = "HostAlias";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.HostAlias".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.HostAlias".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HostIp {
     #[prost(string, tag = "1")]
     pub ip: ::prost::alloc::string::String,
+}
+impl ::prost::Name for HostIp {
+    const NAME: &'static str = "HostIP";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.HostIP".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.HostIP".into()
+    }
 }
 /// A file or directory of the node.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -965,6 +1635,16 @@ pub struct HostPathVolumeSource {
     /// What must be there, such as Directory or File; DirectoryOrCreate makes it.
     #[prost(string, optional, tag = "2")]
     pub r#type: ::core::option::Option<::prost::alloc::string::String>,
+}
+impl ::prost::Name for HostPathVolumeSource {
+    const NAME: &'static str = "HostPathVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.HostPathVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.HostPathVolumeSource".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct IscsiPersistentVolumeSource {
@@ -991,6 +1671,16 @@ pub struct IscsiPersistentVolumeSource {
     #[prost(string, optional, tag = "12")]
     pub initiator_name: ::core::option::Option<::prost::alloc::string::String>,
 }
+impl ::prost::Name for IscsiPersistentVolumeSource {
+    const NAME: &'static str = "ISCSIPersistentVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ISCSIPersistentVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ISCSIPersistentVolumeSource".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct IscsiVolumeSource {
     #[prost(string, tag = "1")]
@@ -1016,6 +1706,16 @@ pub struct IscsiVolumeSource {
     #[prost(string, optional, tag = "12")]
     pub initiator_name: ::core::option::Option<::prost::alloc::string::String>,
 }
+impl ::prost::Name for IscsiVolumeSource {
+    const NAME: &'static str = "ISCSIVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ISCSIVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ISCSIVolumeSource".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ImageVolumeSource {
     #[prost(string, tag = "1")]
@@ -1023,10 +1723,30 @@ pub struct ImageVolumeSource {
     #[prost(string, tag = "2")]
     pub pull_policy: ::prost::alloc::string::String,
 }
+impl ::prost::Name for ImageVolumeSource {
+    const NAME: &'static str = "ImageVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ImageVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ImageVolumeSource".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ImageVolumeStatus {
     #[prost(string, tag = "1")]
     pub image_ref: ::prost::alloc::string::String,
+}
+impl ::prost::Name for ImageVolumeStatus {
+    const NAME: &'static str = "ImageVolumeStatus";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ImageVolumeStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ImageVolumeStatus".into()
+    }
 }
 /// An entry and the file that holds it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1043,6 +1763,16 @@ pub struct KeyToPath {
     #[prost(int64, optional, tag = "4")]
     pub user: ::core::option::Option<i64>,
 }
+impl ::prost::Name for KeyToPath {
+    const NAME: &'static str = "KeyToPath";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.KeyToPath".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.KeyToPath".into()
+    }
+}
 /// What to do after a container's start and before its end.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Lifecycle {
@@ -1055,6 +1785,16 @@ pub struct Lifecycle {
     /// The signal that asks it to stop; SIGTERM when left out. Needs spec.os.name.
     #[prost(string, optional, tag = "3")]
     pub stop_signal: ::core::option::Option<::prost::alloc::string::String>,
+}
+impl ::prost::Name for Lifecycle {
+    const NAME: &'static str = "Lifecycle";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.Lifecycle".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.Lifecycle".into()
+    }
 }
 /// Something that is done for a container.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1071,6 +1811,16 @@ pub struct LifecycleHandler {
     #[prost(message, optional, tag = "4")]
     pub sleep: ::core::option::Option<SleepAction>,
 }
+impl ::prost::Name for LifecycleHandler {
+    const NAME: &'static str = "LifecycleHandler";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.LifecycleHandler".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.LifecycleHandler".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LinuxContainerUser {
     #[prost(int64, tag = "1")]
@@ -1080,12 +1830,32 @@ pub struct LinuxContainerUser {
     #[prost(int64, repeated, packed = "false", tag = "3")]
     pub supplemental_groups: ::prost::alloc::vec::Vec<i64>,
 }
+impl ::prost::Name for LinuxContainerUser {
+    const NAME: &'static str = "LinuxContainerUser";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.LinuxContainerUser".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.LinuxContainerUser".into()
+    }
+}
 /// An object in the same namespace.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LocalObjectReference {
     /// Its name.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
+}
+impl ::prost::Name for LocalObjectReference {
+    const NAME: &'static str = "LocalObjectReference";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.LocalObjectReference".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.LocalObjectReference".into()
+    }
 }
 /// A directory of certain nodes.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1096,12 +1866,32 @@ pub struct LocalVolumeSource {
     #[prost(string, optional, tag = "2")]
     pub fs_type: ::core::option::Option<::prost::alloc::string::String>,
 }
+impl ::prost::Name for LocalVolumeSource {
+    const NAME: &'static str = "LocalVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.LocalVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.LocalVolumeSource".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ModifyVolumeStatus {
     #[prost(string, tag = "1")]
     pub target_volume_attributes_class_name: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub status: ::prost::alloc::string::String,
+}
+impl ::prost::Name for ModifyVolumeStatus {
+    const NAME: &'static str = "ModifyVolumeStatus";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ModifyVolumeStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ModifyVolumeStatus".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NfsVolumeSource {
@@ -1111,6 +1901,16 @@ pub struct NfsVolumeSource {
     pub path: ::prost::alloc::string::String,
     #[prost(bool, tag = "3")]
     pub read_only: bool,
+}
+impl ::prost::Name for NfsVolumeSource {
+    const NAME: &'static str = "NFSVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.NFSVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.NFSVolumeSource".into()
+    }
 }
 /// Holds objects together that have names of their own, and that end together.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1125,6 +1925,16 @@ pub struct Namespace {
     /// Whether it is about to end.
     #[prost(message, optional, tag = "3")]
     pub status: ::core::option::Option<NamespaceStatus>,
+}
+impl ::prost::Name for Namespace {
+    const NAME: &'static str = "Namespace";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.Namespace".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.Namespace".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NamespaceCondition {
@@ -1141,6 +1951,16 @@ pub struct NamespaceCondition {
     #[prost(string, tag = "6")]
     pub message: ::prost::alloc::string::String,
 }
+impl ::prost::Name for NamespaceCondition {
+    const NAME: &'static str = "NamespaceCondition";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.NamespaceCondition".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.NamespaceCondition".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NamespaceList {
     #[prost(message, optional, tag = "1")]
@@ -1150,12 +1970,32 @@ pub struct NamespaceList {
     #[prost(message, repeated, tag = "2")]
     pub items: ::prost::alloc::vec::Vec<Namespace>,
 }
+impl ::prost::Name for NamespaceList {
+    const NAME: &'static str = "NamespaceList";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.NamespaceList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.NamespaceList".into()
+    }
+}
 /// What must happen before a namespace ends.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NamespaceSpec {
     /// Each entry holds back the end until its author takes it out.
     #[prost(string, repeated, tag = "1")]
     pub finalizers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for NamespaceSpec {
+    const NAME: &'static str = "NamespaceSpec";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.NamespaceSpec".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.NamespaceSpec".into()
+    }
 }
 /// Whether a namespace is about to end.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1166,6 +2006,16 @@ pub struct NamespaceStatus {
     /// What keeps it from ending.
     #[prost(message, repeated, tag = "2")]
     pub conditions: ::prost::alloc::vec::Vec<NamespaceCondition>,
+}
+impl ::prost::Name for NamespaceStatus {
+    const NAME: &'static str = "NamespaceStatus";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.NamespaceStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.NamespaceStatus".into()
+    }
 }
 /// A machine that runs pods.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1181,12 +2031,32 @@ pub struct Node {
     #[prost(message, optional, tag = "3")]
     pub status: ::core::option::Option<NodeStatus>,
 }
+impl ::prost::Name for Node {
+    const NAME: &'static str = "Node";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.Node".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.Node".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeAddress {
     #[prost(string, tag = "1")]
     pub r#type: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub address: ::prost::alloc::string::String,
+}
+impl ::prost::Name for NodeAddress {
+    const NAME: &'static str = "NodeAddress";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.NodeAddress".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.NodeAddress".into()
+    }
 }
 /// Which nodes a pod needs or prefers.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1202,6 +2072,16 @@ pub struct NodeAffinity {
         PreferredSchedulingTerm,
     >,
 }
+impl ::prost::Name for NodeAffinity {
+    const NAME: &'static str = "NodeAffinity";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.NodeAffinity".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.NodeAffinity".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeAllocatableMappedResources {
     #[prost(string, tag = "1")]
@@ -1210,6 +2090,16 @@ pub struct NodeAllocatableMappedResources {
     pub quantity: ::core::option::Option<
         super::super::super::apimachinery::pkg::api::resource::Quantity,
     >,
+}
+impl ::prost::Name for NodeAllocatableMappedResources {
+    const NAME: &'static str = "NodeAllocatableMappedResources";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.NodeAllocatableMappedResources".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.NodeAllocatableMappedResources".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeAllocatableOverheadResources {
@@ -1224,6 +2114,16 @@ pub struct NodeAllocatableOverheadResources {
         super::super::super::apimachinery::pkg::api::resource::Quantity,
     >,
 }
+impl ::prost::Name for NodeAllocatableOverheadResources {
+    const NAME: &'static str = "NodeAllocatableOverheadResources";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.NodeAllocatableOverheadResources".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.NodeAllocatableOverheadResources".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NodeAllocatableResourceClaimStatus {
     #[prost(string, tag = "1")]
@@ -1234,6 +2134,16 @@ pub struct NodeAllocatableResourceClaimStatus {
     pub mapping: ::prost::alloc::vec::Vec<NodeAllocatableMappedResources>,
     #[prost(message, repeated, tag = "5")]
     pub overhead: ::prost::alloc::vec::Vec<NodeAllocatableOverheadResources>,
+}
+impl ::prost::Name for NodeAllocatableResourceClaimStatus {
+    const NAME: &'static str = "NodeAllocatableResourceClaimStatus";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.NodeAllocatableResourceClaimStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.NodeAllocatableResourceClaimStatus".into()
+    }
 }
 /// One thing that is true of a node or not.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1261,10 +2171,30 @@ pub struct NodeCondition {
     #[prost(string, tag = "6")]
     pub message: ::prost::alloc::string::String,
 }
+impl ::prost::Name for NodeCondition {
+    const NAME: &'static str = "NodeCondition";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.NodeCondition".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.NodeCondition".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeConfigSource {
     #[prost(message, optional, tag = "2")]
     pub config_map: ::core::option::Option<ConfigMapNodeConfigSource>,
+}
+impl ::prost::Name for NodeConfigSource {
+    const NAME: &'static str = "NodeConfigSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.NodeConfigSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.NodeConfigSource".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeConfigStatus {
@@ -1277,15 +2207,45 @@ pub struct NodeConfigStatus {
     #[prost(string, tag = "4")]
     pub error: ::prost::alloc::string::String,
 }
+impl ::prost::Name for NodeConfigStatus {
+    const NAME: &'static str = "NodeConfigStatus";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.NodeConfigStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.NodeConfigStatus".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeDaemonEndpoints {
     #[prost(message, optional, tag = "1")]
     pub kubelet_endpoint: ::core::option::Option<DaemonEndpoint>,
 }
+impl ::prost::Name for NodeDaemonEndpoints {
+    const NAME: &'static str = "NodeDaemonEndpoints";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.NodeDaemonEndpoints".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.NodeDaemonEndpoints".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeFeatures {
     #[prost(bool, optional, tag = "1")]
     pub supplemental_groups_policy: ::core::option::Option<bool>,
+}
+impl ::prost::Name for NodeFeatures {
+    const NAME: &'static str = "NodeFeatures";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.NodeFeatures".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.NodeFeatures".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NodeList {
@@ -1296,12 +2256,32 @@ pub struct NodeList {
     #[prost(message, repeated, tag = "2")]
     pub items: ::prost::alloc::vec::Vec<Node>,
 }
+impl ::prost::Name for NodeList {
+    const NAME: &'static str = "NodeList";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.NodeList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.NodeList".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodePodPreemptionPolicy {
     #[prost(string, repeated, tag = "1")]
     pub disable_resize_preemption: ::prost::alloc::vec::Vec<
         ::prost::alloc::string::String,
     >,
+}
+impl ::prost::Name for NodePodPreemptionPolicy {
+    const NAME: &'static str = "NodePodPreemptionPolicy";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.NodePodPreemptionPolicy".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.NodePodPreemptionPolicy".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeRuntimeHandler {
@@ -1310,6 +2290,16 @@ pub struct NodeRuntimeHandler {
     #[prost(message, optional, tag = "2")]
     pub features: ::core::option::Option<NodeRuntimeHandlerFeatures>,
 }
+impl ::prost::Name for NodeRuntimeHandler {
+    const NAME: &'static str = "NodeRuntimeHandler";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.NodeRuntimeHandler".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.NodeRuntimeHandler".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeRuntimeHandlerFeatures {
     #[prost(bool, optional, tag = "1")]
@@ -1317,12 +2307,32 @@ pub struct NodeRuntimeHandlerFeatures {
     #[prost(bool, optional, tag = "2")]
     pub user_namespaces: ::core::option::Option<bool>,
 }
+impl ::prost::Name for NodeRuntimeHandlerFeatures {
+    const NAME: &'static str = "NodeRuntimeHandlerFeatures";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.NodeRuntimeHandlerFeatures".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.NodeRuntimeHandlerFeatures".into()
+    }
+}
 /// Which nodes are meant.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NodeSelector {
     /// One that matches is enough.
     #[prost(message, repeated, tag = "1")]
     pub node_selector_terms: ::prost::alloc::vec::Vec<NodeSelectorTerm>,
+}
+impl ::prost::Name for NodeSelector {
+    const NAME: &'static str = "NodeSelector";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.NodeSelector".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.NodeSelector".into()
+    }
 }
 /// A condition on one label or field.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1337,6 +2347,16 @@ pub struct NodeSelectorRequirement {
     #[prost(string, repeated, tag = "3")]
     pub values: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
+impl ::prost::Name for NodeSelectorRequirement {
+    const NAME: &'static str = "NodeSelectorRequirement";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.NodeSelectorRequirement".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.NodeSelectorRequirement".into()
+    }
+}
 /// Conditions that must all hold for a node.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NodeSelectorTerm {
@@ -1346,6 +2366,16 @@ pub struct NodeSelectorTerm {
     /// Conditions on its fields.
     #[prost(message, repeated, tag = "2")]
     pub match_fields: ::prost::alloc::vec::Vec<NodeSelectorRequirement>,
+}
+impl ::prost::Name for NodeSelectorTerm {
+    const NAME: &'static str = "NodeSelectorTerm";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.NodeSelectorTerm".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.NodeSelectorTerm".into()
+    }
 }
 /// What may run on a node.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1368,6 +2398,16 @@ pub struct NodeSpec {
     pub pod_cidrs: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(message, optional, tag = "8")]
     pub pod_preemption_policy: ::core::option::Option<NodePodPreemptionPolicy>,
+}
+impl ::prost::Name for NodeSpec {
+    const NAME: &'static str = "NodeSpec";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.NodeSpec".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.NodeSpec".into()
+    }
 }
 /// What a node offers, and how it is.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1412,10 +2452,30 @@ pub struct NodeStatus {
     #[prost(string, repeated, tag = "14")]
     pub declared_features: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
+impl ::prost::Name for NodeStatus {
+    const NAME: &'static str = "NodeStatus";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.NodeStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.NodeStatus".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeSwapStatus {
     #[prost(int64, optional, tag = "1")]
     pub capacity: ::core::option::Option<i64>,
+}
+impl ::prost::Name for NodeSwapStatus {
+    const NAME: &'static str = "NodeSwapStatus";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.NodeSwapStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.NodeSwapStatus".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeSystemInfo {
@@ -1444,6 +2504,16 @@ pub struct NodeSystemInfo {
     #[prost(bool, optional, tag = "12")]
     pub running_in_user_namespace: ::core::option::Option<bool>,
 }
+impl ::prost::Name for NodeSystemInfo {
+    const NAME: &'static str = "NodeSystemInfo";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.NodeSystemInfo".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.NodeSystemInfo".into()
+    }
+}
 /// A field of the pod.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ObjectFieldSelector {
@@ -1453,6 +2523,16 @@ pub struct ObjectFieldSelector {
     /// Its path, such as metadata.name or status.podIP.
     #[prost(string, tag = "2")]
     pub field_path: ::prost::alloc::string::String,
+}
+impl ::prost::Name for ObjectFieldSelector {
+    const NAME: &'static str = "ObjectFieldSelector";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ObjectFieldSelector".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ObjectFieldSelector".into()
+    }
 }
 /// Another object.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1479,6 +2559,16 @@ pub struct ObjectReference {
     #[prost(string, tag = "7")]
     pub field_path: ::prost::alloc::string::String,
 }
+impl ::prost::Name for ObjectReference {
+    const NAME: &'static str = "ObjectReference";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ObjectReference".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ObjectReference".into()
+    }
+}
 /// Storage that outlives the pods that use it.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PersistentVolume {
@@ -1493,6 +2583,16 @@ pub struct PersistentVolume {
     #[prost(message, optional, tag = "3")]
     pub status: ::core::option::Option<PersistentVolumeStatus>,
 }
+impl ::prost::Name for PersistentVolume {
+    const NAME: &'static str = "PersistentVolume";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.PersistentVolume".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.PersistentVolume".into()
+    }
+}
 /// Asks for storage. Pods name the claim in their volumes, and find the same data again each time.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PersistentVolumeClaim {
@@ -1506,6 +2606,16 @@ pub struct PersistentVolumeClaim {
     /// What the claim has got.
     #[prost(message, optional, tag = "3")]
     pub status: ::core::option::Option<PersistentVolumeClaimStatus>,
+}
+impl ::prost::Name for PersistentVolumeClaim {
+    const NAME: &'static str = "PersistentVolumeClaim";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.PersistentVolumeClaim".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.PersistentVolumeClaim".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PersistentVolumeClaimCondition {
@@ -1526,6 +2636,16 @@ pub struct PersistentVolumeClaimCondition {
     #[prost(string, tag = "6")]
     pub message: ::prost::alloc::string::String,
 }
+impl ::prost::Name for PersistentVolumeClaimCondition {
+    const NAME: &'static str = "PersistentVolumeClaimCondition";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.PersistentVolumeClaimCondition".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.PersistentVolumeClaimCondition".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PersistentVolumeClaimList {
     #[prost(message, optional, tag = "1")]
@@ -1534,6 +2654,16 @@ pub struct PersistentVolumeClaimList {
     >,
     #[prost(message, repeated, tag = "2")]
     pub items: ::prost::alloc::vec::Vec<PersistentVolumeClaim>,
+}
+impl ::prost::Name for PersistentVolumeClaimList {
+    const NAME: &'static str = "PersistentVolumeClaimList";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.PersistentVolumeClaimList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.PersistentVolumeClaimList".into()
+    }
 }
 /// What storage is asked for.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1567,6 +2697,16 @@ pub struct PersistentVolumeClaimSpec {
     pub volume_attributes_class_name: ::core::option::Option<
         ::prost::alloc::string::String,
     >,
+}
+impl ::prost::Name for PersistentVolumeClaimSpec {
+    const NAME: &'static str = "PersistentVolumeClaimSpec";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.PersistentVolumeClaimSpec".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.PersistentVolumeClaimSpec".into()
+    }
 }
 /// What storage a claim has got.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1605,6 +2745,16 @@ pub struct PersistentVolumeClaimStatus {
     #[prost(message, optional, tag = "10")]
     pub health_status: ::core::option::Option<VolumeHealthStatus>,
 }
+impl ::prost::Name for PersistentVolumeClaimStatus {
+    const NAME: &'static str = "PersistentVolumeClaimStatus";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.PersistentVolumeClaimStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.PersistentVolumeClaimStatus".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PersistentVolumeClaimTemplate {
     #[prost(message, optional, tag = "1")]
@@ -1614,12 +2764,32 @@ pub struct PersistentVolumeClaimTemplate {
     #[prost(message, optional, tag = "2")]
     pub spec: ::core::option::Option<PersistentVolumeClaimSpec>,
 }
+impl ::prost::Name for PersistentVolumeClaimTemplate {
+    const NAME: &'static str = "PersistentVolumeClaimTemplate";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.PersistentVolumeClaimTemplate".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.PersistentVolumeClaimTemplate".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PersistentVolumeClaimVolumeSource {
     #[prost(string, tag = "1")]
     pub claim_name: ::prost::alloc::string::String,
     #[prost(bool, tag = "2")]
     pub read_only: bool,
+}
+impl ::prost::Name for PersistentVolumeClaimVolumeSource {
+    const NAME: &'static str = "PersistentVolumeClaimVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.PersistentVolumeClaimVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.PersistentVolumeClaimVolumeSource".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PersistentVolumeList {
@@ -1629,6 +2799,16 @@ pub struct PersistentVolumeList {
     >,
     #[prost(message, repeated, tag = "2")]
     pub items: ::prost::alloc::vec::Vec<PersistentVolume>,
+}
+impl ::prost::Name for PersistentVolumeList {
+    const NAME: &'static str = "PersistentVolumeList";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.PersistentVolumeList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.PersistentVolumeList".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PersistentVolumeSource {
@@ -1682,6 +2862,16 @@ pub struct PersistentVolumeSource {
     #[prost(message, optional, tag = "22")]
     pub csi: ::core::option::Option<CsiPersistentVolumeSource>,
 }
+impl ::prost::Name for PersistentVolumeSource {
+    const NAME: &'static str = "PersistentVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.PersistentVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.PersistentVolumeSource".into()
+    }
+}
 /// Where the data of a volume is, and who may have it.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PersistentVolumeSpec {
@@ -1718,6 +2908,16 @@ pub struct PersistentVolumeSpec {
         ::prost::alloc::string::String,
     >,
 }
+impl ::prost::Name for PersistentVolumeSpec {
+    const NAME: &'static str = "PersistentVolumeSpec";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.PersistentVolumeSpec".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.PersistentVolumeSpec".into()
+    }
+}
 /// Whether a claim has a volume.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PersistentVolumeStatus {
@@ -1734,12 +2934,32 @@ pub struct PersistentVolumeStatus {
         super::super::super::apimachinery::pkg::apis::meta::v1::Time,
     >,
 }
+impl ::prost::Name for PersistentVolumeStatus {
+    const NAME: &'static str = "PersistentVolumeStatus";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.PersistentVolumeStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.PersistentVolumeStatus".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PhotonPersistentDiskVolumeSource {
     #[prost(string, tag = "1")]
     pub pd_id: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub fs_type: ::prost::alloc::string::String,
+}
+impl ::prost::Name for PhotonPersistentDiskVolumeSource {
+    const NAME: &'static str = "PhotonPersistentDiskVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.PhotonPersistentDiskVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.PhotonPersistentDiskVolumeSource".into()
+    }
 }
 /// Containers that run together on one node.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1755,6 +2975,16 @@ pub struct Pod {
     #[prost(message, optional, tag = "3")]
     pub status: ::core::option::Option<PodStatus>,
 }
+impl ::prost::Name for Pod {
+    const NAME: &'static str = "Pod";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.Pod".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.Pod".into()
+    }
+}
 /// Which pods to be near to.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PodAffinity {
@@ -1768,6 +2998,16 @@ pub struct PodAffinity {
     pub preferred_during_scheduling_ignored_during_execution: ::prost::alloc::vec::Vec<
         WeightedPodAffinityTerm,
     >,
+}
+impl ::prost::Name for PodAffinity {
+    const NAME: &'static str = "PodAffinity";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.PodAffinity".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.PodAffinity".into()
+    }
 }
 /// Pods, and what being near them means.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1793,6 +3033,16 @@ pub struct PodAffinityTerm {
     #[prost(string, repeated, tag = "6")]
     pub mismatch_label_keys: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
+impl ::prost::Name for PodAffinityTerm {
+    const NAME: &'static str = "PodAffinityTerm";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.PodAffinityTerm".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.PodAffinityTerm".into()
+    }
+}
 /// Which pods to stay away from.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PodAntiAffinity {
@@ -1806,6 +3056,16 @@ pub struct PodAntiAffinity {
     pub preferred_during_scheduling_ignored_during_execution: ::prost::alloc::vec::Vec<
         WeightedPodAffinityTerm,
     >,
+}
+impl ::prost::Name for PodAntiAffinity {
+    const NAME: &'static str = "PodAntiAffinity";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.PodAntiAffinity".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.PodAntiAffinity".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PodCertificateProjection {
@@ -1828,6 +3088,16 @@ pub struct PodCertificateProjection {
     >,
     #[prost(int64, optional, tag = "8")]
     pub user: ::core::option::Option<i64>,
+}
+impl ::prost::Name for PodCertificateProjection {
+    const NAME: &'static str = "PodCertificateProjection";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.PodCertificateProjection".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.PodCertificateProjection".into()
+    }
 }
 /// One thing that is true of a pod or not.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1856,6 +3126,16 @@ pub struct PodCondition {
     #[prost(int64, tag = "7")]
     pub observed_generation: i64,
 }
+impl ::prost::Name for PodCondition {
+    const NAME: &'static str = "PodCondition";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.PodCondition".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.PodCondition".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PodDnsConfig {
     #[prost(string, repeated, tag = "1")]
@@ -1865,12 +3145,32 @@ pub struct PodDnsConfig {
     #[prost(message, repeated, tag = "3")]
     pub options: ::prost::alloc::vec::Vec<PodDnsConfigOption>,
 }
+impl ::prost::Name for PodDnsConfig {
+    const NAME: &'static str = "PodDNSConfig";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.PodDNSConfig".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.PodDNSConfig".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PodDnsConfigOption {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
     #[prost(string, optional, tag = "2")]
     pub value: ::core::option::Option<::prost::alloc::string::String>,
+}
+impl ::prost::Name for PodDnsConfigOption {
+    const NAME: &'static str = "PodDNSConfigOption";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.PodDNSConfigOption".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.PodDNSConfigOption".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PodExtendedResourceClaimStatus {
@@ -1879,10 +3179,30 @@ pub struct PodExtendedResourceClaimStatus {
     #[prost(string, tag = "2")]
     pub resource_claim_name: ::prost::alloc::string::String,
 }
+impl ::prost::Name for PodExtendedResourceClaimStatus {
+    const NAME: &'static str = "PodExtendedResourceClaimStatus";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.PodExtendedResourceClaimStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.PodExtendedResourceClaimStatus".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PodIp {
     #[prost(string, tag = "1")]
     pub ip: ::prost::alloc::string::String,
+}
+impl ::prost::Name for PodIp {
+    const NAME: &'static str = "PodIP";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.PodIP".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.PodIP".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PodList {
@@ -1893,15 +3213,45 @@ pub struct PodList {
     #[prost(message, repeated, tag = "2")]
     pub items: ::prost::alloc::vec::Vec<Pod>,
 }
+impl ::prost::Name for PodList {
+    const NAME: &'static str = "PodList";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.PodList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.PodList".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PodOs {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
 }
+impl ::prost::Name for PodOs {
+    const NAME: &'static str = "PodOS";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.PodOS".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.PodOS".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PodReadinessGate {
     #[prost(string, tag = "1")]
     pub condition_type: ::prost::alloc::string::String,
+}
+impl ::prost::Name for PodReadinessGate {
+    const NAME: &'static str = "PodReadinessGate";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.PodReadinessGate".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.PodReadinessGate".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PodResourceClaim {
@@ -1914,6 +3264,16 @@ pub struct PodResourceClaim {
         ::prost::alloc::string::String,
     >,
 }
+impl ::prost::Name for PodResourceClaim {
+    const NAME: &'static str = "PodResourceClaim";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.PodResourceClaim".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.PodResourceClaim".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PodResourceClaimStatus {
     #[prost(string, tag = "1")]
@@ -1921,15 +3281,45 @@ pub struct PodResourceClaimStatus {
     #[prost(string, optional, tag = "2")]
     pub resource_claim_name: ::core::option::Option<::prost::alloc::string::String>,
 }
+impl ::prost::Name for PodResourceClaimStatus {
+    const NAME: &'static str = "PodResourceClaimStatus";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.PodResourceClaimStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.PodResourceClaimStatus".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PodSchedulingGate {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
 }
+impl ::prost::Name for PodSchedulingGate {
+    const NAME: &'static str = "PodSchedulingGate";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.PodSchedulingGate".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.PodSchedulingGate".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PodSchedulingGroup {
     #[prost(string, optional, tag = "1")]
     pub pod_group_name: ::core::option::Option<::prost::alloc::string::String>,
+}
+impl ::prost::Name for PodSchedulingGroup {
+    const NAME: &'static str = "PodSchedulingGroup";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.PodSchedulingGroup".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.PodSchedulingGroup".into()
+    }
 }
 /// Users and rights of all containers.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1967,6 +3357,16 @@ pub struct PodSecurityContext {
     >,
     #[prost(string, optional, tag = "13")]
     pub se_linux_change_policy: ::core::option::Option<::prost::alloc::string::String>,
+}
+impl ::prost::Name for PodSecurityContext {
+    const NAME: &'static str = "PodSecurityContext";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.PodSecurityContext".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.PodSecurityContext".into()
+    }
 }
 /// What a pod runs, and where.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2107,6 +3507,16 @@ pub struct PodSpec {
     #[prost(message, repeated, tag = "44")]
     pub eviction_responders: ::prost::alloc::vec::Vec<EvictionResponder>,
 }
+impl ::prost::Name for PodSpec {
+    const NAME: &'static str = "PodSpec";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.PodSpec".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.PodSpec".into()
+    }
+}
 /// What has become of a pod.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PodStatus {
@@ -2182,6 +3592,16 @@ pub struct PodStatus {
     #[prost(message, optional, tag = "1000")]
     pub on_node_loss: ::core::option::Option<NodeLossPolicy>,
 }
+impl ::prost::Name for PodStatus {
+    const NAME: &'static str = "PodStatus";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.PodStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.PodStatus".into()
+    }
+}
 /// What happens to a pod when its node is cut off from the servers. Bosun's own.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NodeLossPolicy {
@@ -2195,6 +3615,16 @@ pub struct NodeLossPolicy {
     #[prost(int32, tag = "3")]
     pub pause_limit_seconds: i32,
 }
+impl ::prost::Name for NodeLossPolicy {
+    const NAME: &'static str = "NodeLossPolicy";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.NodeLossPolicy".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.NodeLossPolicy".into()
+    }
+}
 /// The pods that are made from it.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PodTemplateSpec {
@@ -2207,6 +3637,16 @@ pub struct PodTemplateSpec {
     #[prost(message, optional, boxed, tag = "2")]
     pub spec: ::core::option::Option<crate::shared::Shared<PodSpec>>,
 }
+impl ::prost::Name for PodTemplateSpec {
+    const NAME: &'static str = "PodTemplateSpec";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.PodTemplateSpec".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.PodTemplateSpec".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PodVolumeHealth {
     #[prost(string, tag = "1")]
@@ -2218,6 +3658,16 @@ pub struct PodVolumeHealth {
         super::super::super::apimachinery::pkg::apis::meta::v1::Time,
     >,
 }
+impl ::prost::Name for PodVolumeHealth {
+    const NAME: &'static str = "PodVolumeHealth";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.PodVolumeHealth".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.PodVolumeHealth".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PortworxVolumeSource {
     #[prost(string, tag = "1")]
@@ -2227,12 +3677,32 @@ pub struct PortworxVolumeSource {
     #[prost(bool, tag = "3")]
     pub read_only: bool,
 }
+impl ::prost::Name for PortworxVolumeSource {
+    const NAME: &'static str = "PortworxVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.PortworxVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.PortworxVolumeSource".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PreferredSchedulingTerm {
     #[prost(int32, tag = "1")]
     pub weight: i32,
     #[prost(message, optional, tag = "2")]
     pub preference: ::core::option::Option<NodeSelectorTerm>,
+}
+impl ::prost::Name for PreferredSchedulingTerm {
+    const NAME: &'static str = "PreferredSchedulingTerm";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.PreferredSchedulingTerm".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.PreferredSchedulingTerm".into()
+    }
 }
 /// A question that is put to a container again and again.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2258,6 +3728,16 @@ pub struct Probe {
     #[prost(int64, optional, tag = "7")]
     pub termination_grace_period_seconds: ::core::option::Option<i64>,
 }
+impl ::prost::Name for Probe {
+    const NAME: &'static str = "Probe";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.Probe".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.Probe".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ProbeHandler {
     /// Run a program in the container; exit code 0 is good.
@@ -2273,6 +3753,16 @@ pub struct ProbeHandler {
     #[prost(message, optional, tag = "4")]
     pub grpc: ::core::option::Option<GrpcAction>,
 }
+impl ::prost::Name for ProbeHandler {
+    const NAME: &'static str = "ProbeHandler";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ProbeHandler".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ProbeHandler".into()
+    }
+}
 /// Several sources in one directory.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ProjectedVolumeSource {
@@ -2284,6 +3774,16 @@ pub struct ProjectedVolumeSource {
     pub default_mode: ::core::option::Option<i32>,
     #[prost(int64, optional, tag = "3")]
     pub default_user: ::core::option::Option<i64>,
+}
+impl ::prost::Name for ProjectedVolumeSource {
+    const NAME: &'static str = "ProjectedVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ProjectedVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ProjectedVolumeSource".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct QuobyteVolumeSource {
@@ -2299,6 +3799,16 @@ pub struct QuobyteVolumeSource {
     pub group: ::prost::alloc::string::String,
     #[prost(string, tag = "6")]
     pub tenant: ::prost::alloc::string::String,
+}
+impl ::prost::Name for QuobyteVolumeSource {
+    const NAME: &'static str = "QuobyteVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.QuobyteVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.QuobyteVolumeSource".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RbdPersistentVolumeSource {
@@ -2319,6 +3829,16 @@ pub struct RbdPersistentVolumeSource {
     #[prost(bool, tag = "8")]
     pub read_only: bool,
 }
+impl ::prost::Name for RbdPersistentVolumeSource {
+    const NAME: &'static str = "RBDPersistentVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.RBDPersistentVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.RBDPersistentVolumeSource".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RbdVolumeSource {
     #[prost(string, repeated, tag = "1")]
@@ -2338,12 +3858,32 @@ pub struct RbdVolumeSource {
     #[prost(bool, tag = "8")]
     pub read_only: bool,
 }
+impl ::prost::Name for RbdVolumeSource {
+    const NAME: &'static str = "RBDVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.RBDVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.RBDVolumeSource".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ResourceClaim {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub request: ::prost::alloc::string::String,
+}
+impl ::prost::Name for ResourceClaim {
+    const NAME: &'static str = "ResourceClaim";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ResourceClaim".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ResourceClaim".into()
+    }
 }
 /// A request or limit of a container.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2360,6 +3900,16 @@ pub struct ResourceFieldSelector {
         super::super::super::apimachinery::pkg::api::resource::Quantity,
     >,
 }
+impl ::prost::Name for ResourceFieldSelector {
+    const NAME: &'static str = "ResourceFieldSelector";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ResourceFieldSelector".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ResourceFieldSelector".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ResourceHealth {
     #[prost(string, tag = "1")]
@@ -2368,6 +3918,16 @@ pub struct ResourceHealth {
     pub health: ::prost::alloc::string::String,
     #[prost(string, optional, tag = "6")]
     pub message: ::core::option::Option<::prost::alloc::string::String>,
+}
+impl ::prost::Name for ResourceHealth {
+    const NAME: &'static str = "ResourceHealth";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ResourceHealth".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ResourceHealth".into()
+    }
 }
 /// How much of the node a container needs and may use.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2388,12 +3948,32 @@ pub struct ResourceRequirements {
     #[prost(message, repeated, tag = "3")]
     pub claims: ::prost::alloc::vec::Vec<ResourceClaim>,
 }
+impl ::prost::Name for ResourceRequirements {
+    const NAME: &'static str = "ResourceRequirements";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ResourceRequirements".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ResourceRequirements".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ResourceStatus {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
     #[prost(message, repeated, tag = "2")]
     pub resources: ::prost::alloc::vec::Vec<ResourceHealth>,
+}
+impl ::prost::Name for ResourceStatus {
+    const NAME: &'static str = "ResourceStatus";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ResourceStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ResourceStatus".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SeLinuxOptions {
@@ -2405,6 +3985,16 @@ pub struct SeLinuxOptions {
     pub r#type: ::prost::alloc::string::String,
     #[prost(string, tag = "4")]
     pub level: ::prost::alloc::string::String,
+}
+impl ::prost::Name for SeLinuxOptions {
+    const NAME: &'static str = "SELinuxOptions";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.SELinuxOptions".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.SELinuxOptions".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ScaleIoPersistentVolumeSource {
@@ -2429,6 +4019,16 @@ pub struct ScaleIoPersistentVolumeSource {
     #[prost(bool, tag = "10")]
     pub read_only: bool,
 }
+impl ::prost::Name for ScaleIoPersistentVolumeSource {
+    const NAME: &'static str = "ScaleIOPersistentVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ScaleIOPersistentVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ScaleIOPersistentVolumeSource".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ScaleIoVolumeSource {
     #[prost(string, tag = "1")]
@@ -2452,12 +4052,32 @@ pub struct ScaleIoVolumeSource {
     #[prost(bool, tag = "10")]
     pub read_only: bool,
 }
+impl ::prost::Name for ScaleIoVolumeSource {
+    const NAME: &'static str = "ScaleIOVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ScaleIOVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ScaleIOVolumeSource".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SeccompProfile {
     #[prost(string, tag = "1")]
     pub r#type: ::prost::alloc::string::String,
     #[prost(string, optional, tag = "2")]
     pub localhost_profile: ::core::option::Option<::prost::alloc::string::String>,
+}
+impl ::prost::Name for SeccompProfile {
+    const NAME: &'static str = "SeccompProfile";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.SeccompProfile".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.SeccompProfile".into()
+    }
 }
 /// Settings for pods that not everybody may read.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2486,6 +4106,16 @@ pub struct Secret {
     #[prost(bool, optional, tag = "5")]
     pub immutable: ::core::option::Option<bool>,
 }
+impl ::prost::Name for Secret {
+    const NAME: &'static str = "Secret";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.Secret".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.Secret".into()
+    }
+}
 /// A Secret whose entries become variables.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SecretEnvSource {
@@ -2494,6 +4124,16 @@ pub struct SecretEnvSource {
     /// Go on without it when it does not exist.
     #[prost(bool, optional, tag = "2")]
     pub optional: ::core::option::Option<bool>,
+}
+impl ::prost::Name for SecretEnvSource {
+    const NAME: &'static str = "SecretEnvSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.SecretEnvSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.SecretEnvSource".into()
+    }
 }
 /// An entry of a Secret.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2507,6 +4147,16 @@ pub struct SecretKeySelector {
     #[prost(bool, optional, tag = "3")]
     pub optional: ::core::option::Option<bool>,
 }
+impl ::prost::Name for SecretKeySelector {
+    const NAME: &'static str = "SecretKeySelector";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.SecretKeySelector".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.SecretKeySelector".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SecretList {
     #[prost(message, optional, tag = "1")]
@@ -2515,6 +4165,16 @@ pub struct SecretList {
     >,
     #[prost(message, repeated, tag = "2")]
     pub items: ::prost::alloc::vec::Vec<Secret>,
+}
+impl ::prost::Name for SecretList {
+    const NAME: &'static str = "SecretList";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.SecretList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.SecretList".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SecretProjection {
@@ -2525,12 +4185,32 @@ pub struct SecretProjection {
     #[prost(bool, optional, tag = "4")]
     pub optional: ::core::option::Option<bool>,
 }
+impl ::prost::Name for SecretProjection {
+    const NAME: &'static str = "SecretProjection";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.SecretProjection".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.SecretProjection".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SecretReference {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub namespace: ::prost::alloc::string::String,
+}
+impl ::prost::Name for SecretReference {
+    const NAME: &'static str = "SecretReference";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.SecretReference".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.SecretReference".into()
+    }
 }
 /// The entries of a Secret as files.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2549,6 +4229,16 @@ pub struct SecretVolumeSource {
     pub optional: ::core::option::Option<bool>,
     #[prost(int64, optional, tag = "5")]
     pub default_user: ::core::option::Option<i64>,
+}
+impl ::prost::Name for SecretVolumeSource {
+    const NAME: &'static str = "SecretVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.SecretVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.SecretVolumeSource".into()
+    }
 }
 /// Users and rights of a container.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2585,6 +4275,16 @@ pub struct SecurityContext {
     #[prost(message, optional, tag = "12")]
     pub app_armor_profile: ::core::option::Option<AppArmorProfile>,
 }
+impl ::prost::Name for SecurityContext {
+    const NAME: &'static str = "SecurityContext";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.SecurityContext".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.SecurityContext".into()
+    }
+}
 /// A name under which the containers of pods use the cluster.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ServiceAccount {
@@ -2602,6 +4302,16 @@ pub struct ServiceAccount {
     #[prost(bool, optional, tag = "4")]
     pub automount_service_account_token: ::core::option::Option<bool>,
 }
+impl ::prost::Name for ServiceAccount {
+    const NAME: &'static str = "ServiceAccount";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ServiceAccount".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ServiceAccount".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ServiceAccountTokenProjection {
     #[prost(string, tag = "1")]
@@ -2613,10 +4323,30 @@ pub struct ServiceAccountTokenProjection {
     #[prost(int64, optional, tag = "4")]
     pub user: ::core::option::Option<i64>,
 }
+impl ::prost::Name for ServiceAccountTokenProjection {
+    const NAME: &'static str = "ServiceAccountTokenProjection";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ServiceAccountTokenProjection".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ServiceAccountTokenProjection".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SleepAction {
     #[prost(int64, tag = "1")]
     pub seconds: i64,
+}
+impl ::prost::Name for SleepAction {
+    const NAME: &'static str = "SleepAction";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.SleepAction".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.SleepAction".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StorageOsPersistentVolumeSource {
@@ -2631,6 +4361,16 @@ pub struct StorageOsPersistentVolumeSource {
     #[prost(message, optional, tag = "5")]
     pub secret_ref: ::core::option::Option<ObjectReference>,
 }
+impl ::prost::Name for StorageOsPersistentVolumeSource {
+    const NAME: &'static str = "StorageOSPersistentVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.StorageOSPersistentVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.StorageOSPersistentVolumeSource".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StorageOsVolumeSource {
     #[prost(string, tag = "1")]
@@ -2644,12 +4384,32 @@ pub struct StorageOsVolumeSource {
     #[prost(message, optional, tag = "5")]
     pub secret_ref: ::core::option::Option<LocalObjectReference>,
 }
+impl ::prost::Name for StorageOsVolumeSource {
+    const NAME: &'static str = "StorageOSVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.StorageOSVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.StorageOSVolumeSource".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Sysctl {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub value: ::prost::alloc::string::String,
+}
+impl ::prost::Name for Sysctl {
+    const NAME: &'static str = "Sysctl";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.Sysctl".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.Sysctl".into()
+    }
 }
 /// A connection that is tried.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2662,6 +4422,16 @@ pub struct TcpSocketAction {
     /// The host; the pod itself when left out.
     #[prost(string, tag = "2")]
     pub host: ::prost::alloc::string::String,
+}
+impl ::prost::Name for TcpSocketAction {
+    const NAME: &'static str = "TCPSocketAction";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.TCPSocketAction".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.TCPSocketAction".into()
+    }
 }
 /// Keeps pods away from a node that do not tolerate it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2680,6 +4450,16 @@ pub struct Taint {
     pub time_added: ::core::option::Option<
         super::super::super::apimachinery::pkg::apis::meta::v1::Time,
     >,
+}
+impl ::prost::Name for Taint {
+    const NAME: &'static str = "Taint";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.Taint".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.Taint".into()
+    }
 }
 /// A taint that the pod puts up with.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2700,6 +4480,16 @@ pub struct Toleration {
     #[prost(int64, optional, tag = "5")]
     pub toleration_seconds: ::core::option::Option<i64>,
 }
+impl ::prost::Name for Toleration {
+    const NAME: &'static str = "Toleration";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.Toleration".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.Toleration".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TopologySelectorLabelRequirement {
     /// The label.
@@ -2709,6 +4499,16 @@ pub struct TopologySelectorLabelRequirement {
     #[prost(string, repeated, tag = "2")]
     pub values: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
+impl ::prost::Name for TopologySelectorLabelRequirement {
+    const NAME: &'static str = "TopologySelectorLabelRequirement";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.TopologySelectorLabelRequirement".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.TopologySelectorLabelRequirement".into()
+    }
+}
 /// Conditions that must all hold for a node.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TopologySelectorTerm {
@@ -2717,6 +4517,16 @@ pub struct TopologySelectorTerm {
     pub match_label_expressions: ::prost::alloc::vec::Vec<
         TopologySelectorLabelRequirement,
     >,
+}
+impl ::prost::Name for TopologySelectorTerm {
+    const NAME: &'static str = "TopologySelectorTerm";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.TopologySelectorTerm".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.TopologySelectorTerm".into()
+    }
 }
 /// How evenly pods are spread.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -2744,6 +4554,16 @@ pub struct TopologySpreadConstraint {
     #[prost(string, repeated, tag = "8")]
     pub match_label_keys: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
+impl ::prost::Name for TopologySpreadConstraint {
+    const NAME: &'static str = "TopologySpreadConstraint";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.TopologySpreadConstraint".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.TopologySpreadConstraint".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TypedLocalObjectReference {
     #[prost(string, optional, tag = "1")]
@@ -2752,6 +4572,16 @@ pub struct TypedLocalObjectReference {
     pub kind: ::prost::alloc::string::String,
     #[prost(string, tag = "3")]
     pub name: ::prost::alloc::string::String,
+}
+impl ::prost::Name for TypedLocalObjectReference {
+    const NAME: &'static str = "TypedLocalObjectReference";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.TypedLocalObjectReference".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.TypedLocalObjectReference".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TypedObjectReference {
@@ -2764,6 +4594,16 @@ pub struct TypedObjectReference {
     #[prost(string, optional, tag = "4")]
     pub namespace: ::core::option::Option<::prost::alloc::string::String>,
 }
+impl ::prost::Name for TypedObjectReference {
+    const NAME: &'static str = "TypedObjectReference";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.TypedObjectReference".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.TypedObjectReference".into()
+    }
+}
 /// Files that containers can mount.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Volume {
@@ -2773,12 +4613,32 @@ pub struct Volume {
     #[prost(message, optional, tag = "2")]
     pub volume_source: ::core::option::Option<VolumeSource>,
 }
+impl ::prost::Name for Volume {
+    const NAME: &'static str = "Volume";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.Volume".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.Volume".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VolumeDevice {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub device_path: ::prost::alloc::string::String,
+}
+impl ::prost::Name for VolumeDevice {
+    const NAME: &'static str = "VolumeDevice";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.VolumeDevice".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.VolumeDevice".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VolumeHealthCondition {
@@ -2789,6 +4649,16 @@ pub struct VolumeHealthCondition {
     #[prost(string, tag = "3")]
     pub message: ::prost::alloc::string::String,
 }
+impl ::prost::Name for VolumeHealthCondition {
+    const NAME: &'static str = "VolumeHealthCondition";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.VolumeHealthCondition".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.VolumeHealthCondition".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct VolumeHealthStatus {
     #[prost(message, repeated, tag = "1")]
@@ -2797,6 +4667,16 @@ pub struct VolumeHealthStatus {
     pub last_transition_time: ::core::option::Option<
         super::super::super::apimachinery::pkg::apis::meta::v1::Time,
     >,
+}
+impl ::prost::Name for VolumeHealthStatus {
+    const NAME: &'static str = "VolumeHealthStatus";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.VolumeHealthStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.VolumeHealthStatus".into()
+    }
 }
 /// Where a container finds a volume.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2823,6 +4703,16 @@ pub struct VolumeMount {
     #[prost(string, repeated, tag = "8")]
     pub bind_mount_options: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
+impl ::prost::Name for VolumeMount {
+    const NAME: &'static str = "VolumeMount";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.VolumeMount".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.VolumeMount".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VolumeMountStatus {
     #[prost(string, tag = "1")]
@@ -2836,12 +4726,32 @@ pub struct VolumeMountStatus {
     #[prost(message, optional, tag = "5")]
     pub volume_status: ::core::option::Option<VolumeStatus>,
 }
+impl ::prost::Name for VolumeMountStatus {
+    const NAME: &'static str = "VolumeMountStatus";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.VolumeMountStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.VolumeMountStatus".into()
+    }
+}
 /// Which nodes reach a volume.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct VolumeNodeAffinity {
     /// By their labels.
     #[prost(message, optional, tag = "1")]
     pub required: ::core::option::Option<NodeSelector>,
+}
+impl ::prost::Name for VolumeNodeAffinity {
+    const NAME: &'static str = "VolumeNodeAffinity";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.VolumeNodeAffinity".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.VolumeNodeAffinity".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct VolumeProjection {
@@ -2858,6 +4768,16 @@ pub struct VolumeProjection {
     #[prost(message, optional, tag = "6")]
     pub pod_certificate: ::core::option::Option<PodCertificateProjection>,
 }
+impl ::prost::Name for VolumeProjection {
+    const NAME: &'static str = "VolumeProjection";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.VolumeProjection".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.VolumeProjection".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct VolumeResourceRequirements {
     #[prost(btree_map = "string, message", tag = "1")]
@@ -2870,6 +4790,16 @@ pub struct VolumeResourceRequirements {
         ::prost::alloc::string::String,
         super::super::super::apimachinery::pkg::api::resource::Quantity,
     >,
+}
+impl ::prost::Name for VolumeResourceRequirements {
+    const NAME: &'static str = "VolumeResourceRequirements";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.VolumeResourceRequirements".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.VolumeResourceRequirements".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct VolumeSource {
@@ -2979,10 +4909,30 @@ pub struct VolumeSource {
     #[prost(message, optional, boxed, tag = "30")]
     pub image: ::core::option::Option<crate::shared::Shared<ImageVolumeSource>>,
 }
+impl ::prost::Name for VolumeSource {
+    const NAME: &'static str = "VolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.VolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.VolumeSource".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VolumeStatus {
     #[prost(message, optional, tag = "1")]
     pub image: ::core::option::Option<ImageVolumeStatus>,
+}
+impl ::prost::Name for VolumeStatus {
+    const NAME: &'static str = "VolumeStatus";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.VolumeStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.VolumeStatus".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VsphereVirtualDiskVolumeSource {
@@ -2995,12 +4945,32 @@ pub struct VsphereVirtualDiskVolumeSource {
     #[prost(string, tag = "4")]
     pub storage_policy_id: ::prost::alloc::string::String,
 }
+impl ::prost::Name for VsphereVirtualDiskVolumeSource {
+    const NAME: &'static str = "VsphereVirtualDiskVolumeSource";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.VsphereVirtualDiskVolumeSource".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.VsphereVirtualDiskVolumeSource".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct WeightedPodAffinityTerm {
     #[prost(int32, tag = "1")]
     pub weight: i32,
     #[prost(message, optional, tag = "2")]
     pub pod_affinity_term: ::core::option::Option<PodAffinityTerm>,
+}
+impl ::prost::Name for WeightedPodAffinityTerm {
+    const NAME: &'static str = "WeightedPodAffinityTerm";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.WeightedPodAffinityTerm".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.WeightedPodAffinityTerm".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WindowsSecurityContextOptions {
@@ -3014,4 +4984,14 @@ pub struct WindowsSecurityContextOptions {
     pub run_as_user_name: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(bool, optional, tag = "4")]
     pub host_process: ::core::option::Option<bool>,
+}
+impl ::prost::Name for WindowsSecurityContextOptions {
+    const NAME: &'static str = "WindowsSecurityContextOptions";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.WindowsSecurityContextOptions".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.WindowsSecurityContextOptions".into()
+    }
 }

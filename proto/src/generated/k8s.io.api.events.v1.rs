@@ -55,6 +55,16 @@ pub struct Event {
     #[prost(int32, tag = "15")]
     pub deprecated_count: i32,
 }
+impl ::prost::Name for Event {
+    const NAME: &'static str = "Event";
+    const PACKAGE: &'static str = "k8s.io.api.events.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.events.v1.Event".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.events.v1.Event".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EventSeries {
     #[prost(int32, tag = "1")]
@@ -63,4 +73,14 @@ pub struct EventSeries {
     pub last_observed_time: ::core::option::Option<
         super::super::super::apimachinery::pkg::apis::meta::v1::MicroTime,
     >,
+}
+impl ::prost::Name for EventSeries {
+    const NAME: &'static str = "EventSeries";
+    const PACKAGE: &'static str = "k8s.io.api.events.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.events.v1.EventSeries".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.events.v1.EventSeries".into()
+    }
 }

@@ -14,6 +14,16 @@ pub struct Notification {
     #[prost(message, optional, tag = "3")]
     pub status: ::core::option::Option<NotificationStatus>,
 }
+impl ::prost::Name for Notification {
+    const NAME: &'static str = "Notification";
+    const PACKAGE: &'static str = "k8s.io.api.notifications.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.notifications.v1.Notification".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.notifications.v1.Notification".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NotificationList {
     #[prost(message, optional, tag = "1")]
@@ -22,6 +32,16 @@ pub struct NotificationList {
     >,
     #[prost(message, repeated, tag = "2")]
     pub items: ::prost::alloc::vec::Vec<Notification>,
+}
+impl ::prost::Name for NotificationList {
+    const NAME: &'static str = "NotificationList";
+    const PACKAGE: &'static str = "k8s.io.api.notifications.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.notifications.v1.NotificationList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.notifications.v1.NotificationList".into()
+    }
 }
 /// Where the messages of a Notification go. Set either secretName or cronJobName.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -37,6 +57,16 @@ pub struct NotificationSpec {
     /// BOSUN_MESSAGE of its containers have the text.
     #[prost(string, tag = "3")]
     pub cron_job_name: ::prost::alloc::string::String,
+}
+impl ::prost::Name for NotificationSpec {
+    const NAME: &'static str = "NotificationSpec";
+    const PACKAGE: &'static str = "k8s.io.api.notifications.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.notifications.v1.NotificationSpec".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.notifications.v1.NotificationSpec".into()
+    }
 }
 /// What a Notification has told or is about to tell.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -69,6 +99,16 @@ pub struct NotificationStatus {
     pub observed_time: ::core::option::Option<
         super::super::super::apimachinery::pkg::apis::meta::v1::Time,
     >,
+}
+impl ::prost::Name for NotificationStatus {
+    const NAME: &'static str = "NotificationStatus";
+    const PACKAGE: &'static str = "k8s.io.api.notifications.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.notifications.v1.NotificationStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.notifications.v1.NotificationStatus".into()
+    }
 }
 /// Something that is wrong.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -116,4 +156,14 @@ pub struct Problem {
     pub told_time: ::core::option::Option<
         super::super::super::apimachinery::pkg::apis::meta::v1::Time,
     >,
+}
+impl ::prost::Name for Problem {
+    const NAME: &'static str = "Problem";
+    const PACKAGE: &'static str = "k8s.io.api.notifications.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.notifications.v1.Problem".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.notifications.v1.Problem".into()
+    }
 }

@@ -11,6 +11,16 @@ pub struct Eviction {
         super::super::super::apimachinery::pkg::apis::meta::v1::DeleteOptions,
     >,
 }
+impl ::prost::Name for Eviction {
+    const NAME: &'static str = "Eviction";
+    const PACKAGE: &'static str = "k8s.io.api.policy.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.policy.v1.Eviction".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.policy.v1.Eviction".into()
+    }
+}
 /// How many pods must go on running while others are evicted.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PodDisruptionBudget {
@@ -25,6 +35,16 @@ pub struct PodDisruptionBudget {
     #[prost(message, optional, tag = "3")]
     pub status: ::core::option::Option<PodDisruptionBudgetStatus>,
 }
+impl ::prost::Name for PodDisruptionBudget {
+    const NAME: &'static str = "PodDisruptionBudget";
+    const PACKAGE: &'static str = "k8s.io.api.policy.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.policy.v1.PodDisruptionBudget".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.policy.v1.PodDisruptionBudget".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PodDisruptionBudgetList {
     #[prost(message, optional, tag = "1")]
@@ -33,6 +53,16 @@ pub struct PodDisruptionBudgetList {
     >,
     #[prost(message, repeated, tag = "2")]
     pub items: ::prost::alloc::vec::Vec<PodDisruptionBudget>,
+}
+impl ::prost::Name for PodDisruptionBudgetList {
+    const NAME: &'static str = "PodDisruptionBudgetList";
+    const PACKAGE: &'static str = "k8s.io.api.policy.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.policy.v1.PodDisruptionBudgetList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.policy.v1.PodDisruptionBudgetList".into()
+    }
 }
 /// Which pods a budget looks after, and how many must run.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -57,6 +87,16 @@ pub struct PodDisruptionBudgetSpec {
     pub unhealthy_pod_eviction_policy: ::core::option::Option<
         ::prost::alloc::string::String,
     >,
+}
+impl ::prost::Name for PodDisruptionBudgetSpec {
+    const NAME: &'static str = "PodDisruptionBudgetSpec";
+    const PACKAGE: &'static str = "k8s.io.api.policy.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.policy.v1.PodDisruptionBudgetSpec".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.policy.v1.PodDisruptionBudgetSpec".into()
+    }
 }
 /// How many pods of a budget may be evicted.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -87,4 +127,14 @@ pub struct PodDisruptionBudgetStatus {
     pub conditions: ::prost::alloc::vec::Vec<
         super::super::super::apimachinery::pkg::apis::meta::v1::Condition,
     >,
+}
+impl ::prost::Name for PodDisruptionBudgetStatus {
+    const NAME: &'static str = "PodDisruptionBudgetStatus";
+    const PACKAGE: &'static str = "k8s.io.api.policy.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.policy.v1.PodDisruptionBudgetStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.policy.v1.PodDisruptionBudgetStatus".into()
+    }
 }

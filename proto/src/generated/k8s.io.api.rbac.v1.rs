@@ -10,6 +10,16 @@ pub struct Role {
     #[prost(message, repeated, tag = "2")]
     pub rules: ::prost::alloc::vec::Vec<PolicyRule>,
 }
+impl ::prost::Name for Role {
+    const NAME: &'static str = "Role";
+    const PACKAGE: &'static str = "k8s.io.api.rbac.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.rbac.v1.Role".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.rbac.v1.Role".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RoleList {
     #[prost(message, optional, tag = "1")]
@@ -18,6 +28,16 @@ pub struct RoleList {
     >,
     #[prost(message, repeated, tag = "2")]
     pub items: ::prost::alloc::vec::Vec<Role>,
+}
+impl ::prost::Name for RoleList {
+    const NAME: &'static str = "RoleList";
+    const PACKAGE: &'static str = "k8s.io.api.rbac.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.rbac.v1.RoleList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.rbac.v1.RoleList".into()
+    }
 }
 /// Rules that say what somebody may do: in all namespaces if a ClusterRoleBinding gives them, in one if a RoleBinding does.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -33,6 +53,16 @@ pub struct ClusterRole {
     #[prost(message, optional, tag = "3")]
     pub aggregation_rule: ::core::option::Option<AggregationRule>,
 }
+impl ::prost::Name for ClusterRole {
+    const NAME: &'static str = "ClusterRole";
+    const PACKAGE: &'static str = "k8s.io.api.rbac.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.rbac.v1.ClusterRole".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.rbac.v1.ClusterRole".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ClusterRoleList {
     #[prost(message, optional, tag = "1")]
@@ -42,6 +72,16 @@ pub struct ClusterRoleList {
     #[prost(message, repeated, tag = "2")]
     pub items: ::prost::alloc::vec::Vec<ClusterRole>,
 }
+impl ::prost::Name for ClusterRoleList {
+    const NAME: &'static str = "ClusterRoleList";
+    const PACKAGE: &'static str = "k8s.io.api.rbac.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.rbac.v1.ClusterRoleList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.rbac.v1.ClusterRoleList".into()
+    }
+}
 /// Which other ClusterRoles a ClusterRole includes.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AggregationRule {
@@ -50,6 +90,16 @@ pub struct AggregationRule {
     pub cluster_role_selectors: ::prost::alloc::vec::Vec<
         super::super::super::apimachinery::pkg::apis::meta::v1::LabelSelector,
     >,
+}
+impl ::prost::Name for AggregationRule {
+    const NAME: &'static str = "AggregationRule";
+    const PACKAGE: &'static str = "k8s.io.api.rbac.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.rbac.v1.AggregationRule".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.rbac.v1.AggregationRule".into()
+    }
 }
 /// Allows verbs, either on resources or on paths that are no resources.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -73,6 +123,16 @@ pub struct PolicyRule {
     #[prost(string, repeated, tag = "5")]
     pub non_resource_urls: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
+impl ::prost::Name for PolicyRule {
+    const NAME: &'static str = "PolicyRule";
+    const PACKAGE: &'static str = "k8s.io.api.rbac.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.rbac.v1.PolicyRule".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.rbac.v1.PolicyRule".into()
+    }
+}
 /// Gives a Role or a ClusterRole to people, groups and ServiceAccounts, in its own namespace.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RoleBinding {
@@ -87,6 +147,16 @@ pub struct RoleBinding {
     #[prost(message, optional, tag = "3")]
     pub role_ref: ::core::option::Option<RoleRef>,
 }
+impl ::prost::Name for RoleBinding {
+    const NAME: &'static str = "RoleBinding";
+    const PACKAGE: &'static str = "k8s.io.api.rbac.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.rbac.v1.RoleBinding".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.rbac.v1.RoleBinding".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RoleBindingList {
     #[prost(message, optional, tag = "1")]
@@ -95,6 +165,16 @@ pub struct RoleBindingList {
     >,
     #[prost(message, repeated, tag = "2")]
     pub items: ::prost::alloc::vec::Vec<RoleBinding>,
+}
+impl ::prost::Name for RoleBindingList {
+    const NAME: &'static str = "RoleBindingList";
+    const PACKAGE: &'static str = "k8s.io.api.rbac.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.rbac.v1.RoleBindingList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.rbac.v1.RoleBindingList".into()
+    }
 }
 /// Gives a ClusterRole to people, groups and ServiceAccounts, in all namespaces.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -110,6 +190,16 @@ pub struct ClusterRoleBinding {
     #[prost(message, optional, tag = "3")]
     pub role_ref: ::core::option::Option<RoleRef>,
 }
+impl ::prost::Name for ClusterRoleBinding {
+    const NAME: &'static str = "ClusterRoleBinding";
+    const PACKAGE: &'static str = "k8s.io.api.rbac.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.rbac.v1.ClusterRoleBinding".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.rbac.v1.ClusterRoleBinding".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ClusterRoleBindingList {
     #[prost(message, optional, tag = "1")]
@@ -118,6 +208,16 @@ pub struct ClusterRoleBindingList {
     >,
     #[prost(message, repeated, tag = "2")]
     pub items: ::prost::alloc::vec::Vec<ClusterRoleBinding>,
+}
+impl ::prost::Name for ClusterRoleBindingList {
+    const NAME: &'static str = "ClusterRoleBindingList";
+    const PACKAGE: &'static str = "k8s.io.api.rbac.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.rbac.v1.ClusterRoleBindingList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.rbac.v1.ClusterRoleBindingList".into()
+    }
 }
 /// The role that a binding gives.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -131,6 +231,16 @@ pub struct RoleRef {
     /// The name of the role.
     #[prost(string, tag = "3")]
     pub name: ::prost::alloc::string::String,
+}
+impl ::prost::Name for RoleRef {
+    const NAME: &'static str = "RoleRef";
+    const PACKAGE: &'static str = "k8s.io.api.rbac.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.rbac.v1.RoleRef".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.rbac.v1.RoleRef".into()
+    }
 }
 /// Somebody who gets a role.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -147,4 +257,14 @@ pub struct Subject {
     /// The namespace of a ServiceAccount. By default, that of the RoleBinding.
     #[prost(string, tag = "4")]
     pub namespace: ::prost::alloc::string::String,
+}
+impl ::prost::Name for Subject {
+    const NAME: &'static str = "Subject";
+    const PACKAGE: &'static str = "k8s.io.api.rbac.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.rbac.v1.Subject".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.rbac.v1.Subject".into()
+    }
 }

@@ -48,3 +48,13 @@ pub struct JobRecord {
     #[prost(int32, optional, tag = "13")]
     pub exit_code: ::core::option::Option<i32>,
 }
+impl ::prost::Name for JobRecord {
+    const NAME: &'static str = "JobRecord";
+    const PACKAGE: &'static str = "k8s.io.api.records.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.records.v1.JobRecord".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.records.v1.JobRecord".into()
+    }
+}

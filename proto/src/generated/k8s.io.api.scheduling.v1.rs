@@ -19,6 +19,16 @@ pub struct PriorityClass {
     #[prost(string, optional, tag = "5")]
     pub preemption_policy: ::core::option::Option<::prost::alloc::string::String>,
 }
+impl ::prost::Name for PriorityClass {
+    const NAME: &'static str = "PriorityClass";
+    const PACKAGE: &'static str = "k8s.io.api.scheduling.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.scheduling.v1.PriorityClass".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.scheduling.v1.PriorityClass".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PriorityClassList {
     #[prost(message, optional, tag = "1")]
@@ -27,4 +37,14 @@ pub struct PriorityClassList {
     >,
     #[prost(message, repeated, tag = "2")]
     pub items: ::prost::alloc::vec::Vec<PriorityClass>,
+}
+impl ::prost::Name for PriorityClassList {
+    const NAME: &'static str = "PriorityClassList";
+    const PACKAGE: &'static str = "k8s.io.api.scheduling.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.scheduling.v1.PriorityClassList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.scheduling.v1.PriorityClassList".into()
+    }
 }

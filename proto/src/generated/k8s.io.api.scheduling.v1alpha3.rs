@@ -4,10 +4,40 @@ pub struct TopologyConstraint {
     #[prost(string, tag = "1")]
     pub key: ::prost::alloc::string::String,
 }
+impl ::prost::Name for TopologyConstraint {
+    const NAME: &'static str = "TopologyConstraint";
+    const PACKAGE: &'static str = "k8s.io.api.scheduling.v1alpha3";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.scheduling.v1alpha3.TopologyConstraint".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.scheduling.v1alpha3.TopologyConstraint".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WorkloadPodGroupAllDisruptionMode {}
+impl ::prost::Name for WorkloadPodGroupAllDisruptionMode {
+    const NAME: &'static str = "WorkloadPodGroupAllDisruptionMode";
+    const PACKAGE: &'static str = "k8s.io.api.scheduling.v1alpha3";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.scheduling.v1alpha3.WorkloadPodGroupAllDisruptionMode".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.scheduling.v1alpha3.WorkloadPodGroupAllDisruptionMode".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WorkloadPodGroupBasicSchedulingPolicy {}
+impl ::prost::Name for WorkloadPodGroupBasicSchedulingPolicy {
+    const NAME: &'static str = "WorkloadPodGroupBasicSchedulingPolicy";
+    const PACKAGE: &'static str = "k8s.io.api.scheduling.v1alpha3";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.scheduling.v1alpha3.WorkloadPodGroupBasicSchedulingPolicy".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.scheduling.v1alpha3.WorkloadPodGroupBasicSchedulingPolicy".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WorkloadPodGroupDisruptionMode {
     #[prost(message, optional, tag = "1")]
@@ -15,10 +45,30 @@ pub struct WorkloadPodGroupDisruptionMode {
     #[prost(message, optional, tag = "2")]
     pub all: ::core::option::Option<WorkloadPodGroupAllDisruptionMode>,
 }
+impl ::prost::Name for WorkloadPodGroupDisruptionMode {
+    const NAME: &'static str = "WorkloadPodGroupDisruptionMode";
+    const PACKAGE: &'static str = "k8s.io.api.scheduling.v1alpha3";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.scheduling.v1alpha3.WorkloadPodGroupDisruptionMode".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.scheduling.v1alpha3.WorkloadPodGroupDisruptionMode".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WorkloadPodGroupGangSchedulingPolicy {
     #[prost(int32, optional, tag = "1")]
     pub min_count: ::core::option::Option<i32>,
+}
+impl ::prost::Name for WorkloadPodGroupGangSchedulingPolicy {
+    const NAME: &'static str = "WorkloadPodGroupGangSchedulingPolicy";
+    const PACKAGE: &'static str = "k8s.io.api.scheduling.v1alpha3";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.scheduling.v1alpha3.WorkloadPodGroupGangSchedulingPolicy".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.scheduling.v1alpha3.WorkloadPodGroupGangSchedulingPolicy".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WorkloadPodGroupResourceClaim {
@@ -31,10 +81,30 @@ pub struct WorkloadPodGroupResourceClaim {
         ::prost::alloc::string::String,
     >,
 }
+impl ::prost::Name for WorkloadPodGroupResourceClaim {
+    const NAME: &'static str = "WorkloadPodGroupResourceClaim";
+    const PACKAGE: &'static str = "k8s.io.api.scheduling.v1alpha3";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.scheduling.v1alpha3.WorkloadPodGroupResourceClaim".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.scheduling.v1alpha3.WorkloadPodGroupResourceClaim".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct WorkloadPodGroupSchedulingConstraints {
     #[prost(message, repeated, tag = "1")]
     pub topology: ::prost::alloc::vec::Vec<TopologyConstraint>,
+}
+impl ::prost::Name for WorkloadPodGroupSchedulingConstraints {
+    const NAME: &'static str = "WorkloadPodGroupSchedulingConstraints";
+    const PACKAGE: &'static str = "k8s.io.api.scheduling.v1alpha3";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.scheduling.v1alpha3.WorkloadPodGroupSchedulingConstraints".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.scheduling.v1alpha3.WorkloadPodGroupSchedulingConstraints".into()
+    }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WorkloadPodGroupSchedulingPolicy {
@@ -43,5 +113,25 @@ pub struct WorkloadPodGroupSchedulingPolicy {
     #[prost(message, optional, tag = "2")]
     pub gang: ::core::option::Option<WorkloadPodGroupGangSchedulingPolicy>,
 }
+impl ::prost::Name for WorkloadPodGroupSchedulingPolicy {
+    const NAME: &'static str = "WorkloadPodGroupSchedulingPolicy";
+    const PACKAGE: &'static str = "k8s.io.api.scheduling.v1alpha3";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.scheduling.v1alpha3.WorkloadPodGroupSchedulingPolicy".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.scheduling.v1alpha3.WorkloadPodGroupSchedulingPolicy".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WorkloadPodGroupSingleDisruptionMode {}
+impl ::prost::Name for WorkloadPodGroupSingleDisruptionMode {
+    const NAME: &'static str = "WorkloadPodGroupSingleDisruptionMode";
+    const PACKAGE: &'static str = "k8s.io.api.scheduling.v1alpha3";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.scheduling.v1alpha3.WorkloadPodGroupSingleDisruptionMode".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.scheduling.v1alpha3.WorkloadPodGroupSingleDisruptionMode".into()
+    }
+}

@@ -32,6 +32,16 @@ pub struct StorageClass {
         super::super::core::v1::TopologySelectorTerm,
     >,
 }
+impl ::prost::Name for StorageClass {
+    const NAME: &'static str = "StorageClass";
+    const PACKAGE: &'static str = "k8s.io.api.storage.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.storage.v1.StorageClass".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.storage.v1.StorageClass".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StorageClassList {
     #[prost(message, optional, tag = "1")]
@@ -40,4 +50,14 @@ pub struct StorageClassList {
     >,
     #[prost(message, repeated, tag = "2")]
     pub items: ::prost::alloc::vec::Vec<StorageClass>,
+}
+impl ::prost::Name for StorageClassList {
+    const NAME: &'static str = "StorageClassList";
+    const PACKAGE: &'static str = "k8s.io.api.storage.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.storage.v1.StorageClassList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.storage.v1.StorageClassList".into()
+    }
 }

@@ -4,3 +4,13 @@ pub struct Quantity {
     #[prost(string, tag = "1")]
     pub string: ::prost::alloc::string::String,
 }
+impl ::prost::Name for Quantity {
+    const NAME: &'static str = "Quantity";
+    const PACKAGE: &'static str = "k8s.io.apimachinery.pkg.api.resource";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.apimachinery.pkg.api.resource.Quantity".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.apimachinery.pkg.api.resource.Quantity".into()
+    }
+}

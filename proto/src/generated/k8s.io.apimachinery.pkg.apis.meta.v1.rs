@@ -21,6 +21,16 @@ pub struct Condition {
     #[prost(string, tag = "6")]
     pub message: ::prost::alloc::string::String,
 }
+impl ::prost::Name for Condition {
+    const NAME: &'static str = "Condition";
+    const PACKAGE: &'static str = "k8s.io.apimachinery.pkg.apis.meta.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.apimachinery.pkg.apis.meta.v1.Condition".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.apimachinery.pkg.apis.meta.v1.Condition".into()
+    }
+}
 /// How to delete.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeleteOptions {
@@ -44,10 +54,30 @@ pub struct DeleteOptions {
         bool,
     >,
 }
+impl ::prost::Name for DeleteOptions {
+    const NAME: &'static str = "DeleteOptions";
+    const PACKAGE: &'static str = "k8s.io.apimachinery.pkg.apis.meta.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.apimachinery.pkg.apis.meta.v1.DeleteOptions".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.apimachinery.pkg.apis.meta.v1.DeleteOptions".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FieldsV1 {
     #[prost(bytes = "bytes", tag = "1")]
     pub raw: ::prost::bytes::Bytes,
+}
+impl ::prost::Name for FieldsV1 {
+    const NAME: &'static str = "FieldsV1";
+    const PACKAGE: &'static str = "k8s.io.apimachinery.pkg.apis.meta.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.apimachinery.pkg.apis.meta.v1.FieldsV1".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.apimachinery.pkg.apis.meta.v1.FieldsV1".into()
+    }
 }
 /// Which objects are meant: those that match all of it. An empty one matches everything.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -62,6 +92,16 @@ pub struct LabelSelector {
     #[prost(message, repeated, tag = "2")]
     pub match_expressions: ::prost::alloc::vec::Vec<LabelSelectorRequirement>,
 }
+impl ::prost::Name for LabelSelector {
+    const NAME: &'static str = "LabelSelector";
+    const PACKAGE: &'static str = "k8s.io.apimachinery.pkg.apis.meta.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.apimachinery.pkg.apis.meta.v1.LabelSelector".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.apimachinery.pkg.apis.meta.v1.LabelSelector".into()
+    }
+}
 /// A condition on one label.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LabelSelectorRequirement {
@@ -74,6 +114,16 @@ pub struct LabelSelectorRequirement {
     /// The values that In and NotIn look for.
     #[prost(string, repeated, tag = "3")]
     pub values: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for LabelSelectorRequirement {
+    const NAME: &'static str = "LabelSelectorRequirement";
+    const PACKAGE: &'static str = "k8s.io.apimachinery.pkg.apis.meta.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.apimachinery.pkg.apis.meta.v1.LabelSelectorRequirement".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.apimachinery.pkg.apis.meta.v1.LabelSelectorRequirement".into()
+    }
 }
 /// What a list carries.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -89,6 +139,16 @@ pub struct ListMeta {
     /// How many items are left for later parts.
     #[prost(int64, optional, tag = "4")]
     pub remaining_item_count: ::core::option::Option<i64>,
+}
+impl ::prost::Name for ListMeta {
+    const NAME: &'static str = "ListMeta";
+    const PACKAGE: &'static str = "k8s.io.apimachinery.pkg.apis.meta.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.apimachinery.pkg.apis.meta.v1.ListMeta".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.apimachinery.pkg.apis.meta.v1.ListMeta".into()
+    }
 }
 /// The fields that one manager has set.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -115,6 +175,16 @@ pub struct ManagedFieldsEntry {
     #[prost(string, tag = "8")]
     pub subresource: ::prost::alloc::string::String,
 }
+impl ::prost::Name for ManagedFieldsEntry {
+    const NAME: &'static str = "ManagedFieldsEntry";
+    const PACKAGE: &'static str = "k8s.io.apimachinery.pkg.apis.meta.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.apimachinery.pkg.apis.meta.v1.ManagedFieldsEntry".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.apimachinery.pkg.apis.meta.v1.ManagedFieldsEntry".into()
+    }
+}
 #[derive(PartialOrd, Ord)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MicroTime {
@@ -122,6 +192,16 @@ pub struct MicroTime {
     pub seconds: i64,
     #[prost(int32, tag = "2")]
     pub nanos: i32,
+}
+impl ::prost::Name for MicroTime {
+    const NAME: &'static str = "MicroTime";
+    const PACKAGE: &'static str = "k8s.io.apimachinery.pkg.apis.meta.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.apimachinery.pkg.apis.meta.v1.MicroTime".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.apimachinery.pkg.apis.meta.v1.MicroTime".into()
+    }
 }
 /// What every object carries: its name, its labels, and what the server notes about it.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -172,6 +252,16 @@ pub struct ObjectMeta {
     #[prost(message, repeated, tag = "17")]
     pub managed_fields: ::prost::alloc::vec::Vec<ManagedFieldsEntry>,
 }
+impl ::prost::Name for ObjectMeta {
+    const NAME: &'static str = "ObjectMeta";
+    const PACKAGE: &'static str = "k8s.io.apimachinery.pkg.apis.meta.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.apimachinery.pkg.apis.meta.v1.ObjectMeta".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.apimachinery.pkg.apis.meta.v1.ObjectMeta".into()
+    }
+}
 /// The object that this one was made for.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct OwnerReference {
@@ -194,6 +284,16 @@ pub struct OwnerReference {
     #[prost(bool, optional, tag = "7")]
     pub block_owner_deletion: ::core::option::Option<bool>,
 }
+impl ::prost::Name for OwnerReference {
+    const NAME: &'static str = "OwnerReference";
+    const PACKAGE: &'static str = "k8s.io.apimachinery.pkg.apis.meta.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.apimachinery.pkg.apis.meta.v1.OwnerReference".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.apimachinery.pkg.apis.meta.v1.OwnerReference".into()
+    }
+}
 /// What must be true of an object that is to be deleted.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Preconditions {
@@ -203,6 +303,16 @@ pub struct Preconditions {
     /// It has not changed since this version.
     #[prost(string, optional, tag = "2")]
     pub resource_version: ::core::option::Option<::prost::alloc::string::String>,
+}
+impl ::prost::Name for Preconditions {
+    const NAME: &'static str = "Preconditions";
+    const PACKAGE: &'static str = "k8s.io.apimachinery.pkg.apis.meta.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.apimachinery.pkg.apis.meta.v1.Preconditions".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.apimachinery.pkg.apis.meta.v1.Preconditions".into()
+    }
 }
 /// How a request ended.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -225,6 +335,16 @@ pub struct Status {
     #[prost(int32, tag = "6")]
     pub code: i32,
 }
+impl ::prost::Name for Status {
+    const NAME: &'static str = "Status";
+    const PACKAGE: &'static str = "k8s.io.apimachinery.pkg.apis.meta.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.apimachinery.pkg.apis.meta.v1.Status".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.apimachinery.pkg.apis.meta.v1.Status".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StatusCause {
     #[prost(string, tag = "1")]
@@ -233,6 +353,16 @@ pub struct StatusCause {
     pub message: ::prost::alloc::string::String,
     #[prost(string, tag = "3")]
     pub field: ::prost::alloc::string::String,
+}
+impl ::prost::Name for StatusCause {
+    const NAME: &'static str = "StatusCause";
+    const PACKAGE: &'static str = "k8s.io.apimachinery.pkg.apis.meta.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.apimachinery.pkg.apis.meta.v1.StatusCause".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.apimachinery.pkg.apis.meta.v1.StatusCause".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StatusDetails {
@@ -249,6 +379,16 @@ pub struct StatusDetails {
     #[prost(string, tag = "6")]
     pub uid: ::prost::alloc::string::String,
 }
+impl ::prost::Name for StatusDetails {
+    const NAME: &'static str = "StatusDetails";
+    const PACKAGE: &'static str = "k8s.io.apimachinery.pkg.apis.meta.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.apimachinery.pkg.apis.meta.v1.StatusDetails".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.apimachinery.pkg.apis.meta.v1.StatusDetails".into()
+    }
+}
 #[derive(PartialOrd, Ord)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Time {
@@ -256,4 +396,14 @@ pub struct Time {
     pub seconds: i64,
     #[prost(int32, tag = "2")]
     pub nanos: i32,
+}
+impl ::prost::Name for Time {
+    const NAME: &'static str = "Time";
+    const PACKAGE: &'static str = "k8s.io.apimachinery.pkg.apis.meta.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.apimachinery.pkg.apis.meta.v1.Time".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.apimachinery.pkg.apis.meta.v1.Time".into()
+    }
 }

@@ -4,12 +4,32 @@ pub struct RawExtension {
     #[prost(bytes = "bytes", tag = "1")]
     pub raw: ::prost::bytes::Bytes,
 }
+impl ::prost::Name for RawExtension {
+    const NAME: &'static str = "RawExtension";
+    const PACKAGE: &'static str = "k8s.io.apimachinery.pkg.runtime";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.apimachinery.pkg.runtime.RawExtension".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.apimachinery.pkg.runtime.RawExtension".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TypeMeta {
     #[prost(string, tag = "1")]
     pub api_version: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub kind: ::prost::alloc::string::String,
+}
+impl ::prost::Name for TypeMeta {
+    const NAME: &'static str = "TypeMeta";
+    const PACKAGE: &'static str = "k8s.io.apimachinery.pkg.runtime";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.apimachinery.pkg.runtime.TypeMeta".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.apimachinery.pkg.runtime.TypeMeta".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Unknown {
@@ -21,4 +41,14 @@ pub struct Unknown {
     pub content_encoding: ::prost::alloc::string::String,
     #[prost(string, tag = "4")]
     pub content_type: ::prost::alloc::string::String,
+}
+impl ::prost::Name for Unknown {
+    const NAME: &'static str = "Unknown";
+    const PACKAGE: &'static str = "k8s.io.apimachinery.pkg.runtime";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.apimachinery.pkg.runtime.Unknown".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.apimachinery.pkg.runtime.Unknown".into()
+    }
 }

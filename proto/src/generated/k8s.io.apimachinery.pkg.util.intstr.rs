@@ -8,3 +8,13 @@ pub struct IntOrString {
     #[prost(string, tag = "3")]
     pub str_val: ::prost::alloc::string::String,
 }
+impl ::prost::Name for IntOrString {
+    const NAME: &'static str = "IntOrString";
+    const PACKAGE: &'static str = "k8s.io.apimachinery.pkg.util.intstr";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.apimachinery.pkg.util.intstr.IntOrString".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.apimachinery.pkg.util.intstr.IntOrString".into()
+    }
+}

@@ -11,6 +11,16 @@ pub struct Document {
     #[prost(message, optional, tag = "9")]
     pub definitions: ::core::option::Option<Definitions>,
 }
+impl ::prost::Name for Document {
+    const NAME: &'static str = "Document";
+    const PACKAGE: &'static str = "openapi.v2";
+    fn full_name() -> ::prost::alloc::string::String {
+        "openapi.v2.Document".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/openapi.v2.Document".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Info {
     #[prost(string, tag = "1")]
@@ -18,10 +28,30 @@ pub struct Info {
     #[prost(string, tag = "2")]
     pub version: ::prost::alloc::string::String,
 }
+impl ::prost::Name for Info {
+    const NAME: &'static str = "Info";
+    const PACKAGE: &'static str = "openapi.v2";
+    fn full_name() -> ::prost::alloc::string::String {
+        "openapi.v2.Info".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/openapi.v2.Info".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Paths {
     #[prost(message, repeated, tag = "2")]
     pub path: ::prost::alloc::vec::Vec<NamedPathItem>,
+}
+impl ::prost::Name for Paths {
+    const NAME: &'static str = "Paths";
+    const PACKAGE: &'static str = "openapi.v2";
+    fn full_name() -> ::prost::alloc::string::String {
+        "openapi.v2.Paths".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/openapi.v2.Paths".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NamedPathItem {
@@ -29,6 +59,16 @@ pub struct NamedPathItem {
     pub name: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "2")]
     pub value: ::core::option::Option<PathItem>,
+}
+impl ::prost::Name for NamedPathItem {
+    const NAME: &'static str = "NamedPathItem";
+    const PACKAGE: &'static str = "openapi.v2";
+    fn full_name() -> ::prost::alloc::string::String {
+        "openapi.v2.NamedPathItem".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/openapi.v2.NamedPathItem".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PathItem {
@@ -45,6 +85,16 @@ pub struct PathItem {
     #[prost(message, repeated, tag = "9")]
     pub parameters: ::prost::alloc::vec::Vec<ParametersItem>,
 }
+impl ::prost::Name for PathItem {
+    const NAME: &'static str = "PathItem";
+    const PACKAGE: &'static str = "openapi.v2";
+    fn full_name() -> ::prost::alloc::string::String {
+        "openapi.v2.PathItem".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/openapi.v2.PathItem".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Operation {
     #[prost(string, repeated, tag = "6")]
@@ -58,10 +108,30 @@ pub struct Operation {
     #[prost(message, repeated, tag = "13")]
     pub vendor_extension: ::prost::alloc::vec::Vec<NamedAny>,
 }
+impl ::prost::Name for Operation {
+    const NAME: &'static str = "Operation";
+    const PACKAGE: &'static str = "openapi.v2";
+    fn full_name() -> ::prost::alloc::string::String {
+        "openapi.v2.Operation".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/openapi.v2.Operation".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ParametersItem {
     #[prost(message, optional, tag = "1")]
     pub parameter: ::core::option::Option<Parameter>,
+}
+impl ::prost::Name for ParametersItem {
+    const NAME: &'static str = "ParametersItem";
+    const PACKAGE: &'static str = "openapi.v2";
+    fn full_name() -> ::prost::alloc::string::String {
+        "openapi.v2.ParametersItem".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/openapi.v2.ParametersItem".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Parameter {
@@ -78,6 +148,16 @@ pub mod parameter {
         Other(super::NonBodyParameter),
     }
 }
+impl ::prost::Name for Parameter {
+    const NAME: &'static str = "Parameter";
+    const PACKAGE: &'static str = "openapi.v2";
+    fn full_name() -> ::prost::alloc::string::String {
+        "openapi.v2.Parameter".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/openapi.v2.Parameter".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct BodyParameter {
     #[prost(string, tag = "2")]
@@ -89,6 +169,16 @@ pub struct BodyParameter {
     pub required: bool,
     #[prost(message, optional, tag = "5")]
     pub schema: ::core::option::Option<Schema>,
+}
+impl ::prost::Name for BodyParameter {
+    const NAME: &'static str = "BodyParameter";
+    const PACKAGE: &'static str = "openapi.v2";
+    fn full_name() -> ::prost::alloc::string::String {
+        "openapi.v2.BodyParameter".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/openapi.v2.BodyParameter".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NonBodyParameter {
@@ -105,6 +195,16 @@ pub mod non_body_parameter {
         Path(super::PathParameter),
     }
 }
+impl ::prost::Name for NonBodyParameter {
+    const NAME: &'static str = "NonBodyParameter";
+    const PACKAGE: &'static str = "openapi.v2";
+    fn full_name() -> ::prost::alloc::string::String {
+        "openapi.v2.NonBodyParameter".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/openapi.v2.NonBodyParameter".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct QueryParameter {
     #[prost(string, tag = "2")]
@@ -113,6 +213,16 @@ pub struct QueryParameter {
     pub name: ::prost::alloc::string::String,
     #[prost(string, tag = "6")]
     pub r#type: ::prost::alloc::string::String,
+}
+impl ::prost::Name for QueryParameter {
+    const NAME: &'static str = "QueryParameter";
+    const PACKAGE: &'static str = "openapi.v2";
+    fn full_name() -> ::prost::alloc::string::String {
+        "openapi.v2.QueryParameter".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/openapi.v2.QueryParameter".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PathParameter {
@@ -125,10 +235,30 @@ pub struct PathParameter {
     #[prost(string, tag = "5")]
     pub r#type: ::prost::alloc::string::String,
 }
+impl ::prost::Name for PathParameter {
+    const NAME: &'static str = "PathParameter";
+    const PACKAGE: &'static str = "openapi.v2";
+    fn full_name() -> ::prost::alloc::string::String {
+        "openapi.v2.PathParameter".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/openapi.v2.PathParameter".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Responses {
     #[prost(message, repeated, tag = "1")]
     pub response_code: ::prost::alloc::vec::Vec<NamedResponse>,
+}
+impl ::prost::Name for Responses {
+    const NAME: &'static str = "Responses";
+    const PACKAGE: &'static str = "openapi.v2";
+    fn full_name() -> ::prost::alloc::string::String {
+        "openapi.v2.Responses".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/openapi.v2.Responses".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NamedResponse {
@@ -137,10 +267,30 @@ pub struct NamedResponse {
     #[prost(message, optional, tag = "2")]
     pub value: ::core::option::Option<ResponseValue>,
 }
+impl ::prost::Name for NamedResponse {
+    const NAME: &'static str = "NamedResponse";
+    const PACKAGE: &'static str = "openapi.v2";
+    fn full_name() -> ::prost::alloc::string::String {
+        "openapi.v2.NamedResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/openapi.v2.NamedResponse".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ResponseValue {
     #[prost(message, optional, tag = "1")]
     pub response: ::core::option::Option<Response>,
+}
+impl ::prost::Name for ResponseValue {
+    const NAME: &'static str = "ResponseValue";
+    const PACKAGE: &'static str = "openapi.v2";
+    fn full_name() -> ::prost::alloc::string::String {
+        "openapi.v2.ResponseValue".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/openapi.v2.ResponseValue".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Response {
@@ -149,15 +299,45 @@ pub struct Response {
     #[prost(message, optional, tag = "2")]
     pub schema: ::core::option::Option<SchemaItem>,
 }
+impl ::prost::Name for Response {
+    const NAME: &'static str = "Response";
+    const PACKAGE: &'static str = "openapi.v2";
+    fn full_name() -> ::prost::alloc::string::String {
+        "openapi.v2.Response".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/openapi.v2.Response".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SchemaItem {
     #[prost(message, optional, boxed, tag = "1")]
     pub schema: ::core::option::Option<::prost::alloc::boxed::Box<Schema>>,
 }
+impl ::prost::Name for SchemaItem {
+    const NAME: &'static str = "SchemaItem";
+    const PACKAGE: &'static str = "openapi.v2";
+    fn full_name() -> ::prost::alloc::string::String {
+        "openapi.v2.SchemaItem".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/openapi.v2.SchemaItem".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Definitions {
     #[prost(message, repeated, tag = "1")]
     pub schemas: ::prost::alloc::vec::Vec<NamedSchema>,
+}
+impl ::prost::Name for Definitions {
+    const NAME: &'static str = "Definitions";
+    const PACKAGE: &'static str = "openapi.v2";
+    fn full_name() -> ::prost::alloc::string::String {
+        "openapi.v2.Definitions".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/openapi.v2.Definitions".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NamedSchema {
@@ -165,6 +345,16 @@ pub struct NamedSchema {
     pub name: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "2")]
     pub value: ::core::option::Option<Schema>,
+}
+impl ::prost::Name for NamedSchema {
+    const NAME: &'static str = "NamedSchema";
+    const PACKAGE: &'static str = "openapi.v2";
+    fn full_name() -> ::prost::alloc::string::String {
+        "openapi.v2.NamedSchema".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/openapi.v2.NamedSchema".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Schema {
@@ -193,15 +383,45 @@ pub struct Schema {
     #[prost(message, repeated, tag = "31")]
     pub vendor_extension: ::prost::alloc::vec::Vec<NamedAny>,
 }
+impl ::prost::Name for Schema {
+    const NAME: &'static str = "Schema";
+    const PACKAGE: &'static str = "openapi.v2";
+    fn full_name() -> ::prost::alloc::string::String {
+        "openapi.v2.Schema".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/openapi.v2.Schema".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Texts {
     #[prost(string, repeated, tag = "1")]
     pub value: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
+impl ::prost::Name for Texts {
+    const NAME: &'static str = "Texts";
+    const PACKAGE: &'static str = "openapi.v2";
+    fn full_name() -> ::prost::alloc::string::String {
+        "openapi.v2.Texts".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/openapi.v2.Texts".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Items {
     #[prost(message, repeated, tag = "1")]
     pub schema: ::prost::alloc::vec::Vec<Schema>,
+}
+impl ::prost::Name for Items {
+    const NAME: &'static str = "Items";
+    const PACKAGE: &'static str = "openapi.v2";
+    fn full_name() -> ::prost::alloc::string::String {
+        "openapi.v2.Items".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/openapi.v2.Items".into()
+    }
 }
 /// A field whose name begins with x-.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -211,9 +431,29 @@ pub struct NamedAny {
     #[prost(message, optional, tag = "2")]
     pub value: ::core::option::Option<Any>,
 }
+impl ::prost::Name for NamedAny {
+    const NAME: &'static str = "NamedAny";
+    const PACKAGE: &'static str = "openapi.v2";
+    fn full_name() -> ::prost::alloc::string::String {
+        "openapi.v2.NamedAny".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/openapi.v2.NamedAny".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Any {
     /// Or JSON, which is YAML, too.
     #[prost(string, tag = "2")]
     pub yaml: ::prost::alloc::string::String,
+}
+impl ::prost::Name for Any {
+    const NAME: &'static str = "Any";
+    const PACKAGE: &'static str = "openapi.v2";
+    fn full_name() -> ::prost::alloc::string::String {
+        "openapi.v2.Any".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/openapi.v2.Any".into()
+    }
 }

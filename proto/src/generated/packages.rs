@@ -5,6 +5,11 @@ pub mod bosun {
             include!("bosun.api.v1.rs");
         }
     }
+    pub mod cursor {
+        pub mod v1 {
+            include!("bosun.cursor.v1.rs");
+        }
+    }
     pub mod log {
         pub mod v1 {
             include!("bosun.log.v1.rs");

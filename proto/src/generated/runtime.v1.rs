@@ -4,6 +4,16 @@ pub struct VersionRequest {
     #[prost(string, tag = "1")]
     pub version: ::prost::alloc::string::String,
 }
+impl ::prost::Name for VersionRequest {
+    const NAME: &'static str = "VersionRequest";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.VersionRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.VersionRequest".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VersionResponse {
     #[prost(string, tag = "1")]
@@ -15,10 +25,30 @@ pub struct VersionResponse {
     #[prost(string, tag = "4")]
     pub runtime_api_version: ::prost::alloc::string::String,
 }
+impl ::prost::Name for VersionResponse {
+    const NAME: &'static str = "VersionResponse";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.VersionResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.VersionResponse".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StatusRequest {
     #[prost(bool, tag = "1")]
     pub verbose: bool,
+}
+impl ::prost::Name for StatusRequest {
+    const NAME: &'static str = "StatusRequest";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.StatusRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.StatusRequest".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StatusResponse {
@@ -31,10 +61,30 @@ pub struct StatusResponse {
         ::prost::alloc::string::String,
     >,
 }
+impl ::prost::Name for StatusResponse {
+    const NAME: &'static str = "StatusResponse";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.StatusResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.StatusResponse".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RuntimeStatus {
     #[prost(message, repeated, tag = "1")]
     pub conditions: ::prost::alloc::vec::Vec<RuntimeCondition>,
+}
+impl ::prost::Name for RuntimeStatus {
+    const NAME: &'static str = "RuntimeStatus";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.RuntimeStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.RuntimeStatus".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RuntimeCondition {
@@ -48,6 +98,16 @@ pub struct RuntimeCondition {
     #[prost(string, tag = "4")]
     pub message: ::prost::alloc::string::String,
 }
+impl ::prost::Name for RuntimeCondition {
+    const NAME: &'static str = "RuntimeCondition";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.RuntimeCondition".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.RuntimeCondition".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PodSandboxMetadata {
     #[prost(string, tag = "1")]
@@ -58,6 +118,16 @@ pub struct PodSandboxMetadata {
     pub namespace: ::prost::alloc::string::String,
     #[prost(uint32, tag = "4")]
     pub attempt: u32,
+}
+impl ::prost::Name for PodSandboxMetadata {
+    const NAME: &'static str = "PodSandboxMetadata";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.PodSandboxMetadata".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.PodSandboxMetadata".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PodSandboxConfig {
@@ -80,6 +150,16 @@ pub struct PodSandboxConfig {
     #[prost(message, optional, tag = "8")]
     pub linux: ::core::option::Option<LinuxPodSandboxConfig>,
 }
+impl ::prost::Name for PodSandboxConfig {
+    const NAME: &'static str = "PodSandboxConfig";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.PodSandboxConfig".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.PodSandboxConfig".into()
+    }
+}
 /// The content of /etc/resolv.conf.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DnsConfig {
@@ -89,6 +169,16 @@ pub struct DnsConfig {
     pub searches: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(string, repeated, tag = "3")]
     pub options: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for DnsConfig {
+    const NAME: &'static str = "DNSConfig";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.DNSConfig".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.DNSConfig".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PortMapping {
@@ -101,6 +191,16 @@ pub struct PortMapping {
     #[prost(string, tag = "4")]
     pub host_ip: ::prost::alloc::string::String,
 }
+impl ::prost::Name for PortMapping {
+    const NAME: &'static str = "PortMapping";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.PortMapping".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.PortMapping".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LinuxPodSandboxConfig {
     /// The parent of the containers' control groups: a path or, with the systemd driver, a slice.
@@ -111,6 +211,16 @@ pub struct LinuxPodSandboxConfig {
         ::prost::alloc::boxed::Box<LinuxSandboxSecurityContext>,
     >,
 }
+impl ::prost::Name for LinuxPodSandboxConfig {
+    const NAME: &'static str = "LinuxPodSandboxConfig";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.LinuxPodSandboxConfig".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.LinuxPodSandboxConfig".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LinuxSandboxSecurityContext {
     #[prost(message, optional, tag = "1")]
@@ -118,6 +228,16 @@ pub struct LinuxSandboxSecurityContext {
     /// Containers in it may be.
     #[prost(bool, tag = "6")]
     pub privileged: bool,
+}
+impl ::prost::Name for LinuxSandboxSecurityContext {
+    const NAME: &'static str = "LinuxSandboxSecurityContext";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.LinuxSandboxSecurityContext".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.LinuxSandboxSecurityContext".into()
+    }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NamespaceOption {
@@ -128,39 +248,129 @@ pub struct NamespaceOption {
     #[prost(enumeration = "NamespaceMode", tag = "3")]
     pub ipc: i32,
 }
+impl ::prost::Name for NamespaceOption {
+    const NAME: &'static str = "NamespaceOption";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.NamespaceOption".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.NamespaceOption".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RunPodSandboxRequest {
     #[prost(message, optional, tag = "1")]
     pub config: ::core::option::Option<PodSandboxConfig>,
+}
+impl ::prost::Name for RunPodSandboxRequest {
+    const NAME: &'static str = "RunPodSandboxRequest";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.RunPodSandboxRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.RunPodSandboxRequest".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RunPodSandboxResponse {
     #[prost(string, tag = "1")]
     pub pod_sandbox_id: ::prost::alloc::string::String,
 }
+impl ::prost::Name for RunPodSandboxResponse {
+    const NAME: &'static str = "RunPodSandboxResponse";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.RunPodSandboxResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.RunPodSandboxResponse".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StopPodSandboxRequest {
     #[prost(string, tag = "1")]
     pub pod_sandbox_id: ::prost::alloc::string::String,
 }
+impl ::prost::Name for StopPodSandboxRequest {
+    const NAME: &'static str = "StopPodSandboxRequest";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.StopPodSandboxRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.StopPodSandboxRequest".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StopPodSandboxResponse {}
+impl ::prost::Name for StopPodSandboxResponse {
+    const NAME: &'static str = "StopPodSandboxResponse";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.StopPodSandboxResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.StopPodSandboxResponse".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RemovePodSandboxRequest {
     #[prost(string, tag = "1")]
     pub pod_sandbox_id: ::prost::alloc::string::String,
 }
+impl ::prost::Name for RemovePodSandboxRequest {
+    const NAME: &'static str = "RemovePodSandboxRequest";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.RemovePodSandboxRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.RemovePodSandboxRequest".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RemovePodSandboxResponse {}
+impl ::prost::Name for RemovePodSandboxResponse {
+    const NAME: &'static str = "RemovePodSandboxResponse";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.RemovePodSandboxResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.RemovePodSandboxResponse".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PodSandboxStatusRequest {
     #[prost(string, tag = "1")]
     pub pod_sandbox_id: ::prost::alloc::string::String,
 }
+impl ::prost::Name for PodSandboxStatusRequest {
+    const NAME: &'static str = "PodSandboxStatusRequest";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.PodSandboxStatusRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.PodSandboxStatusRequest".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PodSandboxStatusResponse {
     #[prost(message, optional, tag = "1")]
     pub status: ::core::option::Option<PodSandboxStatus>,
+}
+impl ::prost::Name for PodSandboxStatusResponse {
+    const NAME: &'static str = "PodSandboxStatusResponse";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.PodSandboxStatusResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.PodSandboxStatusResponse".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PodSandboxStatus {
@@ -171,11 +381,31 @@ pub struct PodSandboxStatus {
     #[prost(message, optional, tag = "5")]
     pub network: ::core::option::Option<PodSandboxNetworkStatus>,
 }
+impl ::prost::Name for PodSandboxStatus {
+    const NAME: &'static str = "PodSandboxStatus";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.PodSandboxStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.PodSandboxStatus".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PodSandboxNetworkStatus {
     /// Empty with the network of the node.
     #[prost(string, tag = "1")]
     pub ip: ::prost::alloc::string::String,
+}
+impl ::prost::Name for PodSandboxNetworkStatus {
+    const NAME: &'static str = "PodSandboxNetworkStatus";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.PodSandboxNetworkStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.PodSandboxNetworkStatus".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PodSandboxFilter {
@@ -185,15 +415,45 @@ pub struct PodSandboxFilter {
         ::prost::alloc::string::String,
     >,
 }
+impl ::prost::Name for PodSandboxFilter {
+    const NAME: &'static str = "PodSandboxFilter";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.PodSandboxFilter".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.PodSandboxFilter".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListPodSandboxRequest {
     #[prost(message, optional, tag = "1")]
     pub filter: ::core::option::Option<PodSandboxFilter>,
 }
+impl ::prost::Name for ListPodSandboxRequest {
+    const NAME: &'static str = "ListPodSandboxRequest";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.ListPodSandboxRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.ListPodSandboxRequest".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListPodSandboxResponse {
     #[prost(message, repeated, tag = "1")]
     pub items: ::prost::alloc::vec::Vec<PodSandbox>,
+}
+impl ::prost::Name for ListPodSandboxResponse {
+    const NAME: &'static str = "ListPodSandboxResponse";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.ListPodSandboxResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.ListPodSandboxResponse".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PodSandbox {
@@ -209,10 +469,30 @@ pub struct PodSandbox {
         ::prost::alloc::string::String,
     >,
 }
+impl ::prost::Name for PodSandbox {
+    const NAME: &'static str = "PodSandbox";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.PodSandbox".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.PodSandbox".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ImageSpec {
     #[prost(string, tag = "1")]
     pub image: ::prost::alloc::string::String,
+}
+impl ::prost::Name for ImageSpec {
+    const NAME: &'static str = "ImageSpec";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.ImageSpec".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.ImageSpec".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct KeyValue {
@@ -220,6 +500,16 @@ pub struct KeyValue {
     pub key: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub value: ::prost::alloc::string::String,
+}
+impl ::prost::Name for KeyValue {
+    const NAME: &'static str = "KeyValue";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.KeyValue".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.KeyValue".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Mount {
@@ -229,6 +519,18 @@ pub struct Mount {
     pub host_path: ::prost::alloc::string::String,
     #[prost(bool, tag = "3")]
     pub readonly: bool,
+    #[prost(enumeration = "MountPropagation", tag = "5")]
+    pub propagation: i32,
+}
+impl ::prost::Name for Mount {
+    const NAME: &'static str = "Mount";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.Mount".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.Mount".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ContainerMetadata {
@@ -237,6 +539,16 @@ pub struct ContainerMetadata {
     /// The run.
     #[prost(uint32, tag = "2")]
     pub attempt: u32,
+}
+impl ::prost::Name for ContainerMetadata {
+    const NAME: &'static str = "ContainerMetadata";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.ContainerMetadata".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.ContainerMetadata".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ContainerConfig {
@@ -272,6 +584,16 @@ pub struct ContainerConfig {
     #[prost(message, optional, tag = "15")]
     pub linux: ::core::option::Option<LinuxContainerConfig>,
 }
+impl ::prost::Name for ContainerConfig {
+    const NAME: &'static str = "ContainerConfig";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.ContainerConfig".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.ContainerConfig".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LinuxContainerConfig {
     #[prost(message, optional, tag = "1")]
@@ -280,6 +602,16 @@ pub struct LinuxContainerConfig {
     pub security_context: ::core::option::Option<
         ::prost::alloc::boxed::Box<LinuxContainerSecurityContext>,
     >,
+}
+impl ::prost::Name for LinuxContainerConfig {
+    const NAME: &'static str = "LinuxContainerConfig";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.LinuxContainerConfig".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.LinuxContainerConfig".into()
+    }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LinuxContainerResources {
@@ -291,6 +623,16 @@ pub struct LinuxContainerResources {
     pub cpu_shares: i64,
     #[prost(int64, tag = "4")]
     pub memory_limit_in_bytes: i64,
+}
+impl ::prost::Name for LinuxContainerResources {
+    const NAME: &'static str = "LinuxContainerResources";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.LinuxContainerResources".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.LinuxContainerResources".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LinuxContainerSecurityContext {
@@ -321,6 +663,16 @@ pub struct LinuxContainerSecurityContext {
     #[prost(message, optional, tag = "15")]
     pub seccomp: ::core::option::Option<SecurityProfile>,
 }
+impl ::prost::Name for LinuxContainerSecurityContext {
+    const NAME: &'static str = "LinuxContainerSecurityContext";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.LinuxContainerSecurityContext".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.LinuxContainerSecurityContext".into()
+    }
+}
 /// Names without CAP\_ in front; ALL are all.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Capability {
@@ -328,6 +680,16 @@ pub struct Capability {
     pub add_capabilities: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(string, repeated, tag = "2")]
     pub drop_capabilities: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for Capability {
+    const NAME: &'static str = "Capability";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.Capability".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.Capability".into()
+    }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SecurityProfile {
@@ -374,10 +736,30 @@ pub mod security_profile {
         }
     }
 }
+impl ::prost::Name for SecurityProfile {
+    const NAME: &'static str = "SecurityProfile";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.SecurityProfile".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.SecurityProfile".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Int64Value {
     #[prost(int64, tag = "1")]
     pub value: i64,
+}
+impl ::prost::Name for Int64Value {
+    const NAME: &'static str = "Int64Value";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.Int64Value".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.Int64Value".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CreateContainerRequest {
@@ -388,18 +770,58 @@ pub struct CreateContainerRequest {
     #[prost(message, optional, tag = "3")]
     pub sandbox_config: ::core::option::Option<PodSandboxConfig>,
 }
+impl ::prost::Name for CreateContainerRequest {
+    const NAME: &'static str = "CreateContainerRequest";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.CreateContainerRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.CreateContainerRequest".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CreateContainerResponse {
     #[prost(string, tag = "1")]
     pub container_id: ::prost::alloc::string::String,
+}
+impl ::prost::Name for CreateContainerResponse {
+    const NAME: &'static str = "CreateContainerResponse";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.CreateContainerResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.CreateContainerResponse".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StartContainerRequest {
     #[prost(string, tag = "1")]
     pub container_id: ::prost::alloc::string::String,
 }
+impl ::prost::Name for StartContainerRequest {
+    const NAME: &'static str = "StartContainerRequest";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.StartContainerRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.StartContainerRequest".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StartContainerResponse {}
+impl ::prost::Name for StartContainerResponse {
+    const NAME: &'static str = "StartContainerResponse";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.StartContainerResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.StartContainerResponse".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StopContainerRequest {
     #[prost(string, tag = "1")]
@@ -408,15 +830,55 @@ pub struct StopContainerRequest {
     #[prost(int64, tag = "2")]
     pub timeout: i64,
 }
+impl ::prost::Name for StopContainerRequest {
+    const NAME: &'static str = "StopContainerRequest";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.StopContainerRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.StopContainerRequest".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StopContainerResponse {}
+impl ::prost::Name for StopContainerResponse {
+    const NAME: &'static str = "StopContainerResponse";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.StopContainerResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.StopContainerResponse".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RemoveContainerRequest {
     #[prost(string, tag = "1")]
     pub container_id: ::prost::alloc::string::String,
 }
+impl ::prost::Name for RemoveContainerRequest {
+    const NAME: &'static str = "RemoveContainerRequest";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.RemoveContainerRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.RemoveContainerRequest".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RemoveContainerResponse {}
+impl ::prost::Name for RemoveContainerResponse {
+    const NAME: &'static str = "RemoveContainerResponse";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.RemoveContainerResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.RemoveContainerResponse".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ContainerFilter {
     #[prost(btree_map = "string, string", tag = "4")]
@@ -425,15 +887,45 @@ pub struct ContainerFilter {
         ::prost::alloc::string::String,
     >,
 }
+impl ::prost::Name for ContainerFilter {
+    const NAME: &'static str = "ContainerFilter";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.ContainerFilter".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.ContainerFilter".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListContainersRequest {
     #[prost(message, optional, tag = "1")]
     pub filter: ::core::option::Option<ContainerFilter>,
 }
+impl ::prost::Name for ListContainersRequest {
+    const NAME: &'static str = "ListContainersRequest";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.ListContainersRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.ListContainersRequest".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListContainersResponse {
     #[prost(message, repeated, tag = "1")]
     pub containers: ::prost::alloc::vec::Vec<Container>,
+}
+impl ::prost::Name for ListContainersResponse {
+    const NAME: &'static str = "ListContainersResponse";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.ListContainersResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.ListContainersResponse".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Container {
@@ -450,12 +942,32 @@ pub struct Container {
         ::prost::alloc::string::String,
     >,
 }
+impl ::prost::Name for Container {
+    const NAME: &'static str = "Container";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.Container".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.Container".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ContainerStatusRequest {
     #[prost(string, tag = "1")]
     pub container_id: ::prost::alloc::string::String,
     #[prost(bool, tag = "2")]
     pub verbose: bool,
+}
+impl ::prost::Name for ContainerStatusRequest {
+    const NAME: &'static str = "ContainerStatusRequest";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.ContainerStatusRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.ContainerStatusRequest".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ContainerStatusResponse {
@@ -467,6 +979,16 @@ pub struct ContainerStatusResponse {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+}
+impl ::prost::Name for ContainerStatusResponse {
+    const NAME: &'static str = "ContainerStatusResponse";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.ContainerStatusResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.ContainerStatusResponse".into()
+    }
 }
 /// Times are nanoseconds since 1970.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -488,13 +1010,118 @@ pub struct ContainerStatus {
     #[prost(string, tag = "11")]
     pub message: ::prost::alloc::string::String,
 }
+impl ::prost::Name for ContainerStatus {
+    const NAME: &'static str = "ContainerStatus";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.ContainerStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.ContainerStatus".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ContainerStatsRequest {
+    #[prost(string, tag = "1")]
+    pub container_id: ::prost::alloc::string::String,
+}
+impl ::prost::Name for ContainerStatsRequest {
+    const NAME: &'static str = "ContainerStatsRequest";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.ContainerStatsRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.ContainerStatsRequest".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ContainerStatsResponse {
+    #[prost(message, optional, tag = "1")]
+    pub stats: ::core::option::Option<ContainerStats>,
+}
+impl ::prost::Name for ContainerStatsResponse {
+    const NAME: &'static str = "ContainerStatsResponse";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.ContainerStatsResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.ContainerStatsResponse".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ContainerStats {
+    #[prost(message, optional, tag = "4")]
+    pub writable_layer: ::core::option::Option<FilesystemUsage>,
+}
+impl ::prost::Name for ContainerStats {
+    const NAME: &'static str = "ContainerStats";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.ContainerStats".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.ContainerStats".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FilesystemUsage {
+    #[prost(message, optional, tag = "3")]
+    pub used_bytes: ::core::option::Option<UInt64Value>,
+}
+impl ::prost::Name for FilesystemUsage {
+    const NAME: &'static str = "FilesystemUsage";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.FilesystemUsage".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.FilesystemUsage".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UInt64Value {
+    #[prost(uint64, tag = "1")]
+    pub value: u64,
+}
+impl ::prost::Name for UInt64Value {
+    const NAME: &'static str = "UInt64Value";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.UInt64Value".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.UInt64Value".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReopenContainerLogRequest {
     #[prost(string, tag = "1")]
     pub container_id: ::prost::alloc::string::String,
 }
+impl ::prost::Name for ReopenContainerLogRequest {
+    const NAME: &'static str = "ReopenContainerLogRequest";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.ReopenContainerLogRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.ReopenContainerLogRequest".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReopenContainerLogResponse {}
+impl ::prost::Name for ReopenContainerLogResponse {
+    const NAME: &'static str = "ReopenContainerLogResponse";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.ReopenContainerLogResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.ReopenContainerLogResponse".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ExecRequest {
     #[prost(string, tag = "1")]
@@ -511,11 +1138,31 @@ pub struct ExecRequest {
     #[prost(bool, tag = "6")]
     pub stderr: bool,
 }
+impl ::prost::Name for ExecRequest {
+    const NAME: &'static str = "ExecRequest";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.ExecRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.ExecRequest".into()
+    }
+}
 /// Where the streams are.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ExecResponse {
     #[prost(string, tag = "1")]
     pub url: ::prost::alloc::string::String,
+}
+impl ::prost::Name for ExecResponse {
+    const NAME: &'static str = "ExecResponse";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.ExecResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.ExecResponse".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AttachRequest {
@@ -530,10 +1177,30 @@ pub struct AttachRequest {
     #[prost(bool, tag = "5")]
     pub stderr: bool,
 }
+impl ::prost::Name for AttachRequest {
+    const NAME: &'static str = "AttachRequest";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.AttachRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.AttachRequest".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AttachResponse {
     #[prost(string, tag = "1")]
     pub url: ::prost::alloc::string::String,
+}
+impl ::prost::Name for AttachResponse {
+    const NAME: &'static str = "AttachResponse";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.AttachResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.AttachResponse".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ImageStatusRequest {
@@ -541,6 +1208,16 @@ pub struct ImageStatusRequest {
     pub image: ::core::option::Option<ImageSpec>,
     #[prost(bool, tag = "2")]
     pub verbose: bool,
+}
+impl ::prost::Name for ImageStatusRequest {
+    const NAME: &'static str = "ImageStatusRequest";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.ImageStatusRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.ImageStatusRequest".into()
+    }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ImageStatusResponse {
@@ -553,6 +1230,16 @@ pub struct ImageStatusResponse {
         ::prost::alloc::string::String,
         ::prost::alloc::string::String,
     >,
+}
+impl ::prost::Name for ImageStatusResponse {
+    const NAME: &'static str = "ImageStatusResponse";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.ImageStatusResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.ImageStatusResponse".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Image {
@@ -568,20 +1255,70 @@ pub struct Image {
     #[prost(bool, tag = "8")]
     pub pinned: bool,
 }
+impl ::prost::Name for Image {
+    const NAME: &'static str = "Image";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.Image".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.Image".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListImagesRequest {}
+impl ::prost::Name for ListImagesRequest {
+    const NAME: &'static str = "ListImagesRequest";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.ListImagesRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.ListImagesRequest".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListImagesResponse {
     #[prost(message, repeated, tag = "1")]
     pub images: ::prost::alloc::vec::Vec<Image>,
+}
+impl ::prost::Name for ListImagesResponse {
+    const NAME: &'static str = "ListImagesResponse";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.ListImagesResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.ListImagesResponse".into()
+    }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RemoveImageRequest {
     #[prost(message, optional, tag = "1")]
     pub image: ::core::option::Option<ImageSpec>,
 }
+impl ::prost::Name for RemoveImageRequest {
+    const NAME: &'static str = "RemoveImageRequest";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.RemoveImageRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.RemoveImageRequest".into()
+    }
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RemoveImageResponse {}
+impl ::prost::Name for RemoveImageResponse {
+    const NAME: &'static str = "RemoveImageResponse";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.RemoveImageResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.RemoveImageResponse".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AuthConfig {
     #[prost(string, tag = "1")]
@@ -591,6 +1328,16 @@ pub struct AuthConfig {
     #[prost(string, tag = "4")]
     pub server_address: ::prost::alloc::string::String,
 }
+impl ::prost::Name for AuthConfig {
+    const NAME: &'static str = "AuthConfig";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.AuthConfig".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.AuthConfig".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PullImageRequest {
     #[prost(message, optional, tag = "1")]
@@ -598,10 +1345,30 @@ pub struct PullImageRequest {
     #[prost(message, optional, tag = "2")]
     pub auth: ::core::option::Option<AuthConfig>,
 }
+impl ::prost::Name for PullImageRequest {
+    const NAME: &'static str = "PullImageRequest";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.PullImageRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.PullImageRequest".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PullImageResponse {
     #[prost(string, tag = "1")]
     pub image_ref: ::prost::alloc::string::String,
+}
+impl ::prost::Name for PullImageResponse {
+    const NAME: &'static str = "PullImageResponse";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.PullImageResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.PullImageResponse".into()
+    }
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -684,6 +1451,35 @@ impl PodSandboxState {
         match value {
             "SANDBOX_READY" => Some(Self::SandboxReady),
             "SANDBOX_NOTREADY" => Some(Self::SandboxNotready),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum MountPropagation {
+    PropagationPrivate = 0,
+    PropagationHostToContainer = 1,
+    PropagationBidirectional = 2,
+}
+impl MountPropagation {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::PropagationPrivate => "PROPAGATION_PRIVATE",
+            Self::PropagationHostToContainer => "PROPAGATION_HOST_TO_CONTAINER",
+            Self::PropagationBidirectional => "PROPAGATION_BIDIRECTIONAL",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "PROPAGATION_PRIVATE" => Some(Self::PropagationPrivate),
+            "PROPAGATION_HOST_TO_CONTAINER" => Some(Self::PropagationHostToContainer),
+            "PROPAGATION_BIDIRECTIONAL" => Some(Self::PropagationBidirectional),
             _ => None,
         }
     }
@@ -1125,6 +1921,30 @@ pub mod runtime_service_client {
                 .insert(GrpcMethod::new("runtime.v1.RuntimeService", "ContainerStatus"));
             self.inner.unary(req, path, codec).await
         }
+        pub async fn container_stats(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ContainerStatsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ContainerStatsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBufferCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/runtime.v1.RuntimeService/ContainerStats",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("runtime.v1.RuntimeService", "ContainerStats"));
+            self.inner.unary(req, path, codec).await
+        }
         pub async fn reopen_container_log(
             &mut self,
             request: impl tonic::IntoRequest<super::ReopenContainerLogRequest>,
@@ -1292,6 +2112,13 @@ pub mod runtime_service_server {
             request: tonic::Request<super::ContainerStatusRequest>,
         ) -> std::result::Result<
             tonic::Response<super::ContainerStatusResponse>,
+            tonic::Status,
+        >;
+        async fn container_stats(
+            &self,
+            request: tonic::Request<super::ContainerStatsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ContainerStatsResponse>,
             tonic::Status,
         >;
         async fn reopen_container_log(
@@ -1966,6 +2793,52 @@ pub mod runtime_service_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ContainerStatusSvc(inner);
+                        let codec = crate::codec::SmallBufferCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/runtime.v1.RuntimeService/ContainerStats" => {
+                    #[allow(non_camel_case_types)]
+                    struct ContainerStatsSvc<T: RuntimeService>(pub Arc<T>);
+                    impl<
+                        T: RuntimeService,
+                    > tonic::server::UnaryService<super::ContainerStatsRequest>
+                    for ContainerStatsSvc<T> {
+                        type Response = super::ContainerStatsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ContainerStatsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as RuntimeService>::container_stats(&inner, request)
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ContainerStatsSvc(inner);
                         let codec = crate::codec::SmallBufferCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

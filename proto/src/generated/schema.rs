@@ -117,65 +117,30 @@ Field { name: "startTime", description: "When it started.", shape: Shape::One, v
 Field { name: "succeeded", description: "How many of its pods have succeeded.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 ] };
 impl crate::schema::Described for crate::generated::k8s::io::api::records::v1::JobRecord { fn schema() -> &'static Message { &M12 } }
-static M13: Message = Message { name: "io.k8s.api.access.v1.User", description: "A person who may use the cluster. Deleting it ends their access at once.", atomic: false, fields: &[
-Field { name: "groups", description: "The groups that the person is in. A binding can give a role to a group.", shape: Shape::List, value: Value::Text, is_required: false, merging: &Merging { list_map_keys: &[], list_set: true, atomic: false, patch_merge_key: "", patch_strategy: "", default: "" } },
-Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-] };
-impl crate::schema::Described for crate::generated::k8s::io::api::access::v1::User { fn schema() -> &'static Message { &M13 } }
-static M14: Message = Message { name: "io.k8s.api.access.v1.UserList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M13), is_required: true, merging: &PLAIN },
-Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
-] };
-impl crate::schema::Described for crate::generated::k8s::io::api::access::v1::UserList { fn schema() -> &'static Message { &M14 } }
-static M15: Message = Message { name: "io.k8s.api.access.v1.Credential", description: "A key that proves who sends a request. It is named by the SHA-256 hash of the public key. Its owner reference says whose key it is: a User's or a Node's. Deleting it ends the access by this key at once.", atomic: false, fields: &[
-Field { name: "invitation", description: "The Invitation that let the key in.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "machine", description: "The host name of the machine that a person has logged in on, as that machine says. Empty for nodes.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-] };
-impl crate::schema::Described for crate::generated::k8s::io::api::access::v1::Credential { fn schema() -> &'static Message { &M15 } }
-static M16: Message = Message { name: "io.k8s.api.access.v1.CredentialList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M15), is_required: true, merging: &PLAIN },
-Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
-] };
-impl crate::schema::Described for crate::generated::k8s::io::api::access::v1::CredentialList { fn schema() -> &'static Message { &M16 } }
-static M17: Message = Message { name: "io.k8s.api.access.v1.Invitation", description: "Lets a person or new nodes into the cluster. Whoever has its secret may register a key. Deleting it makes the secret useless; keys that were registered before stay valid.", atomic: false, fields: &[
-Field { name: "expirationSeconds", description: "How long it is valid, from its creation. One day by default.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
-Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "secretHash", description: "The SHA-256 hash of the secret, in hexadecimal digits. The secret itself is not stored.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
-Field { name: "singleUse", description: "Whether it lets in a single key.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
-Field { name: "usedBy", description: "The Credential that has used it up, if singleUse is set. Set by the system.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "user", description: "The User whom it lets in, who must also be its owner. If empty, it lets in nodes.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-] };
-impl crate::schema::Described for crate::generated::k8s::io::api::access::v1::Invitation { fn schema() -> &'static Message { &M17 } }
-static M18: Message = Message { name: "io.k8s.api.access.v1.InvitationList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M17), is_required: true, merging: &PLAIN },
-Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
-] };
-impl crate::schema::Described for crate::generated::k8s::io::api::access::v1::InvitationList { fn schema() -> &'static Message { &M18 } }
-static M19: Message = Message { name: "io.k8s.api.core.v1.AWSElasticBlockStoreVolumeSource", description: "", atomic: false, fields: &[
+static M13: Message = Message { name: "io.k8s.api.core.v1.AWSElasticBlockStoreVolumeSource", description: "", atomic: false, fields: &[
 Field { name: "fsType", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "partition", description: "", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "readOnly", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "volumeID", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::AwsElasticBlockStoreVolumeSource { fn schema() -> &'static Message { &M19 } }
-static M20: Message = Message { name: "io.k8s.api.core.v1.Affinity", description: "Which nodes, and which neighbours, a pod needs or prefers.", atomic: false, fields: &[
-Field { name: "nodeAffinity", description: "Which nodes.", shape: Shape::One, value: Value::Message(&M106), is_required: false, merging: &PLAIN },
-Field { name: "podAffinity", description: "Which pods to be near to.", shape: Shape::One, value: Value::Message(&M142), is_required: false, merging: &PLAIN },
-Field { name: "podAntiAffinity", description: "Which pods to stay away from.", shape: Shape::One, value: Value::Message(&M144), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::AwsElasticBlockStoreVolumeSource { fn schema() -> &'static Message { &M13 } }
+static M14: Message = Message { name: "io.k8s.api.core.v1.Affinity", description: "Which nodes, and which neighbours, a pod needs or prefers.", atomic: false, fields: &[
+Field { name: "nodeAffinity", description: "Which nodes.", shape: Shape::One, value: Value::Message(&M100), is_required: false, merging: &PLAIN },
+Field { name: "podAffinity", description: "Which pods to be near to.", shape: Shape::One, value: Value::Message(&M136), is_required: false, merging: &PLAIN },
+Field { name: "podAntiAffinity", description: "Which pods to stay away from.", shape: Shape::One, value: Value::Message(&M138), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::Affinity { fn schema() -> &'static Message { &M20 } }
-static M21: Message = Message { name: "io.k8s.api.core.v1.AppArmorProfile", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::Affinity { fn schema() -> &'static Message { &M14 } }
+static M15: Message = Message { name: "io.k8s.api.core.v1.AppArmorProfile", description: "", atomic: false, fields: &[
 Field { name: "localhostProfile", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "type", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::AppArmorProfile { fn schema() -> &'static Message { &M21 } }
-static M22: Message = Message { name: "io.k8s.api.core.v1.AttachedVolume", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::AppArmorProfile { fn schema() -> &'static Message { &M15 } }
+static M16: Message = Message { name: "io.k8s.api.core.v1.AttachedVolume", description: "", atomic: false, fields: &[
 Field { name: "devicePath", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::AttachedVolume { fn schema() -> &'static Message { &M22 } }
-static M23: Message = Message { name: "io.k8s.api.core.v1.AzureDiskVolumeSource", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::AttachedVolume { fn schema() -> &'static Message { &M16 } }
+static M17: Message = Message { name: "io.k8s.api.core.v1.AzureDiskVolumeSource", description: "", atomic: false, fields: &[
 Field { name: "cachingMode", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "diskName", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "diskURI", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
@@ -183,84 +148,84 @@ Field { name: "fsType", description: "", shape: Shape::One, value: Value::Text, 
 Field { name: "kind", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "readOnly", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::AzureDiskVolumeSource { fn schema() -> &'static Message { &M23 } }
-static M24: Message = Message { name: "io.k8s.api.core.v1.AzureFilePersistentVolumeSource", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::AzureDiskVolumeSource { fn schema() -> &'static Message { &M17 } }
+static M18: Message = Message { name: "io.k8s.api.core.v1.AzureFilePersistentVolumeSource", description: "", atomic: false, fields: &[
 Field { name: "readOnly", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "secretName", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "secretNamespace", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "shareName", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::AzureFilePersistentVolumeSource { fn schema() -> &'static Message { &M24 } }
-static M25: Message = Message { name: "io.k8s.api.core.v1.AzureFileVolumeSource", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::AzureFilePersistentVolumeSource { fn schema() -> &'static Message { &M18 } }
+static M19: Message = Message { name: "io.k8s.api.core.v1.AzureFileVolumeSource", description: "", atomic: false, fields: &[
 Field { name: "readOnly", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "secretName", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "shareName", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::AzureFileVolumeSource { fn schema() -> &'static Message { &M25 } }
-static M26: Message = Message { name: "io.k8s.api.core.v1.Binding", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::AzureFileVolumeSource { fn schema() -> &'static Message { &M19 } }
+static M20: Message = Message { name: "io.k8s.api.core.v1.Binding", description: "", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "target", description: "", shape: Shape::One, value: Value::Message(&M127), is_required: false, merging: &PLAIN },
+Field { name: "target", description: "", shape: Shape::One, value: Value::Message(&M121), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::Binding { fn schema() -> &'static Message { &M26 } }
-static M27: Message = Message { name: "io.k8s.api.core.v1.CSIPersistentVolumeSource", description: "", atomic: false, fields: &[
-Field { name: "controllerExpandSecretRef", description: "", shape: Shape::One, value: Value::Message(&M186), is_required: false, merging: &PLAIN },
-Field { name: "controllerPublishSecretRef", description: "", shape: Shape::One, value: Value::Message(&M186), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::Binding { fn schema() -> &'static Message { &M20 } }
+static M21: Message = Message { name: "io.k8s.api.core.v1.CSIPersistentVolumeSource", description: "", atomic: false, fields: &[
+Field { name: "controllerExpandSecretRef", description: "", shape: Shape::One, value: Value::Message(&M180), is_required: false, merging: &PLAIN },
+Field { name: "controllerPublishSecretRef", description: "", shape: Shape::One, value: Value::Message(&M180), is_required: false, merging: &PLAIN },
 Field { name: "driver", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "fsType", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "nodeExpandSecretRef", description: "", shape: Shape::One, value: Value::Message(&M186), is_required: false, merging: &PLAIN },
-Field { name: "nodePublishSecretRef", description: "", shape: Shape::One, value: Value::Message(&M186), is_required: false, merging: &PLAIN },
-Field { name: "nodeStageSecretRef", description: "", shape: Shape::One, value: Value::Message(&M186), is_required: false, merging: &PLAIN },
+Field { name: "nodeExpandSecretRef", description: "", shape: Shape::One, value: Value::Message(&M180), is_required: false, merging: &PLAIN },
+Field { name: "nodePublishSecretRef", description: "", shape: Shape::One, value: Value::Message(&M180), is_required: false, merging: &PLAIN },
+Field { name: "nodeStageSecretRef", description: "", shape: Shape::One, value: Value::Message(&M180), is_required: false, merging: &PLAIN },
 Field { name: "readOnly", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "volumeAttributes", description: "", shape: Shape::Map, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "volumeHandle", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::CsiPersistentVolumeSource { fn schema() -> &'static Message { &M27 } }
-static M28: Message = Message { name: "io.k8s.api.core.v1.CSIVolumeSource", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::CsiPersistentVolumeSource { fn schema() -> &'static Message { &M21 } }
+static M22: Message = Message { name: "io.k8s.api.core.v1.CSIVolumeSource", description: "", atomic: false, fields: &[
 Field { name: "driver", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "fsType", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "nodePublishSecretRef", description: "", shape: Shape::One, value: Value::Message(&M95), is_required: false, merging: &PLAIN },
+Field { name: "nodePublishSecretRef", description: "", shape: Shape::One, value: Value::Message(&M89), is_required: false, merging: &PLAIN },
 Field { name: "readOnly", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "volumeAttributes", description: "", shape: Shape::Map, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::CsiVolumeSource { fn schema() -> &'static Message { &M28 } }
-static M29: Message = Message { name: "io.k8s.api.core.v1.Capabilities", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::CsiVolumeSource { fn schema() -> &'static Message { &M22 } }
+static M23: Message = Message { name: "io.k8s.api.core.v1.Capabilities", description: "", atomic: false, fields: &[
 Field { name: "add", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "drop", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::Capabilities { fn schema() -> &'static Message { &M29 } }
-static M30: Message = Message { name: "io.k8s.api.core.v1.CephFSPersistentVolumeSource", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::Capabilities { fn schema() -> &'static Message { &M23 } }
+static M24: Message = Message { name: "io.k8s.api.core.v1.CephFSPersistentVolumeSource", description: "", atomic: false, fields: &[
 Field { name: "monitors", description: "", shape: Shape::List, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "path", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "readOnly", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "secretFile", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "secretRef", description: "", shape: Shape::One, value: Value::Message(&M186), is_required: false, merging: &PLAIN },
+Field { name: "secretRef", description: "", shape: Shape::One, value: Value::Message(&M180), is_required: false, merging: &PLAIN },
 Field { name: "user", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::CephFsPersistentVolumeSource { fn schema() -> &'static Message { &M30 } }
-static M31: Message = Message { name: "io.k8s.api.core.v1.CephFSVolumeSource", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::CephFsPersistentVolumeSource { fn schema() -> &'static Message { &M24 } }
+static M25: Message = Message { name: "io.k8s.api.core.v1.CephFSVolumeSource", description: "", atomic: false, fields: &[
 Field { name: "monitors", description: "", shape: Shape::List, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "path", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "readOnly", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "secretFile", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "secretRef", description: "", shape: Shape::One, value: Value::Message(&M95), is_required: false, merging: &PLAIN },
+Field { name: "secretRef", description: "", shape: Shape::One, value: Value::Message(&M89), is_required: false, merging: &PLAIN },
 Field { name: "user", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::CephFsVolumeSource { fn schema() -> &'static Message { &M31 } }
-static M32: Message = Message { name: "io.k8s.api.core.v1.CinderPersistentVolumeSource", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::CephFsVolumeSource { fn schema() -> &'static Message { &M25 } }
+static M26: Message = Message { name: "io.k8s.api.core.v1.CinderPersistentVolumeSource", description: "", atomic: false, fields: &[
 Field { name: "fsType", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "readOnly", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
-Field { name: "secretRef", description: "", shape: Shape::One, value: Value::Message(&M186), is_required: false, merging: &PLAIN },
+Field { name: "secretRef", description: "", shape: Shape::One, value: Value::Message(&M180), is_required: false, merging: &PLAIN },
 Field { name: "volumeID", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::CinderPersistentVolumeSource { fn schema() -> &'static Message { &M32 } }
-static M33: Message = Message { name: "io.k8s.api.core.v1.CinderVolumeSource", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::CinderPersistentVolumeSource { fn schema() -> &'static Message { &M26 } }
+static M27: Message = Message { name: "io.k8s.api.core.v1.CinderVolumeSource", description: "", atomic: false, fields: &[
 Field { name: "fsType", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "readOnly", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
-Field { name: "secretRef", description: "", shape: Shape::One, value: Value::Message(&M95), is_required: false, merging: &PLAIN },
+Field { name: "secretRef", description: "", shape: Shape::One, value: Value::Message(&M89), is_required: false, merging: &PLAIN },
 Field { name: "volumeID", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::CinderVolumeSource { fn schema() -> &'static Message { &M33 } }
-static M34: Message = Message { name: "io.k8s.api.core.v1.ClusterTrustBundleProjection", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::CinderVolumeSource { fn schema() -> &'static Message { &M27 } }
+static M28: Message = Message { name: "io.k8s.api.core.v1.ClusterTrustBundleProjection", description: "", atomic: false, fields: &[
 Field { name: "labelSelector", description: "", shape: Shape::One, value: Value::Message(&M2), is_required: false, merging: &PLAIN },
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "optional", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
@@ -268,125 +233,125 @@ Field { name: "path", description: "", shape: Shape::One, value: Value::Text, is
 Field { name: "signerName", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "user", description: "", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ClusterTrustBundleProjection { fn schema() -> &'static Message { &M34 } }
-static M35: Message = Message { name: "io.k8s.api.core.v1.ConfigMap", description: "Settings for pods, as text.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ClusterTrustBundleProjection { fn schema() -> &'static Message { &M28 } }
+static M29: Message = Message { name: "io.k8s.api.core.v1.ConfigMap", description: "Settings for pods, as text.", atomic: false, fields: &[
 Field { name: "binaryData", description: "Entries that are no text, as base64.", shape: Shape::Map, value: Value::Bytes, is_required: false, merging: &PLAIN },
 Field { name: "data", description: "The entries.", shape: Shape::Map, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "immutable", description: "Whether it can only be deleted, not changed.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ConfigMap { fn schema() -> &'static Message { &M35 } }
-static M36: Message = Message { name: "io.k8s.api.core.v1.ConfigMapEnvSource", description: "A ConfigMap whose entries become variables.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ConfigMap { fn schema() -> &'static Message { &M29 } }
+static M30: Message = Message { name: "io.k8s.api.core.v1.ConfigMapEnvSource", description: "A ConfigMap whose entries become variables.", atomic: false, fields: &[
 Field { name: "name", description: "Its name.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "optional", description: "Go on without it when it does not exist.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ConfigMapEnvSource { fn schema() -> &'static Message { &M36 } }
-static M37: Message = Message { name: "io.k8s.api.core.v1.ConfigMapKeySelector", description: "An entry of a ConfigMap.", atomic: true, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ConfigMapEnvSource { fn schema() -> &'static Message { &M30 } }
+static M31: Message = Message { name: "io.k8s.api.core.v1.ConfigMapKeySelector", description: "An entry of a ConfigMap.", atomic: true, fields: &[
 Field { name: "key", description: "The name of the entry.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "name", description: "Its name.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "optional", description: "Go on without it when it does not exist.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ConfigMapKeySelector { fn schema() -> &'static Message { &M37 } }
-static M38: Message = Message { name: "io.k8s.api.core.v1.ConfigMapList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M35), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ConfigMapKeySelector { fn schema() -> &'static Message { &M31 } }
+static M32: Message = Message { name: "io.k8s.api.core.v1.ConfigMapList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M29), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ConfigMapList { fn schema() -> &'static Message { &M38 } }
-static M39: Message = Message { name: "io.k8s.api.core.v1.ConfigMapNodeConfigSource", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ConfigMapList { fn schema() -> &'static Message { &M32 } }
+static M33: Message = Message { name: "io.k8s.api.core.v1.ConfigMapNodeConfigSource", description: "", atomic: false, fields: &[
 Field { name: "kubeletConfigKey", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "namespace", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "resourceVersion", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "uid", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ConfigMapNodeConfigSource { fn schema() -> &'static Message { &M39 } }
-static M40: Message = Message { name: "io.k8s.api.core.v1.ConfigMapProjection", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M91), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ConfigMapNodeConfigSource { fn schema() -> &'static Message { &M33 } }
+static M34: Message = Message { name: "io.k8s.api.core.v1.ConfigMapProjection", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M85), is_required: false, merging: &PLAIN },
 Field { name: "name", description: "Its name.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "optional", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ConfigMapProjection { fn schema() -> &'static Message { &M40 } }
-static M41: Message = Message { name: "io.k8s.api.core.v1.ConfigMapVolumeSource", description: "The entries of a ConfigMap as files.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ConfigMapProjection { fn schema() -> &'static Message { &M34 } }
+static M35: Message = Message { name: "io.k8s.api.core.v1.ConfigMapVolumeSource", description: "The entries of a ConfigMap as files.", atomic: false, fields: &[
 Field { name: "defaultMode", description: "The mode of the files; 0644 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "defaultUser", description: "", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
-Field { name: "items", description: "Which entries, and where. All of them when left out.", shape: Shape::List, value: Value::Message(&M91), is_required: false, merging: &PLAIN },
+Field { name: "items", description: "Which entries, and where. All of them when left out.", shape: Shape::List, value: Value::Message(&M85), is_required: false, merging: &PLAIN },
 Field { name: "name", description: "Its name.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "optional", description: "Go on without it when it does not exist.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ConfigMapVolumeSource { fn schema() -> &'static Message { &M41 } }
-static M42: Message = Message { name: "io.k8s.api.core.v1.Container", description: "One program of a pod.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ConfigMapVolumeSource { fn schema() -> &'static Message { &M35 } }
+static M36: Message = Message { name: "io.k8s.api.core.v1.Container", description: "One program of a pod.", atomic: false, fields: &[
 Field { name: "args", description: "Arguments after the command.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "command", description: "The program and its first arguments. The image's own when left out.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "env", description: "Environment variables.", shape: Shape::List, value: Value::Message(&M61), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
-Field { name: "envFrom", description: "Variables from all entries of a ConfigMap or Secret.", shape: Shape::List, value: Value::Message(&M60), is_required: false, merging: &PLAIN },
+Field { name: "env", description: "Environment variables.", shape: Shape::List, value: Value::Message(&M55), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
+Field { name: "envFrom", description: "Variables from all entries of a ConfigMap or Secret.", shape: Shape::List, value: Value::Message(&M54), is_required: false, merging: &PLAIN },
 Field { name: "image", description: "The image with its files. Nodes that run containers as processes of the host do not use it.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "imagePullPolicy", description: "When the image is fetched: Always, IfNotPresent or Never.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "lifecycle", description: "What to do after its start and before its end.", shape: Shape::One, value: Value::Message(&M92), is_required: false, merging: &PLAIN },
-Field { name: "livenessProbe", description: "Starts the container again when it fails.", shape: Shape::One, value: Value::Message(&M166), is_required: false, merging: &PLAIN },
+Field { name: "lifecycle", description: "What to do after its start and before its end.", shape: Shape::One, value: Value::Message(&M86), is_required: false, merging: &PLAIN },
+Field { name: "livenessProbe", description: "Starts the container again when it fails.", shape: Shape::One, value: Value::Message(&M160), is_required: false, merging: &PLAIN },
 Field { name: "name", description: "The name, unique in the pod.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
-Field { name: "ports", description: "Ports it listens on.", shape: Shape::List, value: Value::Message(&M45), is_required: false, merging: &Merging { list_map_keys: &["containerPort", "protocol"], list_set: false, atomic: false, patch_merge_key: "containerPort", patch_strategy: "merge", default: "" } },
-Field { name: "readinessProbe", description: "Says whether the container can do its work. The pod is not ready while it fails.", shape: Shape::One, value: Value::Message(&M166), is_required: false, merging: &PLAIN },
-Field { name: "resizePolicy", description: "Whether it has to start again when its resources change.", shape: Shape::List, value: Value::Message(&M46), is_required: false, merging: &PLAIN },
-Field { name: "resources", description: "How much of the node it needs and may use.", shape: Shape::One, value: Value::Message(&M175), is_required: false, merging: &PLAIN },
+Field { name: "ports", description: "Ports it listens on.", shape: Shape::List, value: Value::Message(&M39), is_required: false, merging: &Merging { list_map_keys: &["containerPort", "protocol"], list_set: false, atomic: false, patch_merge_key: "containerPort", patch_strategy: "merge", default: "" } },
+Field { name: "readinessProbe", description: "Says whether the container can do its work. The pod is not ready while it fails.", shape: Shape::One, value: Value::Message(&M160), is_required: false, merging: &PLAIN },
+Field { name: "resizePolicy", description: "Whether it has to start again when its resources change.", shape: Shape::List, value: Value::Message(&M40), is_required: false, merging: &PLAIN },
+Field { name: "resources", description: "How much of the node it needs and may use.", shape: Shape::One, value: Value::Message(&M169), is_required: false, merging: &PLAIN },
 Field { name: "restartPolicy", description: "Always makes an init container one that keeps running beside the others.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "restartPolicyRules", description: "Whether it starts again, by exit code.", shape: Shape::List, value: Value::Message(&M47), is_required: false, merging: &PLAIN },
-Field { name: "securityContext", description: "Users and rights.", shape: Shape::One, value: Value::Message(&M188), is_required: false, merging: &PLAIN },
-Field { name: "startupProbe", description: "While it has not succeeded, the other probes wait.", shape: Shape::One, value: Value::Message(&M166), is_required: false, merging: &PLAIN },
+Field { name: "restartPolicyRules", description: "Whether it starts again, by exit code.", shape: Shape::List, value: Value::Message(&M41), is_required: false, merging: &PLAIN },
+Field { name: "securityContext", description: "Users and rights.", shape: Shape::One, value: Value::Message(&M182), is_required: false, merging: &PLAIN },
+Field { name: "startupProbe", description: "While it has not succeeded, the other probes wait.", shape: Shape::One, value: Value::Message(&M160), is_required: false, merging: &PLAIN },
 Field { name: "stdin", description: "Keep its standard input open, so that one can attach to it.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "stdinOnce", description: "Close the standard input after the first one that attached has left.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "terminationMessagePath", description: "A file in which it can say why it has ended.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "terminationMessagePolicy", description: "File, or FallbackToLogsOnError: take the last lines of its output when that file is empty and it has failed.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "tty", description: "Give it a terminal.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
-Field { name: "volumeDevices", description: "Where it finds volumes that are devices.", shape: Shape::List, value: Value::Message(&M204), is_required: false, merging: &Merging { list_map_keys: &["devicePath"], list_set: false, atomic: false, patch_merge_key: "devicePath", patch_strategy: "merge", default: "" } },
-Field { name: "volumeMounts", description: "Where it finds the pod's volumes.", shape: Shape::List, value: Value::Message(&M207), is_required: false, merging: &Merging { list_map_keys: &["mountPath"], list_set: false, atomic: false, patch_merge_key: "mountPath", patch_strategy: "merge", default: "" } },
+Field { name: "volumeDevices", description: "Where it finds volumes that are devices.", shape: Shape::List, value: Value::Message(&M198), is_required: false, merging: &Merging { list_map_keys: &["devicePath"], list_set: false, atomic: false, patch_merge_key: "devicePath", patch_strategy: "merge", default: "" } },
+Field { name: "volumeMounts", description: "Where it finds the pod's volumes.", shape: Shape::List, value: Value::Message(&M201), is_required: false, merging: &Merging { list_map_keys: &["mountPath"], list_set: false, atomic: false, patch_merge_key: "mountPath", patch_strategy: "merge", default: "" } },
 Field { name: "workingDir", description: "Where it starts.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::Container { fn schema() -> &'static Message { &M42 } }
-static M43: Message = Message { name: "io.k8s.api.core.v1.ContainerExtendedResourceRequest", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::Container { fn schema() -> &'static Message { &M36 } }
+static M37: Message = Message { name: "io.k8s.api.core.v1.ContainerExtendedResourceRequest", description: "", atomic: false, fields: &[
 Field { name: "containerName", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "requestName", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "resourceName", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ContainerExtendedResourceRequest { fn schema() -> &'static Message { &M43 } }
-static M44: Message = Message { name: "io.k8s.api.core.v1.ContainerImage", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ContainerExtendedResourceRequest { fn schema() -> &'static Message { &M37 } }
+static M38: Message = Message { name: "io.k8s.api.core.v1.ContainerImage", description: "", atomic: false, fields: &[
 Field { name: "names", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "sizeBytes", description: "", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ContainerImage { fn schema() -> &'static Message { &M44 } }
-static M45: Message = Message { name: "io.k8s.api.core.v1.ContainerPort", description: "A port that a container listens on.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ContainerImage { fn schema() -> &'static Message { &M38 } }
+static M39: Message = Message { name: "io.k8s.api.core.v1.ContainerPort", description: "A port that a container listens on.", atomic: false, fields: &[
 Field { name: "containerPort", description: "The number.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 Field { name: "hostIP", description: "The address of the node that hostPort is bound to.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "hostPort", description: "The port of the node that leads to it.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "name", description: "A name by which probes can mean it.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "protocol", description: "TCP, UDP or SCTP.", shape: Shape::One, value: Value::Text, is_required: false, merging: &Merging { list_map_keys: &[], list_set: false, atomic: false, patch_merge_key: "", patch_strategy: "", default: "TCP" } },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ContainerPort { fn schema() -> &'static Message { &M45 } }
-static M46: Message = Message { name: "io.k8s.api.core.v1.ContainerResizePolicy", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ContainerPort { fn schema() -> &'static Message { &M39 } }
+static M40: Message = Message { name: "io.k8s.api.core.v1.ContainerResizePolicy", description: "", atomic: false, fields: &[
 Field { name: "resourceName", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "restartPolicy", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ContainerResizePolicy { fn schema() -> &'static Message { &M46 } }
-static M47: Message = Message { name: "io.k8s.api.core.v1.ContainerRestartRule", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ContainerResizePolicy { fn schema() -> &'static Message { &M40 } }
+static M41: Message = Message { name: "io.k8s.api.core.v1.ContainerRestartRule", description: "", atomic: false, fields: &[
 Field { name: "action", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
-Field { name: "exitCodes", description: "", shape: Shape::One, value: Value::Message(&M48), is_required: false, merging: &PLAIN },
+Field { name: "exitCodes", description: "", shape: Shape::One, value: Value::Message(&M42), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ContainerRestartRule { fn schema() -> &'static Message { &M47 } }
-static M48: Message = Message { name: "io.k8s.api.core.v1.ContainerRestartRuleOnExitCodes", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ContainerRestartRule { fn schema() -> &'static Message { &M41 } }
+static M42: Message = Message { name: "io.k8s.api.core.v1.ContainerRestartRuleOnExitCodes", description: "", atomic: false, fields: &[
 Field { name: "operator", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "values", description: "", shape: Shape::List, value: Value::Int32, is_required: false, merging: &Merging { list_map_keys: &[], list_set: true, atomic: false, patch_merge_key: "", patch_strategy: "", default: "" } },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ContainerRestartRuleOnExitCodes { fn schema() -> &'static Message { &M48 } }
-static M49: Message = Message { name: "io.k8s.api.core.v1.ContainerState", description: "What a container does.", atomic: false, fields: &[
-Field { name: "running", description: "It runs.", shape: Shape::One, value: Value::Message(&M50), is_required: false, merging: &PLAIN },
-Field { name: "terminated", description: "It has ended.", shape: Shape::One, value: Value::Message(&M51), is_required: false, merging: &PLAIN },
-Field { name: "waiting", description: "It has not started, or not again.", shape: Shape::One, value: Value::Message(&M52), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ContainerRestartRuleOnExitCodes { fn schema() -> &'static Message { &M42 } }
+static M43: Message = Message { name: "io.k8s.api.core.v1.ContainerState", description: "What a container does.", atomic: false, fields: &[
+Field { name: "running", description: "It runs.", shape: Shape::One, value: Value::Message(&M44), is_required: false, merging: &PLAIN },
+Field { name: "terminated", description: "It has ended.", shape: Shape::One, value: Value::Message(&M45), is_required: false, merging: &PLAIN },
+Field { name: "waiting", description: "It has not started, or not again.", shape: Shape::One, value: Value::Message(&M46), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ContainerState { fn schema() -> &'static Message { &M49 } }
-static M50: Message = Message { name: "io.k8s.api.core.v1.ContainerStateRunning", description: "A container that runs.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ContainerState { fn schema() -> &'static Message { &M43 } }
+static M44: Message = Message { name: "io.k8s.api.core.v1.ContainerStateRunning", description: "A container that runs.", atomic: false, fields: &[
 Field { name: "startedAt", description: "Since when.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ContainerStateRunning { fn schema() -> &'static Message { &M50 } }
-static M51: Message = Message { name: "io.k8s.api.core.v1.ContainerStateTerminated", description: "How a container has ended.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ContainerStateRunning { fn schema() -> &'static Message { &M44 } }
+static M45: Message = Message { name: "io.k8s.api.core.v1.ContainerStateTerminated", description: "How a container has ended.", atomic: false, fields: &[
 Field { name: "containerID", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "exitCode", description: "Its exit code.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 Field { name: "finishedAt", description: "When it ended.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
@@ -395,282 +360,282 @@ Field { name: "reason", description: "Completed, Error or another word.", shape:
 Field { name: "signal", description: "The signal that ended it.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "startedAt", description: "When it started.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ContainerStateTerminated { fn schema() -> &'static Message { &M51 } }
-static M52: Message = Message { name: "io.k8s.api.core.v1.ContainerStateWaiting", description: "Why a container does not run.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ContainerStateTerminated { fn schema() -> &'static Message { &M45 } }
+static M46: Message = Message { name: "io.k8s.api.core.v1.ContainerStateWaiting", description: "Why a container does not run.", atomic: false, fields: &[
 Field { name: "message", description: "In words for people.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "reason", description: "In one word.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ContainerStateWaiting { fn schema() -> &'static Message { &M52 } }
-static M53: Message = Message { name: "io.k8s.api.core.v1.ContainerStatus", description: "How a container is.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ContainerStateWaiting { fn schema() -> &'static Message { &M46 } }
+static M47: Message = Message { name: "io.k8s.api.core.v1.ContainerStatus", description: "How a container is.", atomic: false, fields: &[
 Field { name: "allocatedResources", description: "", shape: Shape::Map, value: Value::Quantity, is_required: false, merging: &PLAIN },
-Field { name: "allocatedResourcesStatus", description: "", shape: Shape::List, value: Value::Message(&M176), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
+Field { name: "allocatedResourcesStatus", description: "", shape: Shape::List, value: Value::Message(&M170), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
 Field { name: "containerID", description: "What the node calls it.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "image", description: "The image that it runs.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "imageID", description: "Which one exactly.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
-Field { name: "lastState", description: "How it ended before it was started again.", shape: Shape::One, value: Value::Message(&M49), is_required: false, merging: &PLAIN },
+Field { name: "lastState", description: "How it ended before it was started again.", shape: Shape::One, value: Value::Message(&M43), is_required: false, merging: &PLAIN },
 Field { name: "name", description: "The container.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "ready", description: "Whether it can do its work.", shape: Shape::One, value: Value::Flag, is_required: true, merging: &PLAIN },
-Field { name: "resources", description: "", shape: Shape::One, value: Value::Message(&M175), is_required: false, merging: &PLAIN },
+Field { name: "resources", description: "", shape: Shape::One, value: Value::Message(&M169), is_required: false, merging: &PLAIN },
 Field { name: "restartCount", description: "How often it was started again.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 Field { name: "started", description: "Whether its startupProbe has succeeded.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
-Field { name: "state", description: "What it does now.", shape: Shape::One, value: Value::Message(&M49), is_required: false, merging: &PLAIN },
+Field { name: "state", description: "What it does now.", shape: Shape::One, value: Value::Message(&M43), is_required: false, merging: &PLAIN },
 Field { name: "stopSignal", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "user", description: "", shape: Shape::One, value: Value::Message(&M54), is_required: false, merging: &PLAIN },
-Field { name: "volumeMounts", description: "", shape: Shape::List, value: Value::Message(&M208), is_required: false, merging: &Merging { list_map_keys: &["mountPath"], list_set: false, atomic: false, patch_merge_key: "mountPath", patch_strategy: "merge", default: "" } },
+Field { name: "user", description: "", shape: Shape::One, value: Value::Message(&M48), is_required: false, merging: &PLAIN },
+Field { name: "volumeMounts", description: "", shape: Shape::List, value: Value::Message(&M202), is_required: false, merging: &Merging { list_map_keys: &["mountPath"], list_set: false, atomic: false, patch_merge_key: "mountPath", patch_strategy: "merge", default: "" } },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ContainerStatus { fn schema() -> &'static Message { &M53 } }
-static M54: Message = Message { name: "io.k8s.api.core.v1.ContainerUser", description: "", atomic: false, fields: &[
-Field { name: "linux", description: "", shape: Shape::One, value: Value::Message(&M94), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ContainerStatus { fn schema() -> &'static Message { &M47 } }
+static M48: Message = Message { name: "io.k8s.api.core.v1.ContainerUser", description: "", atomic: false, fields: &[
+Field { name: "linux", description: "", shape: Shape::One, value: Value::Message(&M88), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ContainerUser { fn schema() -> &'static Message { &M54 } }
-static M55: Message = Message { name: "io.k8s.api.core.v1.DaemonEndpoint", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ContainerUser { fn schema() -> &'static Message { &M48 } }
+static M49: Message = Message { name: "io.k8s.api.core.v1.DaemonEndpoint", description: "", atomic: false, fields: &[
 Field { name: "Port", description: "", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::DaemonEndpoint { fn schema() -> &'static Message { &M55 } }
-static M56: Message = Message { name: "io.k8s.api.core.v1.DownwardAPIProjection", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M57), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::DaemonEndpoint { fn schema() -> &'static Message { &M49 } }
+static M50: Message = Message { name: "io.k8s.api.core.v1.DownwardAPIProjection", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M51), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::DownwardApiProjection { fn schema() -> &'static Message { &M56 } }
-static M57: Message = Message { name: "io.k8s.api.core.v1.DownwardAPIVolumeFile", description: "A file that holds something about the pod.", atomic: false, fields: &[
-Field { name: "fieldRef", description: "The field of the pod.", shape: Shape::One, value: Value::Message(&M126), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::DownwardApiProjection { fn schema() -> &'static Message { &M50 } }
+static M51: Message = Message { name: "io.k8s.api.core.v1.DownwardAPIVolumeFile", description: "A file that holds something about the pod.", atomic: false, fields: &[
+Field { name: "fieldRef", description: "The field of the pod.", shape: Shape::One, value: Value::Message(&M120), is_required: false, merging: &PLAIN },
 Field { name: "mode", description: "The mode of the file.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "path", description: "The file, below the volume's own path.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
-Field { name: "resourceFieldRef", description: "The request or limit of a container.", shape: Shape::One, value: Value::Message(&M173), is_required: false, merging: &PLAIN },
+Field { name: "resourceFieldRef", description: "The request or limit of a container.", shape: Shape::One, value: Value::Message(&M167), is_required: false, merging: &PLAIN },
 Field { name: "user", description: "", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::DownwardApiVolumeFile { fn schema() -> &'static Message { &M57 } }
-static M58: Message = Message { name: "io.k8s.api.core.v1.DownwardAPIVolumeSource", description: "Fields of the pod as files.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::DownwardApiVolumeFile { fn schema() -> &'static Message { &M51 } }
+static M52: Message = Message { name: "io.k8s.api.core.v1.DownwardAPIVolumeSource", description: "Fields of the pod as files.", atomic: false, fields: &[
 Field { name: "defaultMode", description: "The mode of the files; 0644 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "defaultUser", description: "", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
-Field { name: "items", description: "Which ones, and where.", shape: Shape::List, value: Value::Message(&M57), is_required: false, merging: &PLAIN },
+Field { name: "items", description: "Which ones, and where.", shape: Shape::List, value: Value::Message(&M51), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::DownwardApiVolumeSource { fn schema() -> &'static Message { &M58 } }
-static M59: Message = Message { name: "io.k8s.api.core.v1.EmptyDirVolumeSource", description: "An empty directory that lives as long as the pod.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::DownwardApiVolumeSource { fn schema() -> &'static Message { &M52 } }
+static M53: Message = Message { name: "io.k8s.api.core.v1.EmptyDirVolumeSource", description: "An empty directory that lives as long as the pod.", atomic: false, fields: &[
 Field { name: "medium", description: "Memory keeps it there; otherwise it is on the node's disk.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "mode", description: "", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "sizeLimit", description: "How much it may hold.", shape: Shape::One, value: Value::Quantity, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::EmptyDirVolumeSource { fn schema() -> &'static Message { &M59 } }
-static M60: Message = Message { name: "io.k8s.api.core.v1.EnvFromSource", description: "Variables from all entries of a ConfigMap or Secret.", atomic: false, fields: &[
-Field { name: "configMapRef", description: "The ConfigMap.", shape: Shape::One, value: Value::Message(&M36), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::EmptyDirVolumeSource { fn schema() -> &'static Message { &M53 } }
+static M54: Message = Message { name: "io.k8s.api.core.v1.EnvFromSource", description: "Variables from all entries of a ConfigMap or Secret.", atomic: false, fields: &[
+Field { name: "configMapRef", description: "The ConfigMap.", shape: Shape::One, value: Value::Message(&M30), is_required: false, merging: &PLAIN },
 Field { name: "prefix", description: "Put before each name.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "secretRef", description: "The Secret.", shape: Shape::One, value: Value::Message(&M182), is_required: false, merging: &PLAIN },
+Field { name: "secretRef", description: "The Secret.", shape: Shape::One, value: Value::Message(&M176), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::EnvFromSource { fn schema() -> &'static Message { &M60 } }
-static M61: Message = Message { name: "io.k8s.api.core.v1.EnvVar", description: "An environment variable.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::EnvFromSource { fn schema() -> &'static Message { &M54 } }
+static M55: Message = Message { name: "io.k8s.api.core.v1.EnvVar", description: "An environment variable.", atomic: false, fields: &[
 Field { name: "name", description: "The name.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "value", description: "The value. $(NAME) stands for that of a variable further up.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "valueFrom", description: "Where the value comes from instead.", shape: Shape::One, value: Value::Message(&M62), is_required: false, merging: &PLAIN },
+Field { name: "valueFrom", description: "Where the value comes from instead.", shape: Shape::One, value: Value::Message(&M56), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::EnvVar { fn schema() -> &'static Message { &M61 } }
-static M62: Message = Message { name: "io.k8s.api.core.v1.EnvVarSource", description: "Where the value of a variable comes from.", atomic: false, fields: &[
-Field { name: "configMapKeyRef", description: "An entry of a ConfigMap.", shape: Shape::One, value: Value::Message(&M37), is_required: false, merging: &PLAIN },
-Field { name: "fieldRef", description: "A field of the pod.", shape: Shape::One, value: Value::Message(&M126), is_required: false, merging: &PLAIN },
-Field { name: "fileKeyRef", description: "A line of a file in a volume.", shape: Shape::One, value: Value::Message(&M73), is_required: false, merging: &PLAIN },
-Field { name: "resourceFieldRef", description: "A request or limit of a container.", shape: Shape::One, value: Value::Message(&M173), is_required: false, merging: &PLAIN },
-Field { name: "secretKeyRef", description: "An entry of a Secret.", shape: Shape::One, value: Value::Message(&M183), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::EnvVar { fn schema() -> &'static Message { &M55 } }
+static M56: Message = Message { name: "io.k8s.api.core.v1.EnvVarSource", description: "Where the value of a variable comes from.", atomic: false, fields: &[
+Field { name: "configMapKeyRef", description: "An entry of a ConfigMap.", shape: Shape::One, value: Value::Message(&M31), is_required: false, merging: &PLAIN },
+Field { name: "fieldRef", description: "A field of the pod.", shape: Shape::One, value: Value::Message(&M120), is_required: false, merging: &PLAIN },
+Field { name: "fileKeyRef", description: "A line of a file in a volume.", shape: Shape::One, value: Value::Message(&M67), is_required: false, merging: &PLAIN },
+Field { name: "resourceFieldRef", description: "A request or limit of a container.", shape: Shape::One, value: Value::Message(&M167), is_required: false, merging: &PLAIN },
+Field { name: "secretKeyRef", description: "An entry of a Secret.", shape: Shape::One, value: Value::Message(&M177), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::EnvVarSource { fn schema() -> &'static Message { &M62 } }
-static M63: Message = Message { name: "io.k8s.api.core.v1.EphemeralContainer", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::EnvVarSource { fn schema() -> &'static Message { &M56 } }
+static M57: Message = Message { name: "io.k8s.api.core.v1.EphemeralContainer", description: "", atomic: false, fields: &[
 Field { name: "args", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "command", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "env", description: "", shape: Shape::List, value: Value::Message(&M61), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
-Field { name: "envFrom", description: "", shape: Shape::List, value: Value::Message(&M60), is_required: false, merging: &PLAIN },
+Field { name: "env", description: "", shape: Shape::List, value: Value::Message(&M55), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
+Field { name: "envFrom", description: "", shape: Shape::List, value: Value::Message(&M54), is_required: false, merging: &PLAIN },
 Field { name: "image", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "imagePullPolicy", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "lifecycle", description: "", shape: Shape::One, value: Value::Message(&M92), is_required: false, merging: &PLAIN },
-Field { name: "livenessProbe", description: "", shape: Shape::One, value: Value::Message(&M166), is_required: false, merging: &PLAIN },
+Field { name: "lifecycle", description: "", shape: Shape::One, value: Value::Message(&M86), is_required: false, merging: &PLAIN },
+Field { name: "livenessProbe", description: "", shape: Shape::One, value: Value::Message(&M160), is_required: false, merging: &PLAIN },
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
-Field { name: "ports", description: "", shape: Shape::List, value: Value::Message(&M45), is_required: false, merging: &Merging { list_map_keys: &["containerPort", "protocol"], list_set: false, atomic: false, patch_merge_key: "containerPort", patch_strategy: "merge", default: "" } },
-Field { name: "readinessProbe", description: "", shape: Shape::One, value: Value::Message(&M166), is_required: false, merging: &PLAIN },
-Field { name: "resizePolicy", description: "", shape: Shape::List, value: Value::Message(&M46), is_required: false, merging: &PLAIN },
-Field { name: "resources", description: "", shape: Shape::One, value: Value::Message(&M175), is_required: false, merging: &PLAIN },
+Field { name: "ports", description: "", shape: Shape::List, value: Value::Message(&M39), is_required: false, merging: &Merging { list_map_keys: &["containerPort", "protocol"], list_set: false, atomic: false, patch_merge_key: "containerPort", patch_strategy: "merge", default: "" } },
+Field { name: "readinessProbe", description: "", shape: Shape::One, value: Value::Message(&M160), is_required: false, merging: &PLAIN },
+Field { name: "resizePolicy", description: "", shape: Shape::List, value: Value::Message(&M40), is_required: false, merging: &PLAIN },
+Field { name: "resources", description: "", shape: Shape::One, value: Value::Message(&M169), is_required: false, merging: &PLAIN },
 Field { name: "restartPolicy", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "restartPolicyRules", description: "", shape: Shape::List, value: Value::Message(&M47), is_required: false, merging: &PLAIN },
-Field { name: "securityContext", description: "", shape: Shape::One, value: Value::Message(&M188), is_required: false, merging: &PLAIN },
-Field { name: "startupProbe", description: "", shape: Shape::One, value: Value::Message(&M166), is_required: false, merging: &PLAIN },
+Field { name: "restartPolicyRules", description: "", shape: Shape::List, value: Value::Message(&M41), is_required: false, merging: &PLAIN },
+Field { name: "securityContext", description: "", shape: Shape::One, value: Value::Message(&M182), is_required: false, merging: &PLAIN },
+Field { name: "startupProbe", description: "", shape: Shape::One, value: Value::Message(&M160), is_required: false, merging: &PLAIN },
 Field { name: "stdin", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "stdinOnce", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "targetContainerName", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "terminationMessagePath", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "terminationMessagePolicy", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "tty", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
-Field { name: "volumeDevices", description: "", shape: Shape::List, value: Value::Message(&M204), is_required: false, merging: &Merging { list_map_keys: &["devicePath"], list_set: false, atomic: false, patch_merge_key: "devicePath", patch_strategy: "merge", default: "" } },
-Field { name: "volumeMounts", description: "", shape: Shape::List, value: Value::Message(&M207), is_required: false, merging: &Merging { list_map_keys: &["mountPath"], list_set: false, atomic: false, patch_merge_key: "mountPath", patch_strategy: "merge", default: "" } },
+Field { name: "volumeDevices", description: "", shape: Shape::List, value: Value::Message(&M198), is_required: false, merging: &Merging { list_map_keys: &["devicePath"], list_set: false, atomic: false, patch_merge_key: "devicePath", patch_strategy: "merge", default: "" } },
+Field { name: "volumeMounts", description: "", shape: Shape::List, value: Value::Message(&M201), is_required: false, merging: &Merging { list_map_keys: &["mountPath"], list_set: false, atomic: false, patch_merge_key: "mountPath", patch_strategy: "merge", default: "" } },
 Field { name: "workingDir", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::EphemeralContainer { fn schema() -> &'static Message { &M63 } }
-static M64: Message = Message { name: "io.k8s.api.core.v1.EphemeralContainerCommon", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::EphemeralContainer { fn schema() -> &'static Message { &M57 } }
+static M58: Message = Message { name: "io.k8s.api.core.v1.EphemeralContainerCommon", description: "", atomic: false, fields: &[
 Field { name: "args", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "command", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "env", description: "", shape: Shape::List, value: Value::Message(&M61), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
-Field { name: "envFrom", description: "", shape: Shape::List, value: Value::Message(&M60), is_required: false, merging: &PLAIN },
+Field { name: "env", description: "", shape: Shape::List, value: Value::Message(&M55), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
+Field { name: "envFrom", description: "", shape: Shape::List, value: Value::Message(&M54), is_required: false, merging: &PLAIN },
 Field { name: "image", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "imagePullPolicy", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "lifecycle", description: "", shape: Shape::One, value: Value::Message(&M92), is_required: false, merging: &PLAIN },
-Field { name: "livenessProbe", description: "", shape: Shape::One, value: Value::Message(&M166), is_required: false, merging: &PLAIN },
+Field { name: "lifecycle", description: "", shape: Shape::One, value: Value::Message(&M86), is_required: false, merging: &PLAIN },
+Field { name: "livenessProbe", description: "", shape: Shape::One, value: Value::Message(&M160), is_required: false, merging: &PLAIN },
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
-Field { name: "ports", description: "", shape: Shape::List, value: Value::Message(&M45), is_required: false, merging: &Merging { list_map_keys: &["containerPort", "protocol"], list_set: false, atomic: false, patch_merge_key: "containerPort", patch_strategy: "merge", default: "" } },
-Field { name: "readinessProbe", description: "", shape: Shape::One, value: Value::Message(&M166), is_required: false, merging: &PLAIN },
-Field { name: "resizePolicy", description: "", shape: Shape::List, value: Value::Message(&M46), is_required: false, merging: &PLAIN },
-Field { name: "resources", description: "", shape: Shape::One, value: Value::Message(&M175), is_required: false, merging: &PLAIN },
+Field { name: "ports", description: "", shape: Shape::List, value: Value::Message(&M39), is_required: false, merging: &Merging { list_map_keys: &["containerPort", "protocol"], list_set: false, atomic: false, patch_merge_key: "containerPort", patch_strategy: "merge", default: "" } },
+Field { name: "readinessProbe", description: "", shape: Shape::One, value: Value::Message(&M160), is_required: false, merging: &PLAIN },
+Field { name: "resizePolicy", description: "", shape: Shape::List, value: Value::Message(&M40), is_required: false, merging: &PLAIN },
+Field { name: "resources", description: "", shape: Shape::One, value: Value::Message(&M169), is_required: false, merging: &PLAIN },
 Field { name: "restartPolicy", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "restartPolicyRules", description: "", shape: Shape::List, value: Value::Message(&M47), is_required: false, merging: &PLAIN },
-Field { name: "securityContext", description: "", shape: Shape::One, value: Value::Message(&M188), is_required: false, merging: &PLAIN },
-Field { name: "startupProbe", description: "", shape: Shape::One, value: Value::Message(&M166), is_required: false, merging: &PLAIN },
+Field { name: "restartPolicyRules", description: "", shape: Shape::List, value: Value::Message(&M41), is_required: false, merging: &PLAIN },
+Field { name: "securityContext", description: "", shape: Shape::One, value: Value::Message(&M182), is_required: false, merging: &PLAIN },
+Field { name: "startupProbe", description: "", shape: Shape::One, value: Value::Message(&M160), is_required: false, merging: &PLAIN },
 Field { name: "stdin", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "stdinOnce", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "terminationMessagePath", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "terminationMessagePolicy", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "tty", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
-Field { name: "volumeDevices", description: "", shape: Shape::List, value: Value::Message(&M204), is_required: false, merging: &Merging { list_map_keys: &["devicePath"], list_set: false, atomic: false, patch_merge_key: "devicePath", patch_strategy: "merge", default: "" } },
-Field { name: "volumeMounts", description: "", shape: Shape::List, value: Value::Message(&M207), is_required: false, merging: &Merging { list_map_keys: &["mountPath"], list_set: false, atomic: false, patch_merge_key: "mountPath", patch_strategy: "merge", default: "" } },
+Field { name: "volumeDevices", description: "", shape: Shape::List, value: Value::Message(&M198), is_required: false, merging: &Merging { list_map_keys: &["devicePath"], list_set: false, atomic: false, patch_merge_key: "devicePath", patch_strategy: "merge", default: "" } },
+Field { name: "volumeMounts", description: "", shape: Shape::List, value: Value::Message(&M201), is_required: false, merging: &Merging { list_map_keys: &["mountPath"], list_set: false, atomic: false, patch_merge_key: "mountPath", patch_strategy: "merge", default: "" } },
 Field { name: "workingDir", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::EphemeralContainerCommon { fn schema() -> &'static Message { &M64 } }
-static M65: Message = Message { name: "io.k8s.api.core.v1.EphemeralVolumeSource", description: "", atomic: false, fields: &[
-Field { name: "volumeClaimTemplate", description: "", shape: Shape::One, value: Value::Message(&M134), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::EphemeralContainerCommon { fn schema() -> &'static Message { &M58 } }
+static M59: Message = Message { name: "io.k8s.api.core.v1.EphemeralVolumeSource", description: "", atomic: false, fields: &[
+Field { name: "volumeClaimTemplate", description: "", shape: Shape::One, value: Value::Message(&M128), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::EphemeralVolumeSource { fn schema() -> &'static Message { &M65 } }
-static M66: Message = Message { name: "io.k8s.api.core.v1.Event", description: "Something that has happened to an object.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::EphemeralVolumeSource { fn schema() -> &'static Message { &M59 } }
+static M60: Message = Message { name: "io.k8s.api.core.v1.Event", description: "Something that has happened to an object.", atomic: false, fields: &[
 Field { name: "action", description: "What was done or tried.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "count", description: "How often.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "eventTime", description: "When it was first seen.", shape: Shape::One, value: Value::MicroTime, is_required: false, merging: &PLAIN },
 Field { name: "firstTimestamp", description: "When it first happened.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
-Field { name: "involvedObject", description: "The object.", shape: Shape::One, value: Value::Message(&M127), is_required: true, merging: &PLAIN },
+Field { name: "involvedObject", description: "The object.", shape: Shape::One, value: Value::Message(&M121), is_required: true, merging: &PLAIN },
 Field { name: "lastTimestamp", description: "When it last happened.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "message", description: "What, in words for people.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
 Field { name: "reason", description: "What, in one word for programs.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "related", description: "Another object that has to do with it.", shape: Shape::One, value: Value::Message(&M127), is_required: false, merging: &PLAIN },
+Field { name: "related", description: "Another object that has to do with it.", shape: Shape::One, value: Value::Message(&M121), is_required: false, merging: &PLAIN },
 Field { name: "reportingComponent", description: "The part of the system that says so.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "reportingInstance", description: "Which one of them.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "series", description: "", shape: Shape::One, value: Value::Message(&M68), is_required: false, merging: &PLAIN },
-Field { name: "source", description: "Who says so.", shape: Shape::One, value: Value::Message(&M69), is_required: false, merging: &PLAIN },
+Field { name: "series", description: "", shape: Shape::One, value: Value::Message(&M62), is_required: false, merging: &PLAIN },
+Field { name: "source", description: "Who says so.", shape: Shape::One, value: Value::Message(&M63), is_required: false, merging: &PLAIN },
 Field { name: "type", description: "Normal or Warning.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::Event { fn schema() -> &'static Message { &M66 } }
-static M67: Message = Message { name: "io.k8s.api.core.v1.EventList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M66), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::Event { fn schema() -> &'static Message { &M60 } }
+static M61: Message = Message { name: "io.k8s.api.core.v1.EventList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M60), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::EventList { fn schema() -> &'static Message { &M67 } }
-static M68: Message = Message { name: "io.k8s.api.core.v1.EventSeries", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::EventList { fn schema() -> &'static Message { &M61 } }
+static M62: Message = Message { name: "io.k8s.api.core.v1.EventSeries", description: "", atomic: false, fields: &[
 Field { name: "count", description: "", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "lastObservedTime", description: "", shape: Shape::One, value: Value::MicroTime, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::EventSeries { fn schema() -> &'static Message { &M68 } }
-static M69: Message = Message { name: "io.k8s.api.core.v1.EventSource", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::EventSeries { fn schema() -> &'static Message { &M62 } }
+static M63: Message = Message { name: "io.k8s.api.core.v1.EventSource", description: "", atomic: false, fields: &[
 Field { name: "component", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "host", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::EventSource { fn schema() -> &'static Message { &M69 } }
-static M70: Message = Message { name: "io.k8s.api.core.v1.EvictionResponder", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::EventSource { fn schema() -> &'static Message { &M63 } }
+static M64: Message = Message { name: "io.k8s.api.core.v1.EvictionResponder", description: "", atomic: false, fields: &[
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "priority", description: "", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::EvictionResponder { fn schema() -> &'static Message { &M70 } }
-static M71: Message = Message { name: "io.k8s.api.core.v1.ExecAction", description: "A program that is run in the container.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::EvictionResponder { fn schema() -> &'static Message { &M64 } }
+static M65: Message = Message { name: "io.k8s.api.core.v1.ExecAction", description: "A program that is run in the container.", atomic: false, fields: &[
 Field { name: "command", description: "The program and its arguments. No shell is involved.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ExecAction { fn schema() -> &'static Message { &M71 } }
-static M72: Message = Message { name: "io.k8s.api.core.v1.FCVolumeSource", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ExecAction { fn schema() -> &'static Message { &M65 } }
+static M66: Message = Message { name: "io.k8s.api.core.v1.FCVolumeSource", description: "", atomic: false, fields: &[
 Field { name: "fsType", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "lun", description: "", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "readOnly", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "targetWWNs", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "wwids", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::FcVolumeSource { fn schema() -> &'static Message { &M72 } }
-static M73: Message = Message { name: "io.k8s.api.core.v1.FileKeySelector", description: "", atomic: true, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::FcVolumeSource { fn schema() -> &'static Message { &M66 } }
+static M67: Message = Message { name: "io.k8s.api.core.v1.FileKeySelector", description: "", atomic: true, fields: &[
 Field { name: "key", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "optional", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "path", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "volumeName", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::FileKeySelector { fn schema() -> &'static Message { &M73 } }
-static M74: Message = Message { name: "io.k8s.api.core.v1.FlexPersistentVolumeSource", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::FileKeySelector { fn schema() -> &'static Message { &M67 } }
+static M68: Message = Message { name: "io.k8s.api.core.v1.FlexPersistentVolumeSource", description: "", atomic: false, fields: &[
 Field { name: "driver", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "fsType", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "options", description: "", shape: Shape::Map, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "readOnly", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
-Field { name: "secretRef", description: "", shape: Shape::One, value: Value::Message(&M186), is_required: false, merging: &PLAIN },
+Field { name: "secretRef", description: "", shape: Shape::One, value: Value::Message(&M180), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::FlexPersistentVolumeSource { fn schema() -> &'static Message { &M74 } }
-static M75: Message = Message { name: "io.k8s.api.core.v1.FlexVolumeSource", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::FlexPersistentVolumeSource { fn schema() -> &'static Message { &M68 } }
+static M69: Message = Message { name: "io.k8s.api.core.v1.FlexVolumeSource", description: "", atomic: false, fields: &[
 Field { name: "driver", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "fsType", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "options", description: "", shape: Shape::Map, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "readOnly", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
-Field { name: "secretRef", description: "", shape: Shape::One, value: Value::Message(&M95), is_required: false, merging: &PLAIN },
+Field { name: "secretRef", description: "", shape: Shape::One, value: Value::Message(&M89), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::FlexVolumeSource { fn schema() -> &'static Message { &M75 } }
-static M76: Message = Message { name: "io.k8s.api.core.v1.FlockerVolumeSource", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::FlexVolumeSource { fn schema() -> &'static Message { &M69 } }
+static M70: Message = Message { name: "io.k8s.api.core.v1.FlockerVolumeSource", description: "", atomic: false, fields: &[
 Field { name: "datasetName", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "datasetUUID", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::FlockerVolumeSource { fn schema() -> &'static Message { &M76 } }
-static M77: Message = Message { name: "io.k8s.api.core.v1.GCEPersistentDiskVolumeSource", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::FlockerVolumeSource { fn schema() -> &'static Message { &M70 } }
+static M71: Message = Message { name: "io.k8s.api.core.v1.GCEPersistentDiskVolumeSource", description: "", atomic: false, fields: &[
 Field { name: "fsType", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "partition", description: "", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "pdName", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "readOnly", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::GcePersistentDiskVolumeSource { fn schema() -> &'static Message { &M77 } }
-static M78: Message = Message { name: "io.k8s.api.core.v1.GRPCAction", description: "A question to the health service of gRPC.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::GcePersistentDiskVolumeSource { fn schema() -> &'static Message { &M71 } }
+static M72: Message = Message { name: "io.k8s.api.core.v1.GRPCAction", description: "A question to the health service of gRPC.", atomic: false, fields: &[
 Field { name: "mode", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "port", description: "The port.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 Field { name: "service", description: "The service that is asked about.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::GrpcAction { fn schema() -> &'static Message { &M78 } }
-static M79: Message = Message { name: "io.k8s.api.core.v1.GitRepoVolumeSource", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::GrpcAction { fn schema() -> &'static Message { &M72 } }
+static M73: Message = Message { name: "io.k8s.api.core.v1.GitRepoVolumeSource", description: "", atomic: false, fields: &[
 Field { name: "directory", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "repository", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "revision", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::GitRepoVolumeSource { fn schema() -> &'static Message { &M79 } }
-static M80: Message = Message { name: "io.k8s.api.core.v1.GlusterfsPersistentVolumeSource", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::GitRepoVolumeSource { fn schema() -> &'static Message { &M73 } }
+static M74: Message = Message { name: "io.k8s.api.core.v1.GlusterfsPersistentVolumeSource", description: "", atomic: false, fields: &[
 Field { name: "endpoints", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "endpointsNamespace", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "path", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "readOnly", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::GlusterfsPersistentVolumeSource { fn schema() -> &'static Message { &M80 } }
-static M81: Message = Message { name: "io.k8s.api.core.v1.GlusterfsVolumeSource", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::GlusterfsPersistentVolumeSource { fn schema() -> &'static Message { &M74 } }
+static M75: Message = Message { name: "io.k8s.api.core.v1.GlusterfsVolumeSource", description: "", atomic: false, fields: &[
 Field { name: "endpoints", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "path", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "readOnly", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::GlusterfsVolumeSource { fn schema() -> &'static Message { &M81 } }
-static M82: Message = Message { name: "io.k8s.api.core.v1.HTTPGetAction", description: "A request by HTTP.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::GlusterfsVolumeSource { fn schema() -> &'static Message { &M75 } }
+static M76: Message = Message { name: "io.k8s.api.core.v1.HTTPGetAction", description: "A request by HTTP.", atomic: false, fields: &[
 Field { name: "host", description: "The host; the pod itself when left out.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "httpHeaders", description: "Headers of the request.", shape: Shape::List, value: Value::Message(&M83), is_required: false, merging: &PLAIN },
+Field { name: "httpHeaders", description: "Headers of the request.", shape: Shape::List, value: Value::Message(&M77), is_required: false, merging: &PLAIN },
 Field { name: "path", description: "The path; / when left out.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "port", description: "The port, by number or name.", shape: Shape::One, value: Value::IntOrString, is_required: true, merging: &PLAIN },
 Field { name: "protocol", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "scheme", description: "HTTP or HTTPS.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::HttpGetAction { fn schema() -> &'static Message { &M82 } }
-static M83: Message = Message { name: "io.k8s.api.core.v1.HTTPHeader", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::HttpGetAction { fn schema() -> &'static Message { &M76 } }
+static M77: Message = Message { name: "io.k8s.api.core.v1.HTTPHeader", description: "", atomic: false, fields: &[
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "value", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::HttpHeader { fn schema() -> &'static Message { &M83 } }
-static M84: Message = Message { name: "io.k8s.api.core.v1.HostAlias", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::HttpHeader { fn schema() -> &'static Message { &M77 } }
+static M78: Message = Message { name: "io.k8s.api.core.v1.HostAlias", description: "", atomic: false, fields: &[
 Field { name: "hostnames", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "ip", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::HostAlias { fn schema() -> &'static Message { &M84 } }
-static M85: Message = Message { name: "io.k8s.api.core.v1.HostIP", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::HostAlias { fn schema() -> &'static Message { &M78 } }
+static M79: Message = Message { name: "io.k8s.api.core.v1.HostIP", description: "", atomic: false, fields: &[
 Field { name: "ip", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::HostIp { fn schema() -> &'static Message { &M85 } }
-static M86: Message = Message { name: "io.k8s.api.core.v1.HostPathVolumeSource", description: "A file or directory of the node.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::HostIp { fn schema() -> &'static Message { &M79 } }
+static M80: Message = Message { name: "io.k8s.api.core.v1.HostPathVolumeSource", description: "A file or directory of the node.", atomic: false, fields: &[
 Field { name: "path", description: "Its path on the node.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "type", description: "What must be there, such as Directory or File; DirectoryOrCreate makes it.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::HostPathVolumeSource { fn schema() -> &'static Message { &M86 } }
-static M87: Message = Message { name: "io.k8s.api.core.v1.ISCSIPersistentVolumeSource", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::HostPathVolumeSource { fn schema() -> &'static Message { &M80 } }
+static M81: Message = Message { name: "io.k8s.api.core.v1.ISCSIPersistentVolumeSource", description: "", atomic: false, fields: &[
 Field { name: "chapAuthDiscovery", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "chapAuthSession", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "fsType", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
@@ -680,11 +645,11 @@ Field { name: "iscsiInterface", description: "", shape: Shape::One, value: Value
 Field { name: "lun", description: "", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 Field { name: "portals", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "readOnly", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
-Field { name: "secretRef", description: "", shape: Shape::One, value: Value::Message(&M186), is_required: false, merging: &PLAIN },
+Field { name: "secretRef", description: "", shape: Shape::One, value: Value::Message(&M180), is_required: false, merging: &PLAIN },
 Field { name: "targetPortal", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::IscsiPersistentVolumeSource { fn schema() -> &'static Message { &M87 } }
-static M88: Message = Message { name: "io.k8s.api.core.v1.ISCSIVolumeSource", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::IscsiPersistentVolumeSource { fn schema() -> &'static Message { &M81 } }
+static M82: Message = Message { name: "io.k8s.api.core.v1.ISCSIVolumeSource", description: "", atomic: false, fields: &[
 Field { name: "chapAuthDiscovery", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "chapAuthSession", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "fsType", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
@@ -694,128 +659,128 @@ Field { name: "iscsiInterface", description: "", shape: Shape::One, value: Value
 Field { name: "lun", description: "", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 Field { name: "portals", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "readOnly", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
-Field { name: "secretRef", description: "", shape: Shape::One, value: Value::Message(&M95), is_required: false, merging: &PLAIN },
+Field { name: "secretRef", description: "", shape: Shape::One, value: Value::Message(&M89), is_required: false, merging: &PLAIN },
 Field { name: "targetPortal", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::IscsiVolumeSource { fn schema() -> &'static Message { &M88 } }
-static M89: Message = Message { name: "io.k8s.api.core.v1.ImageVolumeSource", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::IscsiVolumeSource { fn schema() -> &'static Message { &M82 } }
+static M83: Message = Message { name: "io.k8s.api.core.v1.ImageVolumeSource", description: "", atomic: false, fields: &[
 Field { name: "pullPolicy", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "reference", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ImageVolumeSource { fn schema() -> &'static Message { &M89 } }
-static M90: Message = Message { name: "io.k8s.api.core.v1.ImageVolumeStatus", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ImageVolumeSource { fn schema() -> &'static Message { &M83 } }
+static M84: Message = Message { name: "io.k8s.api.core.v1.ImageVolumeStatus", description: "", atomic: false, fields: &[
 Field { name: "imageRef", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ImageVolumeStatus { fn schema() -> &'static Message { &M90 } }
-static M91: Message = Message { name: "io.k8s.api.core.v1.KeyToPath", description: "An entry and the file that holds it.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ImageVolumeStatus { fn schema() -> &'static Message { &M84 } }
+static M85: Message = Message { name: "io.k8s.api.core.v1.KeyToPath", description: "An entry and the file that holds it.", atomic: false, fields: &[
 Field { name: "key", description: "The entry.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "mode", description: "The mode of the file.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "path", description: "The file, below the volume's own path.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "user", description: "", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::KeyToPath { fn schema() -> &'static Message { &M91 } }
-static M92: Message = Message { name: "io.k8s.api.core.v1.Lifecycle", description: "What to do after a container's start and before its end.", atomic: false, fields: &[
-Field { name: "postStart", description: "Done right after the start. The container ends when it fails.", shape: Shape::One, value: Value::Message(&M93), is_required: false, merging: &PLAIN },
-Field { name: "preStop", description: "Done before the container is asked to stop, within the grace period.", shape: Shape::One, value: Value::Message(&M93), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::KeyToPath { fn schema() -> &'static Message { &M85 } }
+static M86: Message = Message { name: "io.k8s.api.core.v1.Lifecycle", description: "What to do after a container's start and before its end.", atomic: false, fields: &[
+Field { name: "postStart", description: "Done right after the start. The container ends when it fails.", shape: Shape::One, value: Value::Message(&M87), is_required: false, merging: &PLAIN },
+Field { name: "preStop", description: "Done before the container is asked to stop, within the grace period.", shape: Shape::One, value: Value::Message(&M87), is_required: false, merging: &PLAIN },
 Field { name: "stopSignal", description: "The signal that asks it to stop; SIGTERM when left out. Needs spec.os.name.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::Lifecycle { fn schema() -> &'static Message { &M92 } }
-static M93: Message = Message { name: "io.k8s.api.core.v1.LifecycleHandler", description: "Something that is done for a container.", atomic: false, fields: &[
-Field { name: "exec", description: "Run a program in it.", shape: Shape::One, value: Value::Message(&M71), is_required: false, merging: &PLAIN },
-Field { name: "httpGet", description: "Send a request.", shape: Shape::One, value: Value::Message(&M82), is_required: false, merging: &PLAIN },
-Field { name: "sleep", description: "Wait.", shape: Shape::One, value: Value::Message(&M191), is_required: false, merging: &PLAIN },
-Field { name: "tcpSocket", description: "", shape: Shape::One, value: Value::Message(&M195), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::Lifecycle { fn schema() -> &'static Message { &M86 } }
+static M87: Message = Message { name: "io.k8s.api.core.v1.LifecycleHandler", description: "Something that is done for a container.", atomic: false, fields: &[
+Field { name: "exec", description: "Run a program in it.", shape: Shape::One, value: Value::Message(&M65), is_required: false, merging: &PLAIN },
+Field { name: "httpGet", description: "Send a request.", shape: Shape::One, value: Value::Message(&M76), is_required: false, merging: &PLAIN },
+Field { name: "sleep", description: "Wait.", shape: Shape::One, value: Value::Message(&M185), is_required: false, merging: &PLAIN },
+Field { name: "tcpSocket", description: "", shape: Shape::One, value: Value::Message(&M189), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::LifecycleHandler { fn schema() -> &'static Message { &M93 } }
-static M94: Message = Message { name: "io.k8s.api.core.v1.LinuxContainerUser", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::LifecycleHandler { fn schema() -> &'static Message { &M87 } }
+static M88: Message = Message { name: "io.k8s.api.core.v1.LinuxContainerUser", description: "", atomic: false, fields: &[
 Field { name: "gid", description: "", shape: Shape::One, value: Value::Int64, is_required: true, merging: &PLAIN },
 Field { name: "supplementalGroups", description: "", shape: Shape::List, value: Value::Int64, is_required: false, merging: &PLAIN },
 Field { name: "uid", description: "", shape: Shape::One, value: Value::Int64, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::LinuxContainerUser { fn schema() -> &'static Message { &M94 } }
-static M95: Message = Message { name: "io.k8s.api.core.v1.LocalObjectReference", description: "An object in the same namespace.", atomic: true, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::LinuxContainerUser { fn schema() -> &'static Message { &M88 } }
+static M89: Message = Message { name: "io.k8s.api.core.v1.LocalObjectReference", description: "An object in the same namespace.", atomic: true, fields: &[
 Field { name: "name", description: "Its name.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::LocalObjectReference { fn schema() -> &'static Message { &M95 } }
-static M96: Message = Message { name: "io.k8s.api.core.v1.LocalVolumeSource", description: "A directory of certain nodes.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::LocalObjectReference { fn schema() -> &'static Message { &M89 } }
+static M90: Message = Message { name: "io.k8s.api.core.v1.LocalVolumeSource", description: "A directory of certain nodes.", atomic: false, fields: &[
 Field { name: "fsType", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "path", description: "Its path on these nodes.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::LocalVolumeSource { fn schema() -> &'static Message { &M96 } }
-static M97: Message = Message { name: "io.k8s.api.core.v1.ModifyVolumeStatus", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::LocalVolumeSource { fn schema() -> &'static Message { &M90 } }
+static M91: Message = Message { name: "io.k8s.api.core.v1.ModifyVolumeStatus", description: "", atomic: false, fields: &[
 Field { name: "status", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "targetVolumeAttributesClassName", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ModifyVolumeStatus { fn schema() -> &'static Message { &M97 } }
-static M98: Message = Message { name: "io.k8s.api.core.v1.NFSVolumeSource", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ModifyVolumeStatus { fn schema() -> &'static Message { &M91 } }
+static M92: Message = Message { name: "io.k8s.api.core.v1.NFSVolumeSource", description: "", atomic: false, fields: &[
 Field { name: "path", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "readOnly", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "server", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NfsVolumeSource { fn schema() -> &'static Message { &M98 } }
-static M99: Message = Message { name: "io.k8s.api.core.v1.Namespace", description: "Holds objects together that have names of their own, and that end together.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NfsVolumeSource { fn schema() -> &'static Message { &M92 } }
+static M93: Message = Message { name: "io.k8s.api.core.v1.Namespace", description: "Holds objects together that have names of their own, and that end together.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "What must happen before it ends.", shape: Shape::One, value: Value::Message(&M102), is_required: false, merging: &PLAIN },
-Field { name: "status", description: "Whether it is about to end.", shape: Shape::One, value: Value::Message(&M103), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "What must happen before it ends.", shape: Shape::One, value: Value::Message(&M96), is_required: false, merging: &PLAIN },
+Field { name: "status", description: "Whether it is about to end.", shape: Shape::One, value: Value::Message(&M97), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::Namespace { fn schema() -> &'static Message { &M99 } }
-static M100: Message = Message { name: "io.k8s.api.core.v1.NamespaceCondition", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::Namespace { fn schema() -> &'static Message { &M93 } }
+static M94: Message = Message { name: "io.k8s.api.core.v1.NamespaceCondition", description: "", atomic: false, fields: &[
 Field { name: "lastTransitionTime", description: "", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "message", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "reason", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "status", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "type", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NamespaceCondition { fn schema() -> &'static Message { &M100 } }
-static M101: Message = Message { name: "io.k8s.api.core.v1.NamespaceList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M99), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NamespaceCondition { fn schema() -> &'static Message { &M94 } }
+static M95: Message = Message { name: "io.k8s.api.core.v1.NamespaceList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M93), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NamespaceList { fn schema() -> &'static Message { &M101 } }
-static M102: Message = Message { name: "io.k8s.api.core.v1.NamespaceSpec", description: "What must happen before a namespace ends.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NamespaceList { fn schema() -> &'static Message { &M95 } }
+static M96: Message = Message { name: "io.k8s.api.core.v1.NamespaceSpec", description: "What must happen before a namespace ends.", atomic: false, fields: &[
 Field { name: "finalizers", description: "Each entry holds back the end until its author takes it out.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NamespaceSpec { fn schema() -> &'static Message { &M102 } }
-static M103: Message = Message { name: "io.k8s.api.core.v1.NamespaceStatus", description: "Whether a namespace is about to end.", atomic: false, fields: &[
-Field { name: "conditions", description: "What keeps it from ending.", shape: Shape::List, value: Value::Message(&M100), is_required: false, merging: &Merging { list_map_keys: &["type"], list_set: false, atomic: false, patch_merge_key: "type", patch_strategy: "merge", default: "" } },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NamespaceSpec { fn schema() -> &'static Message { &M96 } }
+static M97: Message = Message { name: "io.k8s.api.core.v1.NamespaceStatus", description: "Whether a namespace is about to end.", atomic: false, fields: &[
+Field { name: "conditions", description: "What keeps it from ending.", shape: Shape::List, value: Value::Message(&M94), is_required: false, merging: &Merging { list_map_keys: &["type"], list_set: false, atomic: false, patch_merge_key: "type", patch_strategy: "merge", default: "" } },
 Field { name: "phase", description: "Active or Terminating.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NamespaceStatus { fn schema() -> &'static Message { &M103 } }
-static M104: Message = Message { name: "io.k8s.api.core.v1.Node", description: "A machine that runs pods.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NamespaceStatus { fn schema() -> &'static Message { &M97 } }
+static M98: Message = Message { name: "io.k8s.api.core.v1.Node", description: "A machine that runs pods.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "What may run on it.", shape: Shape::One, value: Value::Message(&M122), is_required: false, merging: &PLAIN },
-Field { name: "status", description: "What it offers, and how it is.", shape: Shape::One, value: Value::Message(&M123), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "What may run on it.", shape: Shape::One, value: Value::Message(&M116), is_required: false, merging: &PLAIN },
+Field { name: "status", description: "What it offers, and how it is.", shape: Shape::One, value: Value::Message(&M117), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::Node { fn schema() -> &'static Message { &M104 } }
-static M105: Message = Message { name: "io.k8s.api.core.v1.NodeAddress", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::Node { fn schema() -> &'static Message { &M98 } }
+static M99: Message = Message { name: "io.k8s.api.core.v1.NodeAddress", description: "", atomic: false, fields: &[
 Field { name: "address", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "type", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeAddress { fn schema() -> &'static Message { &M105 } }
-static M106: Message = Message { name: "io.k8s.api.core.v1.NodeAffinity", description: "Which nodes a pod needs or prefers.", atomic: false, fields: &[
-Field { name: "preferredDuringSchedulingIgnoredDuringExecution", description: "Nodes that are better than others.", shape: Shape::List, value: Value::Message(&M165), is_required: false, merging: &PLAIN },
-Field { name: "requiredDuringSchedulingIgnoredDuringExecution", description: "No other node will do.", shape: Shape::One, value: Value::Message(&M119), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeAddress { fn schema() -> &'static Message { &M99 } }
+static M100: Message = Message { name: "io.k8s.api.core.v1.NodeAffinity", description: "Which nodes a pod needs or prefers.", atomic: false, fields: &[
+Field { name: "preferredDuringSchedulingIgnoredDuringExecution", description: "Nodes that are better than others.", shape: Shape::List, value: Value::Message(&M159), is_required: false, merging: &PLAIN },
+Field { name: "requiredDuringSchedulingIgnoredDuringExecution", description: "No other node will do.", shape: Shape::One, value: Value::Message(&M113), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeAffinity { fn schema() -> &'static Message { &M106 } }
-static M107: Message = Message { name: "io.k8s.api.core.v1.NodeAllocatableMappedResources", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeAffinity { fn schema() -> &'static Message { &M100 } }
+static M101: Message = Message { name: "io.k8s.api.core.v1.NodeAllocatableMappedResources", description: "", atomic: false, fields: &[
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "quantity", description: "", shape: Shape::One, value: Value::Quantity, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeAllocatableMappedResources { fn schema() -> &'static Message { &M107 } }
-static M108: Message = Message { name: "io.k8s.api.core.v1.NodeAllocatableOverheadResources", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeAllocatableMappedResources { fn schema() -> &'static Message { &M101 } }
+static M102: Message = Message { name: "io.k8s.api.core.v1.NodeAllocatableOverheadResources", description: "", atomic: false, fields: &[
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "perContainer", description: "", shape: Shape::One, value: Value::Quantity, is_required: false, merging: &PLAIN },
 Field { name: "perPod", description: "", shape: Shape::One, value: Value::Quantity, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeAllocatableOverheadResources { fn schema() -> &'static Message { &M108 } }
-static M109: Message = Message { name: "io.k8s.api.core.v1.NodeAllocatableResourceClaimStatus", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeAllocatableOverheadResources { fn schema() -> &'static Message { &M102 } }
+static M103: Message = Message { name: "io.k8s.api.core.v1.NodeAllocatableResourceClaimStatus", description: "", atomic: false, fields: &[
 Field { name: "containers", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &Merging { list_map_keys: &[], list_set: true, atomic: false, patch_merge_key: "", patch_strategy: "", default: "" } },
-Field { name: "mapping", description: "", shape: Shape::List, value: Value::Message(&M107), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
-Field { name: "overhead", description: "", shape: Shape::List, value: Value::Message(&M108), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
+Field { name: "mapping", description: "", shape: Shape::List, value: Value::Message(&M101), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
+Field { name: "overhead", description: "", shape: Shape::List, value: Value::Message(&M102), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
 Field { name: "resourceClaimName", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeAllocatableResourceClaimStatus { fn schema() -> &'static Message { &M109 } }
-static M110: Message = Message { name: "io.k8s.api.core.v1.NodeCondition", description: "One thing that is true of a node or not.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeAllocatableResourceClaimStatus { fn schema() -> &'static Message { &M103 } }
+static M104: Message = Message { name: "io.k8s.api.core.v1.NodeCondition", description: "One thing that is true of a node or not.", atomic: false, fields: &[
 Field { name: "lastHeartbeatTime", description: "When the node last said so.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "lastTransitionTime", description: "When the status last changed.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "message", description: "Why, in words for people.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
@@ -823,93 +788,93 @@ Field { name: "reason", description: "Why, in one word for programs.", shape: Sh
 Field { name: "status", description: "True, False or Unknown.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "type", description: "Ready, or another word.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeCondition { fn schema() -> &'static Message { &M110 } }
-static M111: Message = Message { name: "io.k8s.api.core.v1.NodeConfigSource", description: "", atomic: false, fields: &[
-Field { name: "configMap", description: "", shape: Shape::One, value: Value::Message(&M39), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeCondition { fn schema() -> &'static Message { &M104 } }
+static M105: Message = Message { name: "io.k8s.api.core.v1.NodeConfigSource", description: "", atomic: false, fields: &[
+Field { name: "configMap", description: "", shape: Shape::One, value: Value::Message(&M33), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeConfigSource { fn schema() -> &'static Message { &M111 } }
-static M112: Message = Message { name: "io.k8s.api.core.v1.NodeConfigStatus", description: "", atomic: false, fields: &[
-Field { name: "active", description: "", shape: Shape::One, value: Value::Message(&M111), is_required: false, merging: &PLAIN },
-Field { name: "assigned", description: "", shape: Shape::One, value: Value::Message(&M111), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeConfigSource { fn schema() -> &'static Message { &M105 } }
+static M106: Message = Message { name: "io.k8s.api.core.v1.NodeConfigStatus", description: "", atomic: false, fields: &[
+Field { name: "active", description: "", shape: Shape::One, value: Value::Message(&M105), is_required: false, merging: &PLAIN },
+Field { name: "assigned", description: "", shape: Shape::One, value: Value::Message(&M105), is_required: false, merging: &PLAIN },
 Field { name: "error", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "lastKnownGood", description: "", shape: Shape::One, value: Value::Message(&M111), is_required: false, merging: &PLAIN },
+Field { name: "lastKnownGood", description: "", shape: Shape::One, value: Value::Message(&M105), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeConfigStatus { fn schema() -> &'static Message { &M112 } }
-static M113: Message = Message { name: "io.k8s.api.core.v1.NodeDaemonEndpoints", description: "", atomic: false, fields: &[
-Field { name: "kubeletEndpoint", description: "", shape: Shape::One, value: Value::Message(&M55), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeConfigStatus { fn schema() -> &'static Message { &M106 } }
+static M107: Message = Message { name: "io.k8s.api.core.v1.NodeDaemonEndpoints", description: "", atomic: false, fields: &[
+Field { name: "kubeletEndpoint", description: "", shape: Shape::One, value: Value::Message(&M49), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeDaemonEndpoints { fn schema() -> &'static Message { &M113 } }
-static M114: Message = Message { name: "io.k8s.api.core.v1.NodeFeatures", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeDaemonEndpoints { fn schema() -> &'static Message { &M107 } }
+static M108: Message = Message { name: "io.k8s.api.core.v1.NodeFeatures", description: "", atomic: false, fields: &[
 Field { name: "supplementalGroupsPolicy", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeFeatures { fn schema() -> &'static Message { &M114 } }
-static M115: Message = Message { name: "io.k8s.api.core.v1.NodeList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M104), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeFeatures { fn schema() -> &'static Message { &M108 } }
+static M109: Message = Message { name: "io.k8s.api.core.v1.NodeList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M98), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeList { fn schema() -> &'static Message { &M115 } }
-static M116: Message = Message { name: "io.k8s.api.core.v1.NodePodPreemptionPolicy", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeList { fn schema() -> &'static Message { &M109 } }
+static M110: Message = Message { name: "io.k8s.api.core.v1.NodePodPreemptionPolicy", description: "", atomic: false, fields: &[
 Field { name: "disableResizePreemption", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &Merging { list_map_keys: &[], list_set: true, atomic: false, patch_merge_key: "", patch_strategy: "", default: "" } },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodePodPreemptionPolicy { fn schema() -> &'static Message { &M116 } }
-static M117: Message = Message { name: "io.k8s.api.core.v1.NodeRuntimeHandler", description: "", atomic: false, fields: &[
-Field { name: "features", description: "", shape: Shape::One, value: Value::Message(&M118), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodePodPreemptionPolicy { fn schema() -> &'static Message { &M110 } }
+static M111: Message = Message { name: "io.k8s.api.core.v1.NodeRuntimeHandler", description: "", atomic: false, fields: &[
+Field { name: "features", description: "", shape: Shape::One, value: Value::Message(&M112), is_required: false, merging: &PLAIN },
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeRuntimeHandler { fn schema() -> &'static Message { &M117 } }
-static M118: Message = Message { name: "io.k8s.api.core.v1.NodeRuntimeHandlerFeatures", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeRuntimeHandler { fn schema() -> &'static Message { &M111 } }
+static M112: Message = Message { name: "io.k8s.api.core.v1.NodeRuntimeHandlerFeatures", description: "", atomic: false, fields: &[
 Field { name: "recursiveReadOnlyMounts", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "userNamespaces", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeRuntimeHandlerFeatures { fn schema() -> &'static Message { &M118 } }
-static M119: Message = Message { name: "io.k8s.api.core.v1.NodeSelector", description: "Which nodes are meant.", atomic: true, fields: &[
-Field { name: "nodeSelectorTerms", description: "One that matches is enough.", shape: Shape::List, value: Value::Message(&M121), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeRuntimeHandlerFeatures { fn schema() -> &'static Message { &M112 } }
+static M113: Message = Message { name: "io.k8s.api.core.v1.NodeSelector", description: "Which nodes are meant.", atomic: true, fields: &[
+Field { name: "nodeSelectorTerms", description: "One that matches is enough.", shape: Shape::List, value: Value::Message(&M115), is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeSelector { fn schema() -> &'static Message { &M119 } }
-static M120: Message = Message { name: "io.k8s.api.core.v1.NodeSelectorRequirement", description: "A condition on one label or field.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeSelector { fn schema() -> &'static Message { &M113 } }
+static M114: Message = Message { name: "io.k8s.api.core.v1.NodeSelectorRequirement", description: "A condition on one label or field.", atomic: false, fields: &[
 Field { name: "key", description: "The label or field.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "operator", description: "In, NotIn, Exists, DoesNotExist, Gt or Lt.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "values", description: "The values to compare with.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeSelectorRequirement { fn schema() -> &'static Message { &M120 } }
-static M121: Message = Message { name: "io.k8s.api.core.v1.NodeSelectorTerm", description: "Conditions that must all hold for a node.", atomic: true, fields: &[
-Field { name: "matchExpressions", description: "Conditions on its labels.", shape: Shape::List, value: Value::Message(&M120), is_required: false, merging: &PLAIN },
-Field { name: "matchFields", description: "Conditions on its fields.", shape: Shape::List, value: Value::Message(&M120), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeSelectorRequirement { fn schema() -> &'static Message { &M114 } }
+static M115: Message = Message { name: "io.k8s.api.core.v1.NodeSelectorTerm", description: "Conditions that must all hold for a node.", atomic: true, fields: &[
+Field { name: "matchExpressions", description: "Conditions on its labels.", shape: Shape::List, value: Value::Message(&M114), is_required: false, merging: &PLAIN },
+Field { name: "matchFields", description: "Conditions on its fields.", shape: Shape::List, value: Value::Message(&M114), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeSelectorTerm { fn schema() -> &'static Message { &M121 } }
-static M122: Message = Message { name: "io.k8s.api.core.v1.NodeSpec", description: "What may run on a node.", atomic: false, fields: &[
-Field { name: "configSource", description: "", shape: Shape::One, value: Value::Message(&M111), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeSelectorTerm { fn schema() -> &'static Message { &M115 } }
+static M116: Message = Message { name: "io.k8s.api.core.v1.NodeSpec", description: "What may run on a node.", atomic: false, fields: &[
+Field { name: "configSource", description: "", shape: Shape::One, value: Value::Message(&M105), is_required: false, merging: &PLAIN },
 Field { name: "externalID", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "podCIDR", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "podCIDRs", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &Merging { list_map_keys: &[], list_set: true, atomic: false, patch_merge_key: "", patch_strategy: "merge", default: "" } },
-Field { name: "podPreemptionPolicy", description: "", shape: Shape::One, value: Value::Message(&M116), is_required: false, merging: &PLAIN },
+Field { name: "podPreemptionPolicy", description: "", shape: Shape::One, value: Value::Message(&M110), is_required: false, merging: &PLAIN },
 Field { name: "providerID", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "taints", description: "Keep pods away that do not tolerate them.", shape: Shape::List, value: Value::Message(&M196), is_required: false, merging: &PLAIN },
+Field { name: "taints", description: "Keep pods away that do not tolerate them.", shape: Shape::List, value: Value::Message(&M190), is_required: false, merging: &PLAIN },
 Field { name: "unschedulable", description: "Gets no new pods while it is true, as after kubectl cordon.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeSpec { fn schema() -> &'static Message { &M122 } }
-static M123: Message = Message { name: "io.k8s.api.core.v1.NodeStatus", description: "What a node offers, and how it is.", atomic: false, fields: &[
-Field { name: "addresses", description: "Its addresses and host name.", shape: Shape::List, value: Value::Message(&M105), is_required: false, merging: &Merging { list_map_keys: &["type"], list_set: false, atomic: false, patch_merge_key: "type", patch_strategy: "merge", default: "" } },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeSpec { fn schema() -> &'static Message { &M116 } }
+static M117: Message = Message { name: "io.k8s.api.core.v1.NodeStatus", description: "What a node offers, and how it is.", atomic: false, fields: &[
+Field { name: "addresses", description: "Its addresses and host name.", shape: Shape::List, value: Value::Message(&M99), is_required: false, merging: &Merging { list_map_keys: &["type"], list_set: false, atomic: false, patch_merge_key: "type", patch_strategy: "merge", default: "" } },
 Field { name: "allocatable", description: "What pods can have of it.", shape: Shape::Map, value: Value::Quantity, is_required: false, merging: &PLAIN },
 Field { name: "capacity", description: "What it has, by resource.", shape: Shape::Map, value: Value::Quantity, is_required: false, merging: &PLAIN },
-Field { name: "conditions", description: "Whether it is ready, and why not.", shape: Shape::List, value: Value::Message(&M110), is_required: false, merging: &Merging { list_map_keys: &["type"], list_set: false, atomic: false, patch_merge_key: "type", patch_strategy: "merge", default: "" } },
-Field { name: "config", description: "", shape: Shape::One, value: Value::Message(&M112), is_required: false, merging: &PLAIN },
-Field { name: "daemonEndpoints", description: "", shape: Shape::One, value: Value::Message(&M113), is_required: false, merging: &PLAIN },
+Field { name: "conditions", description: "Whether it is ready, and why not.", shape: Shape::List, value: Value::Message(&M104), is_required: false, merging: &Merging { list_map_keys: &["type"], list_set: false, atomic: false, patch_merge_key: "type", patch_strategy: "merge", default: "" } },
+Field { name: "config", description: "", shape: Shape::One, value: Value::Message(&M106), is_required: false, merging: &PLAIN },
+Field { name: "daemonEndpoints", description: "", shape: Shape::One, value: Value::Message(&M107), is_required: false, merging: &PLAIN },
 Field { name: "declaredFeatures", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "features", description: "", shape: Shape::One, value: Value::Message(&M114), is_required: false, merging: &PLAIN },
-Field { name: "images", description: "", shape: Shape::List, value: Value::Message(&M44), is_required: false, merging: &PLAIN },
-Field { name: "nodeInfo", description: "What it is and runs.", shape: Shape::One, value: Value::Message(&M125), is_required: false, merging: &PLAIN },
+Field { name: "features", description: "", shape: Shape::One, value: Value::Message(&M108), is_required: false, merging: &PLAIN },
+Field { name: "images", description: "", shape: Shape::List, value: Value::Message(&M38), is_required: false, merging: &PLAIN },
+Field { name: "nodeInfo", description: "What it is and runs.", shape: Shape::One, value: Value::Message(&M119), is_required: false, merging: &PLAIN },
 Field { name: "phase", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "runtimeHandlers", description: "", shape: Shape::List, value: Value::Message(&M117), is_required: false, merging: &PLAIN },
-Field { name: "volumesAttached", description: "", shape: Shape::List, value: Value::Message(&M22), is_required: false, merging: &PLAIN },
+Field { name: "runtimeHandlers", description: "", shape: Shape::List, value: Value::Message(&M111), is_required: false, merging: &PLAIN },
+Field { name: "volumesAttached", description: "", shape: Shape::List, value: Value::Message(&M16), is_required: false, merging: &PLAIN },
 Field { name: "volumesInUse", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeStatus { fn schema() -> &'static Message { &M123 } }
-static M124: Message = Message { name: "io.k8s.api.core.v1.NodeSwapStatus", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeStatus { fn schema() -> &'static Message { &M117 } }
+static M118: Message = Message { name: "io.k8s.api.core.v1.NodeSwapStatus", description: "", atomic: false, fields: &[
 Field { name: "capacity", description: "", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeSwapStatus { fn schema() -> &'static Message { &M124 } }
-static M125: Message = Message { name: "io.k8s.api.core.v1.NodeSystemInfo", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeSwapStatus { fn schema() -> &'static Message { &M118 } }
+static M119: Message = Message { name: "io.k8s.api.core.v1.NodeSystemInfo", description: "", atomic: false, fields: &[
 Field { name: "architecture", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "bootID", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "containerRuntimeVersion", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
@@ -920,16 +885,16 @@ Field { name: "machineID", description: "", shape: Shape::One, value: Value::Tex
 Field { name: "operatingSystem", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "osImage", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "runningInUserNamespace", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
-Field { name: "swap", description: "", shape: Shape::One, value: Value::Message(&M124), is_required: false, merging: &PLAIN },
+Field { name: "swap", description: "", shape: Shape::One, value: Value::Message(&M118), is_required: false, merging: &PLAIN },
 Field { name: "systemUUID", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeSystemInfo { fn schema() -> &'static Message { &M125 } }
-static M126: Message = Message { name: "io.k8s.api.core.v1.ObjectFieldSelector", description: "A field of the pod.", atomic: true, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeSystemInfo { fn schema() -> &'static Message { &M119 } }
+static M120: Message = Message { name: "io.k8s.api.core.v1.ObjectFieldSelector", description: "A field of the pod.", atomic: true, fields: &[
 Field { name: "apiVersion", description: "The version that the path is written for; v1 when left out.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "fieldPath", description: "Its path, such as metadata.name or status.podIP.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ObjectFieldSelector { fn schema() -> &'static Message { &M126 } }
-static M127: Message = Message { name: "io.k8s.api.core.v1.ObjectReference", description: "Another object.", atomic: true, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ObjectFieldSelector { fn schema() -> &'static Message { &M120 } }
+static M121: Message = Message { name: "io.k8s.api.core.v1.ObjectReference", description: "Another object.", atomic: true, fields: &[
 Field { name: "apiVersion", description: "Its API version.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "fieldPath", description: "The part of it that is meant.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "kind", description: "Its kind.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
@@ -938,20 +903,20 @@ Field { name: "namespace", description: "Its namespace.", shape: Shape::One, val
 Field { name: "resourceVersion", description: "The version that is meant.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "uid", description: "Its uid.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ObjectReference { fn schema() -> &'static Message { &M127 } }
-static M128: Message = Message { name: "io.k8s.api.core.v1.PersistentVolume", description: "Storage that outlives the pods that use it.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ObjectReference { fn schema() -> &'static Message { &M121 } }
+static M122: Message = Message { name: "io.k8s.api.core.v1.PersistentVolume", description: "Storage that outlives the pods that use it.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "Where the data is, and who may have it.", shape: Shape::One, value: Value::Message(&M138), is_required: false, merging: &PLAIN },
-Field { name: "status", description: "Whether a claim has it.", shape: Shape::One, value: Value::Message(&M139), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "Where the data is, and who may have it.", shape: Shape::One, value: Value::Message(&M132), is_required: false, merging: &PLAIN },
+Field { name: "status", description: "Whether a claim has it.", shape: Shape::One, value: Value::Message(&M133), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PersistentVolume { fn schema() -> &'static Message { &M128 } }
-static M129: Message = Message { name: "io.k8s.api.core.v1.PersistentVolumeClaim", description: "Asks for storage. Pods name the claim in their volumes, and find the same data again each time.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PersistentVolume { fn schema() -> &'static Message { &M122 } }
+static M123: Message = Message { name: "io.k8s.api.core.v1.PersistentVolumeClaim", description: "Asks for storage. Pods name the claim in their volumes, and find the same data again each time.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "What is asked for.", shape: Shape::One, value: Value::Message(&M132), is_required: false, merging: &PLAIN },
-Field { name: "status", description: "What the claim has got.", shape: Shape::One, value: Value::Message(&M133), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "What is asked for.", shape: Shape::One, value: Value::Message(&M126), is_required: false, merging: &PLAIN },
+Field { name: "status", description: "What the claim has got.", shape: Shape::One, value: Value::Message(&M127), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PersistentVolumeClaim { fn schema() -> &'static Message { &M129 } }
-static M130: Message = Message { name: "io.k8s.api.core.v1.PersistentVolumeClaimCondition", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PersistentVolumeClaim { fn schema() -> &'static Message { &M123 } }
+static M124: Message = Message { name: "io.k8s.api.core.v1.PersistentVolumeClaimCondition", description: "", atomic: false, fields: &[
 Field { name: "lastProbeTime", description: "", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "lastTransitionTime", description: "", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "message", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
@@ -959,134 +924,134 @@ Field { name: "reason", description: "", shape: Shape::One, value: Value::Text, 
 Field { name: "status", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "type", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PersistentVolumeClaimCondition { fn schema() -> &'static Message { &M130 } }
-static M131: Message = Message { name: "io.k8s.api.core.v1.PersistentVolumeClaimList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M129), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PersistentVolumeClaimCondition { fn schema() -> &'static Message { &M124 } }
+static M125: Message = Message { name: "io.k8s.api.core.v1.PersistentVolumeClaimList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M123), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PersistentVolumeClaimList { fn schema() -> &'static Message { &M131 } }
-static M132: Message = Message { name: "io.k8s.api.core.v1.PersistentVolumeClaimSpec", description: "What storage is asked for.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PersistentVolumeClaimList { fn schema() -> &'static Message { &M125 } }
+static M126: Message = Message { name: "io.k8s.api.core.v1.PersistentVolumeClaimSpec", description: "What storage is asked for.", atomic: false, fields: &[
 Field { name: "accessModes", description: "How it may be used: ReadWriteOnce by the pods of one node, ReadWriteOncePod by one pod, ReadOnlyMany and ReadWriteMany by the pods of several nodes.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "dataSource", description: "", shape: Shape::One, value: Value::Message(&M201), is_required: false, merging: &PLAIN },
-Field { name: "dataSourceRef", description: "", shape: Shape::One, value: Value::Message(&M202), is_required: false, merging: &PLAIN },
-Field { name: "resources", description: "How much, as in requests.storage.", shape: Shape::One, value: Value::Message(&M211), is_required: false, merging: &PLAIN },
+Field { name: "dataSource", description: "", shape: Shape::One, value: Value::Message(&M195), is_required: false, merging: &PLAIN },
+Field { name: "dataSourceRef", description: "", shape: Shape::One, value: Value::Message(&M196), is_required: false, merging: &PLAIN },
+Field { name: "resources", description: "How much, as in requests.storage.", shape: Shape::One, value: Value::Message(&M205), is_required: false, merging: &PLAIN },
 Field { name: "selector", description: "Which PersistentVolumes will do, by their labels.", shape: Shape::One, value: Value::Message(&M2), is_required: false, merging: &PLAIN },
 Field { name: "storageClassName", description: "The StorageClass. The default one when left out; with \"\", only volumes without a class will do.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "volumeAttributesClassName", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "volumeMode", description: "Filesystem or Block.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "volumeName", description: "The PersistentVolume that the claim has got, or the only one that it may get.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PersistentVolumeClaimSpec { fn schema() -> &'static Message { &M132 } }
-static M133: Message = Message { name: "io.k8s.api.core.v1.PersistentVolumeClaimStatus", description: "What storage a claim has got.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PersistentVolumeClaimSpec { fn schema() -> &'static Message { &M126 } }
+static M127: Message = Message { name: "io.k8s.api.core.v1.PersistentVolumeClaimStatus", description: "What storage a claim has got.", atomic: false, fields: &[
 Field { name: "accessModes", description: "How the volume may be used.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "allocatedResourceStatuses", description: "", shape: Shape::Map, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "allocatedResources", description: "", shape: Shape::Map, value: Value::Quantity, is_required: false, merging: &PLAIN },
 Field { name: "capacity", description: "How large the volume is.", shape: Shape::Map, value: Value::Quantity, is_required: false, merging: &PLAIN },
-Field { name: "conditions", description: "What is being done with the volume.", shape: Shape::List, value: Value::Message(&M130), is_required: false, merging: &Merging { list_map_keys: &["type"], list_set: false, atomic: false, patch_merge_key: "type", patch_strategy: "merge", default: "" } },
+Field { name: "conditions", description: "What is being done with the volume.", shape: Shape::List, value: Value::Message(&M124), is_required: false, merging: &Merging { list_map_keys: &["type"], list_set: false, atomic: false, patch_merge_key: "type", patch_strategy: "merge", default: "" } },
 Field { name: "currentVolumeAttributesClassName", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "healthStatus", description: "", shape: Shape::One, value: Value::Message(&M206), is_required: false, merging: &PLAIN },
-Field { name: "modifyVolumeStatus", description: "", shape: Shape::One, value: Value::Message(&M97), is_required: false, merging: &PLAIN },
+Field { name: "healthStatus", description: "", shape: Shape::One, value: Value::Message(&M200), is_required: false, merging: &PLAIN },
+Field { name: "modifyVolumeStatus", description: "", shape: Shape::One, value: Value::Message(&M91), is_required: false, merging: &PLAIN },
 Field { name: "phase", description: "Pending, Bound, or Lost when the volume does not exist any more.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PersistentVolumeClaimStatus { fn schema() -> &'static Message { &M133 } }
-static M134: Message = Message { name: "io.k8s.api.core.v1.PersistentVolumeClaimTemplate", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PersistentVolumeClaimStatus { fn schema() -> &'static Message { &M127 } }
+static M128: Message = Message { name: "io.k8s.api.core.v1.PersistentVolumeClaimTemplate", description: "", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "", shape: Shape::One, value: Value::Message(&M132), is_required: true, merging: &PLAIN },
+Field { name: "spec", description: "", shape: Shape::One, value: Value::Message(&M126), is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PersistentVolumeClaimTemplate { fn schema() -> &'static Message { &M134 } }
-static M135: Message = Message { name: "io.k8s.api.core.v1.PersistentVolumeClaimVolumeSource", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PersistentVolumeClaimTemplate { fn schema() -> &'static Message { &M128 } }
+static M129: Message = Message { name: "io.k8s.api.core.v1.PersistentVolumeClaimVolumeSource", description: "", atomic: false, fields: &[
 Field { name: "claimName", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "readOnly", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PersistentVolumeClaimVolumeSource { fn schema() -> &'static Message { &M135 } }
-static M136: Message = Message { name: "io.k8s.api.core.v1.PersistentVolumeList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M128), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PersistentVolumeClaimVolumeSource { fn schema() -> &'static Message { &M129 } }
+static M130: Message = Message { name: "io.k8s.api.core.v1.PersistentVolumeList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M122), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PersistentVolumeList { fn schema() -> &'static Message { &M136 } }
-static M137: Message = Message { name: "io.k8s.api.core.v1.PersistentVolumeSource", description: "", atomic: false, fields: &[
-Field { name: "awsElasticBlockStore", description: "", shape: Shape::One, value: Value::Message(&M19), is_required: false, merging: &PLAIN },
-Field { name: "azureDisk", description: "", shape: Shape::One, value: Value::Message(&M23), is_required: false, merging: &PLAIN },
-Field { name: "azureFile", description: "", shape: Shape::One, value: Value::Message(&M24), is_required: false, merging: &PLAIN },
-Field { name: "cephfs", description: "", shape: Shape::One, value: Value::Message(&M30), is_required: false, merging: &PLAIN },
-Field { name: "cinder", description: "", shape: Shape::One, value: Value::Message(&M32), is_required: false, merging: &PLAIN },
-Field { name: "csi", description: "", shape: Shape::One, value: Value::Message(&M27), is_required: false, merging: &PLAIN },
-Field { name: "fc", description: "", shape: Shape::One, value: Value::Message(&M72), is_required: false, merging: &PLAIN },
-Field { name: "flexVolume", description: "", shape: Shape::One, value: Value::Message(&M74), is_required: false, merging: &PLAIN },
-Field { name: "flocker", description: "", shape: Shape::One, value: Value::Message(&M76), is_required: false, merging: &PLAIN },
-Field { name: "gcePersistentDisk", description: "", shape: Shape::One, value: Value::Message(&M77), is_required: false, merging: &PLAIN },
-Field { name: "glusterfs", description: "", shape: Shape::One, value: Value::Message(&M80), is_required: false, merging: &PLAIN },
-Field { name: "hostPath", description: "A directory that every node has under this path.", shape: Shape::One, value: Value::Message(&M86), is_required: false, merging: &PLAIN },
-Field { name: "iscsi", description: "", shape: Shape::One, value: Value::Message(&M87), is_required: false, merging: &PLAIN },
-Field { name: "local", description: "A directory of the nodes in nodeAffinity.", shape: Shape::One, value: Value::Message(&M96), is_required: false, merging: &PLAIN },
-Field { name: "nfs", description: "A directory of an NFS server.", shape: Shape::One, value: Value::Message(&M98), is_required: false, merging: &PLAIN },
-Field { name: "photonPersistentDisk", description: "", shape: Shape::One, value: Value::Message(&M140), is_required: false, merging: &PLAIN },
-Field { name: "portworxVolume", description: "", shape: Shape::One, value: Value::Message(&M164), is_required: false, merging: &PLAIN },
-Field { name: "quobyte", description: "", shape: Shape::One, value: Value::Message(&M169), is_required: false, merging: &PLAIN },
-Field { name: "rbd", description: "", shape: Shape::One, value: Value::Message(&M170), is_required: false, merging: &PLAIN },
-Field { name: "scaleIO", description: "", shape: Shape::One, value: Value::Message(&M178), is_required: false, merging: &PLAIN },
-Field { name: "storageos", description: "", shape: Shape::One, value: Value::Message(&M192), is_required: false, merging: &PLAIN },
-Field { name: "vsphereVolume", description: "", shape: Shape::One, value: Value::Message(&M214), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PersistentVolumeList { fn schema() -> &'static Message { &M130 } }
+static M131: Message = Message { name: "io.k8s.api.core.v1.PersistentVolumeSource", description: "", atomic: false, fields: &[
+Field { name: "awsElasticBlockStore", description: "", shape: Shape::One, value: Value::Message(&M13), is_required: false, merging: &PLAIN },
+Field { name: "azureDisk", description: "", shape: Shape::One, value: Value::Message(&M17), is_required: false, merging: &PLAIN },
+Field { name: "azureFile", description: "", shape: Shape::One, value: Value::Message(&M18), is_required: false, merging: &PLAIN },
+Field { name: "cephfs", description: "", shape: Shape::One, value: Value::Message(&M24), is_required: false, merging: &PLAIN },
+Field { name: "cinder", description: "", shape: Shape::One, value: Value::Message(&M26), is_required: false, merging: &PLAIN },
+Field { name: "csi", description: "", shape: Shape::One, value: Value::Message(&M21), is_required: false, merging: &PLAIN },
+Field { name: "fc", description: "", shape: Shape::One, value: Value::Message(&M66), is_required: false, merging: &PLAIN },
+Field { name: "flexVolume", description: "", shape: Shape::One, value: Value::Message(&M68), is_required: false, merging: &PLAIN },
+Field { name: "flocker", description: "", shape: Shape::One, value: Value::Message(&M70), is_required: false, merging: &PLAIN },
+Field { name: "gcePersistentDisk", description: "", shape: Shape::One, value: Value::Message(&M71), is_required: false, merging: &PLAIN },
+Field { name: "glusterfs", description: "", shape: Shape::One, value: Value::Message(&M74), is_required: false, merging: &PLAIN },
+Field { name: "hostPath", description: "A directory that every node has under this path.", shape: Shape::One, value: Value::Message(&M80), is_required: false, merging: &PLAIN },
+Field { name: "iscsi", description: "", shape: Shape::One, value: Value::Message(&M81), is_required: false, merging: &PLAIN },
+Field { name: "local", description: "A directory of the nodes in nodeAffinity.", shape: Shape::One, value: Value::Message(&M90), is_required: false, merging: &PLAIN },
+Field { name: "nfs", description: "A directory of an NFS server.", shape: Shape::One, value: Value::Message(&M92), is_required: false, merging: &PLAIN },
+Field { name: "photonPersistentDisk", description: "", shape: Shape::One, value: Value::Message(&M134), is_required: false, merging: &PLAIN },
+Field { name: "portworxVolume", description: "", shape: Shape::One, value: Value::Message(&M158), is_required: false, merging: &PLAIN },
+Field { name: "quobyte", description: "", shape: Shape::One, value: Value::Message(&M163), is_required: false, merging: &PLAIN },
+Field { name: "rbd", description: "", shape: Shape::One, value: Value::Message(&M164), is_required: false, merging: &PLAIN },
+Field { name: "scaleIO", description: "", shape: Shape::One, value: Value::Message(&M172), is_required: false, merging: &PLAIN },
+Field { name: "storageos", description: "", shape: Shape::One, value: Value::Message(&M186), is_required: false, merging: &PLAIN },
+Field { name: "vsphereVolume", description: "", shape: Shape::One, value: Value::Message(&M208), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PersistentVolumeSource { fn schema() -> &'static Message { &M137 } }
-static M138: Message = Message { name: "io.k8s.api.core.v1.PersistentVolumeSpec", description: "Where the data of a volume is, and who may have it.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PersistentVolumeSource { fn schema() -> &'static Message { &M131 } }
+static M132: Message = Message { name: "io.k8s.api.core.v1.PersistentVolumeSpec", description: "Where the data of a volume is, and who may have it.", atomic: false, fields: &[
 Field { name: "accessModes", description: "How it may be used: ReadWriteOnce, ReadWriteOncePod, ReadOnlyMany, ReadWriteMany.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "awsElasticBlockStore", description: "", shape: Shape::One, value: Value::Message(&M19), is_required: false, merging: &PLAIN },
-Field { name: "azureDisk", description: "", shape: Shape::One, value: Value::Message(&M23), is_required: false, merging: &PLAIN },
-Field { name: "azureFile", description: "", shape: Shape::One, value: Value::Message(&M24), is_required: false, merging: &PLAIN },
+Field { name: "awsElasticBlockStore", description: "", shape: Shape::One, value: Value::Message(&M13), is_required: false, merging: &PLAIN },
+Field { name: "azureDisk", description: "", shape: Shape::One, value: Value::Message(&M17), is_required: false, merging: &PLAIN },
+Field { name: "azureFile", description: "", shape: Shape::One, value: Value::Message(&M18), is_required: false, merging: &PLAIN },
 Field { name: "capacity", description: "How large it is, as in storage.", shape: Shape::Map, value: Value::Quantity, is_required: false, merging: &PLAIN },
-Field { name: "cephfs", description: "", shape: Shape::One, value: Value::Message(&M30), is_required: false, merging: &PLAIN },
-Field { name: "cinder", description: "", shape: Shape::One, value: Value::Message(&M32), is_required: false, merging: &PLAIN },
-Field { name: "claimRef", description: "The claim that has it, or the only one that may get it.", shape: Shape::One, value: Value::Message(&M127), is_required: false, merging: &PLAIN },
-Field { name: "csi", description: "", shape: Shape::One, value: Value::Message(&M27), is_required: false, merging: &PLAIN },
-Field { name: "fc", description: "", shape: Shape::One, value: Value::Message(&M72), is_required: false, merging: &PLAIN },
-Field { name: "flexVolume", description: "", shape: Shape::One, value: Value::Message(&M74), is_required: false, merging: &PLAIN },
-Field { name: "flocker", description: "", shape: Shape::One, value: Value::Message(&M76), is_required: false, merging: &PLAIN },
-Field { name: "gcePersistentDisk", description: "", shape: Shape::One, value: Value::Message(&M77), is_required: false, merging: &PLAIN },
-Field { name: "glusterfs", description: "", shape: Shape::One, value: Value::Message(&M80), is_required: false, merging: &PLAIN },
-Field { name: "hostPath", description: "A directory that every node has under this path.", shape: Shape::One, value: Value::Message(&M86), is_required: false, merging: &PLAIN },
-Field { name: "iscsi", description: "", shape: Shape::One, value: Value::Message(&M87), is_required: false, merging: &PLAIN },
-Field { name: "local", description: "A directory of the nodes in nodeAffinity.", shape: Shape::One, value: Value::Message(&M96), is_required: false, merging: &PLAIN },
+Field { name: "cephfs", description: "", shape: Shape::One, value: Value::Message(&M24), is_required: false, merging: &PLAIN },
+Field { name: "cinder", description: "", shape: Shape::One, value: Value::Message(&M26), is_required: false, merging: &PLAIN },
+Field { name: "claimRef", description: "The claim that has it, or the only one that may get it.", shape: Shape::One, value: Value::Message(&M121), is_required: false, merging: &PLAIN },
+Field { name: "csi", description: "", shape: Shape::One, value: Value::Message(&M21), is_required: false, merging: &PLAIN },
+Field { name: "fc", description: "", shape: Shape::One, value: Value::Message(&M66), is_required: false, merging: &PLAIN },
+Field { name: "flexVolume", description: "", shape: Shape::One, value: Value::Message(&M68), is_required: false, merging: &PLAIN },
+Field { name: "flocker", description: "", shape: Shape::One, value: Value::Message(&M70), is_required: false, merging: &PLAIN },
+Field { name: "gcePersistentDisk", description: "", shape: Shape::One, value: Value::Message(&M71), is_required: false, merging: &PLAIN },
+Field { name: "glusterfs", description: "", shape: Shape::One, value: Value::Message(&M74), is_required: false, merging: &PLAIN },
+Field { name: "hostPath", description: "A directory that every node has under this path.", shape: Shape::One, value: Value::Message(&M80), is_required: false, merging: &PLAIN },
+Field { name: "iscsi", description: "", shape: Shape::One, value: Value::Message(&M81), is_required: false, merging: &PLAIN },
+Field { name: "local", description: "A directory of the nodes in nodeAffinity.", shape: Shape::One, value: Value::Message(&M90), is_required: false, merging: &PLAIN },
 Field { name: "mountOptions", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "nfs", description: "A directory of an NFS server.", shape: Shape::One, value: Value::Message(&M98), is_required: false, merging: &PLAIN },
-Field { name: "nodeAffinity", description: "Which nodes reach the data; all when left out.", shape: Shape::One, value: Value::Message(&M209), is_required: false, merging: &PLAIN },
+Field { name: "nfs", description: "A directory of an NFS server.", shape: Shape::One, value: Value::Message(&M92), is_required: false, merging: &PLAIN },
+Field { name: "nodeAffinity", description: "Which nodes reach the data; all when left out.", shape: Shape::One, value: Value::Message(&M203), is_required: false, merging: &PLAIN },
 Field { name: "persistentVolumeReclaimPolicy", description: "What happens to the data when the claim is deleted: Retain or Delete.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "photonPersistentDisk", description: "", shape: Shape::One, value: Value::Message(&M140), is_required: false, merging: &PLAIN },
-Field { name: "portworxVolume", description: "", shape: Shape::One, value: Value::Message(&M164), is_required: false, merging: &PLAIN },
-Field { name: "quobyte", description: "", shape: Shape::One, value: Value::Message(&M169), is_required: false, merging: &PLAIN },
-Field { name: "rbd", description: "", shape: Shape::One, value: Value::Message(&M170), is_required: false, merging: &PLAIN },
-Field { name: "scaleIO", description: "", shape: Shape::One, value: Value::Message(&M178), is_required: false, merging: &PLAIN },
+Field { name: "photonPersistentDisk", description: "", shape: Shape::One, value: Value::Message(&M134), is_required: false, merging: &PLAIN },
+Field { name: "portworxVolume", description: "", shape: Shape::One, value: Value::Message(&M158), is_required: false, merging: &PLAIN },
+Field { name: "quobyte", description: "", shape: Shape::One, value: Value::Message(&M163), is_required: false, merging: &PLAIN },
+Field { name: "rbd", description: "", shape: Shape::One, value: Value::Message(&M164), is_required: false, merging: &PLAIN },
+Field { name: "scaleIO", description: "", shape: Shape::One, value: Value::Message(&M172), is_required: false, merging: &PLAIN },
 Field { name: "storageClassName", description: "The StorageClass. Claims get the volume only if they name the same one.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "storageos", description: "", shape: Shape::One, value: Value::Message(&M192), is_required: false, merging: &PLAIN },
+Field { name: "storageos", description: "", shape: Shape::One, value: Value::Message(&M186), is_required: false, merging: &PLAIN },
 Field { name: "volumeAttributesClassName", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "volumeMode", description: "Filesystem or Block.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "vsphereVolume", description: "", shape: Shape::One, value: Value::Message(&M214), is_required: false, merging: &PLAIN },
+Field { name: "vsphereVolume", description: "", shape: Shape::One, value: Value::Message(&M208), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PersistentVolumeSpec { fn schema() -> &'static Message { &M138 } }
-static M139: Message = Message { name: "io.k8s.api.core.v1.PersistentVolumeStatus", description: "Whether a claim has a volume.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PersistentVolumeSpec { fn schema() -> &'static Message { &M132 } }
+static M133: Message = Message { name: "io.k8s.api.core.v1.PersistentVolumeStatus", description: "Whether a claim has a volume.", atomic: false, fields: &[
 Field { name: "lastPhaseTransitionTime", description: "Since when.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "message", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "phase", description: "Available, Bound, or Released when the claim was deleted.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "reason", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PersistentVolumeStatus { fn schema() -> &'static Message { &M139 } }
-static M140: Message = Message { name: "io.k8s.api.core.v1.PhotonPersistentDiskVolumeSource", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PersistentVolumeStatus { fn schema() -> &'static Message { &M133 } }
+static M134: Message = Message { name: "io.k8s.api.core.v1.PhotonPersistentDiskVolumeSource", description: "", atomic: false, fields: &[
 Field { name: "fsType", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "pdID", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PhotonPersistentDiskVolumeSource { fn schema() -> &'static Message { &M140 } }
-static M141: Message = Message { name: "io.k8s.api.core.v1.Pod", description: "Containers that run together on one node.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PhotonPersistentDiskVolumeSource { fn schema() -> &'static Message { &M134 } }
+static M135: Message = Message { name: "io.k8s.api.core.v1.Pod", description: "Containers that run together on one node.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "What is to be run.", shape: Shape::One, value: Value::Message(&M159), is_required: false, merging: &PLAIN },
-Field { name: "status", description: "What runs.", shape: Shape::One, value: Value::Message(&M160), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "What is to be run.", shape: Shape::One, value: Value::Message(&M153), is_required: false, merging: &PLAIN },
+Field { name: "status", description: "What runs.", shape: Shape::One, value: Value::Message(&M154), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::Pod { fn schema() -> &'static Message { &M141 } }
-static M142: Message = Message { name: "io.k8s.api.core.v1.PodAffinity", description: "Which pods to be near to.", atomic: false, fields: &[
-Field { name: "preferredDuringSchedulingIgnoredDuringExecution", description: "Places that are better than others.", shape: Shape::List, value: Value::Message(&M215), is_required: false, merging: &PLAIN },
-Field { name: "requiredDuringSchedulingIgnoredDuringExecution", description: "No place without them will do.", shape: Shape::List, value: Value::Message(&M143), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::Pod { fn schema() -> &'static Message { &M135 } }
+static M136: Message = Message { name: "io.k8s.api.core.v1.PodAffinity", description: "Which pods to be near to.", atomic: false, fields: &[
+Field { name: "preferredDuringSchedulingIgnoredDuringExecution", description: "Places that are better than others.", shape: Shape::List, value: Value::Message(&M209), is_required: false, merging: &PLAIN },
+Field { name: "requiredDuringSchedulingIgnoredDuringExecution", description: "No place without them will do.", shape: Shape::List, value: Value::Message(&M137), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodAffinity { fn schema() -> &'static Message { &M142 } }
-static M143: Message = Message { name: "io.k8s.api.core.v1.PodAffinityTerm", description: "Pods, and what being near them means.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodAffinity { fn schema() -> &'static Message { &M136 } }
+static M137: Message = Message { name: "io.k8s.api.core.v1.PodAffinityTerm", description: "Pods, and what being near them means.", atomic: false, fields: &[
 Field { name: "labelSelector", description: "Which pods.", shape: Shape::One, value: Value::Message(&M2), is_required: false, merging: &PLAIN },
 Field { name: "matchLabelKeys", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "mismatchLabelKeys", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
@@ -1094,13 +1059,13 @@ Field { name: "namespaceSelector", description: "Their namespaces, by label.", s
 Field { name: "namespaces", description: "Their namespaces; that of the pod when left out.", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "topologyKey", description: "Nodes with the same value of this label are one place.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodAffinityTerm { fn schema() -> &'static Message { &M143 } }
-static M144: Message = Message { name: "io.k8s.api.core.v1.PodAntiAffinity", description: "Which pods to stay away from.", atomic: false, fields: &[
-Field { name: "preferredDuringSchedulingIgnoredDuringExecution", description: "Places that are worse than others.", shape: Shape::List, value: Value::Message(&M215), is_required: false, merging: &PLAIN },
-Field { name: "requiredDuringSchedulingIgnoredDuringExecution", description: "No place with them will do.", shape: Shape::List, value: Value::Message(&M143), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodAffinityTerm { fn schema() -> &'static Message { &M137 } }
+static M138: Message = Message { name: "io.k8s.api.core.v1.PodAntiAffinity", description: "Which pods to stay away from.", atomic: false, fields: &[
+Field { name: "preferredDuringSchedulingIgnoredDuringExecution", description: "Places that are worse than others.", shape: Shape::List, value: Value::Message(&M209), is_required: false, merging: &PLAIN },
+Field { name: "requiredDuringSchedulingIgnoredDuringExecution", description: "No place with them will do.", shape: Shape::List, value: Value::Message(&M137), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodAntiAffinity { fn schema() -> &'static Message { &M144 } }
-static M145: Message = Message { name: "io.k8s.api.core.v1.PodCertificateProjection", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodAntiAffinity { fn schema() -> &'static Message { &M138 } }
+static M139: Message = Message { name: "io.k8s.api.core.v1.PodCertificateProjection", description: "", atomic: false, fields: &[
 Field { name: "certificateChainPath", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "credentialBundlePath", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "keyPath", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
@@ -1110,8 +1075,8 @@ Field { name: "signerName", description: "", shape: Shape::One, value: Value::Te
 Field { name: "user", description: "", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
 Field { name: "userAnnotations", description: "", shape: Shape::Map, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodCertificateProjection { fn schema() -> &'static Message { &M145 } }
-static M146: Message = Message { name: "io.k8s.api.core.v1.PodCondition", description: "One thing that is true of a pod or not.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodCertificateProjection { fn schema() -> &'static Message { &M139 } }
+static M140: Message = Message { name: "io.k8s.api.core.v1.PodCondition", description: "One thing that is true of a pod or not.", atomic: false, fields: &[
 Field { name: "lastProbeTime", description: "", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "lastTransitionTime", description: "When the status last changed.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "message", description: "Why, in words for people.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
@@ -1120,202 +1085,202 @@ Field { name: "reason", description: "Why, in one word for programs.", shape: Sh
 Field { name: "status", description: "True, False or Unknown.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "type", description: "PodScheduled, Initialized, ContainersReady, Ready, DisruptionTarget or a name of somebody else's.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodCondition { fn schema() -> &'static Message { &M146 } }
-static M147: Message = Message { name: "io.k8s.api.core.v1.PodDNSConfig", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodCondition { fn schema() -> &'static Message { &M140 } }
+static M141: Message = Message { name: "io.k8s.api.core.v1.PodDNSConfig", description: "", atomic: false, fields: &[
 Field { name: "nameservers", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "options", description: "", shape: Shape::List, value: Value::Message(&M148), is_required: false, merging: &PLAIN },
+Field { name: "options", description: "", shape: Shape::List, value: Value::Message(&M142), is_required: false, merging: &PLAIN },
 Field { name: "searches", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodDnsConfig { fn schema() -> &'static Message { &M147 } }
-static M148: Message = Message { name: "io.k8s.api.core.v1.PodDNSConfigOption", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodDnsConfig { fn schema() -> &'static Message { &M141 } }
+static M142: Message = Message { name: "io.k8s.api.core.v1.PodDNSConfigOption", description: "", atomic: false, fields: &[
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "value", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodDnsConfigOption { fn schema() -> &'static Message { &M148 } }
-static M149: Message = Message { name: "io.k8s.api.core.v1.PodExtendedResourceClaimStatus", description: "", atomic: false, fields: &[
-Field { name: "requestMappings", description: "", shape: Shape::List, value: Value::Message(&M43), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodDnsConfigOption { fn schema() -> &'static Message { &M142 } }
+static M143: Message = Message { name: "io.k8s.api.core.v1.PodExtendedResourceClaimStatus", description: "", atomic: false, fields: &[
+Field { name: "requestMappings", description: "", shape: Shape::List, value: Value::Message(&M37), is_required: true, merging: &PLAIN },
 Field { name: "resourceClaimName", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodExtendedResourceClaimStatus { fn schema() -> &'static Message { &M149 } }
-static M150: Message = Message { name: "io.k8s.api.core.v1.PodIP", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodExtendedResourceClaimStatus { fn schema() -> &'static Message { &M143 } }
+static M144: Message = Message { name: "io.k8s.api.core.v1.PodIP", description: "", atomic: false, fields: &[
 Field { name: "ip", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodIp { fn schema() -> &'static Message { &M150 } }
-static M151: Message = Message { name: "io.k8s.api.core.v1.PodList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M141), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodIp { fn schema() -> &'static Message { &M144 } }
+static M145: Message = Message { name: "io.k8s.api.core.v1.PodList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M135), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodList { fn schema() -> &'static Message { &M151 } }
-static M152: Message = Message { name: "io.k8s.api.core.v1.PodOS", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodList { fn schema() -> &'static Message { &M145 } }
+static M146: Message = Message { name: "io.k8s.api.core.v1.PodOS", description: "", atomic: false, fields: &[
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodOs { fn schema() -> &'static Message { &M152 } }
-static M153: Message = Message { name: "io.k8s.api.core.v1.PodReadinessGate", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodOs { fn schema() -> &'static Message { &M146 } }
+static M147: Message = Message { name: "io.k8s.api.core.v1.PodReadinessGate", description: "", atomic: false, fields: &[
 Field { name: "conditionType", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodReadinessGate { fn schema() -> &'static Message { &M153 } }
-static M154: Message = Message { name: "io.k8s.api.core.v1.PodResourceClaim", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodReadinessGate { fn schema() -> &'static Message { &M147 } }
+static M148: Message = Message { name: "io.k8s.api.core.v1.PodResourceClaim", description: "", atomic: false, fields: &[
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "resourceClaimName", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "resourceClaimTemplateName", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodResourceClaim { fn schema() -> &'static Message { &M154 } }
-static M155: Message = Message { name: "io.k8s.api.core.v1.PodResourceClaimStatus", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodResourceClaim { fn schema() -> &'static Message { &M148 } }
+static M149: Message = Message { name: "io.k8s.api.core.v1.PodResourceClaimStatus", description: "", atomic: false, fields: &[
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "resourceClaimName", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodResourceClaimStatus { fn schema() -> &'static Message { &M155 } }
-static M156: Message = Message { name: "io.k8s.api.core.v1.PodSchedulingGate", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodResourceClaimStatus { fn schema() -> &'static Message { &M149 } }
+static M150: Message = Message { name: "io.k8s.api.core.v1.PodSchedulingGate", description: "", atomic: false, fields: &[
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodSchedulingGate { fn schema() -> &'static Message { &M156 } }
-static M157: Message = Message { name: "io.k8s.api.core.v1.PodSchedulingGroup", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodSchedulingGate { fn schema() -> &'static Message { &M150 } }
+static M151: Message = Message { name: "io.k8s.api.core.v1.PodSchedulingGroup", description: "", atomic: false, fields: &[
 Field { name: "podGroupName", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodSchedulingGroup { fn schema() -> &'static Message { &M157 } }
-static M158: Message = Message { name: "io.k8s.api.core.v1.PodSecurityContext", description: "Users and rights of all containers.", atomic: false, fields: &[
-Field { name: "appArmorProfile", description: "", shape: Shape::One, value: Value::Message(&M21), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodSchedulingGroup { fn schema() -> &'static Message { &M151 } }
+static M152: Message = Message { name: "io.k8s.api.core.v1.PodSecurityContext", description: "Users and rights of all containers.", atomic: false, fields: &[
+Field { name: "appArmorProfile", description: "", shape: Shape::One, value: Value::Message(&M15), is_required: false, merging: &PLAIN },
 Field { name: "fsGroup", description: "The group that owns the files of volumes.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
 Field { name: "fsGroupChangePolicy", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "runAsGroup", description: "The group's number.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
 Field { name: "runAsNonRoot", description: "Do not start them as user 0.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "runAsUser", description: "The user's number.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
 Field { name: "seLinuxChangePolicy", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "seLinuxOptions", description: "", shape: Shape::One, value: Value::Message(&M177), is_required: false, merging: &PLAIN },
-Field { name: "seccompProfile", description: "", shape: Shape::One, value: Value::Message(&M180), is_required: false, merging: &PLAIN },
+Field { name: "seLinuxOptions", description: "", shape: Shape::One, value: Value::Message(&M171), is_required: false, merging: &PLAIN },
+Field { name: "seccompProfile", description: "", shape: Shape::One, value: Value::Message(&M174), is_required: false, merging: &PLAIN },
 Field { name: "supplementalGroups", description: "Further groups.", shape: Shape::List, value: Value::Int64, is_required: false, merging: &PLAIN },
 Field { name: "supplementalGroupsPolicy", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "sysctls", description: "", shape: Shape::List, value: Value::Message(&M194), is_required: false, merging: &PLAIN },
-Field { name: "windowsOptions", description: "", shape: Shape::One, value: Value::Message(&M216), is_required: false, merging: &PLAIN },
+Field { name: "sysctls", description: "", shape: Shape::List, value: Value::Message(&M188), is_required: false, merging: &PLAIN },
+Field { name: "windowsOptions", description: "", shape: Shape::One, value: Value::Message(&M210), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodSecurityContext { fn schema() -> &'static Message { &M158 } }
-static M159: Message = Message { name: "io.k8s.api.core.v1.PodSpec", description: "What a pod runs, and where.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodSecurityContext { fn schema() -> &'static Message { &M152 } }
+static M153: Message = Message { name: "io.k8s.api.core.v1.PodSpec", description: "What a pod runs, and where.", atomic: false, fields: &[
 Field { name: "activeDeadlineSeconds", description: "How many seconds the pod may run before it fails.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
-Field { name: "affinity", description: "Which nodes, and which neighbours, the pod needs or prefers.", shape: Shape::One, value: Value::Message(&M20), is_required: false, merging: &PLAIN },
+Field { name: "affinity", description: "Which nodes, and which neighbours, the pod needs or prefers.", shape: Shape::One, value: Value::Message(&M14), is_required: false, merging: &PLAIN },
 Field { name: "automountServiceAccountToken", description: "Whether the containers get the token of the account.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
-Field { name: "containers", description: "What runs side by side. There is at least one.", shape: Shape::List, value: Value::Message(&M42), is_required: true, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
-Field { name: "dnsConfig", description: "Name servers and search domains.", shape: Shape::One, value: Value::Message(&M147), is_required: false, merging: &PLAIN },
+Field { name: "containers", description: "What runs side by side. There is at least one.", shape: Shape::List, value: Value::Message(&M36), is_required: true, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
+Field { name: "dnsConfig", description: "Name servers and search domains.", shape: Shape::One, value: Value::Message(&M141), is_required: false, merging: &PLAIN },
 Field { name: "dnsPolicy", description: "Where names are looked up.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "enableServiceLinks", description: "Whether variables name the Services of the namespace.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
-Field { name: "ephemeralContainers", description: "Containers added to a running pod in order to look into it.", shape: Shape::List, value: Value::Message(&M63), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
-Field { name: "evictionResponders", description: "", shape: Shape::List, value: Value::Message(&M70), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
-Field { name: "hostAliases", description: "Further lines for the hosts file.", shape: Shape::List, value: Value::Message(&M84), is_required: false, merging: &Merging { list_map_keys: &["ip"], list_set: false, atomic: false, patch_merge_key: "ip", patch_strategy: "merge", default: "" } },
+Field { name: "ephemeralContainers", description: "Containers added to a running pod in order to look into it.", shape: Shape::List, value: Value::Message(&M57), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
+Field { name: "evictionResponders", description: "", shape: Shape::List, value: Value::Message(&M64), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
+Field { name: "hostAliases", description: "Further lines for the hosts file.", shape: Shape::List, value: Value::Message(&M78), is_required: false, merging: &Merging { list_map_keys: &["ip"], list_set: false, atomic: false, patch_merge_key: "ip", patch_strategy: "merge", default: "" } },
 Field { name: "hostIPC", description: "Share memory and semaphores with the processes of the node.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "hostNetwork", description: "Use the network of the node.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "hostPID", description: "See the processes of the node.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "hostUsers", description: "Whether users in the containers are those of the node.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "hostname", description: "The host name of the pod.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "hostnameOverride", description: "The host name of the pod, in full.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "imagePullSecrets", description: "Secrets with which images may be pulled.", shape: Shape::List, value: Value::Message(&M95), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
-Field { name: "initContainers", description: "What runs before the containers, one after the other. One with restartPolicy Always keeps running beside them.", shape: Shape::List, value: Value::Message(&M42), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
+Field { name: "imagePullSecrets", description: "Secrets with which images may be pulled.", shape: Shape::List, value: Value::Message(&M89), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
+Field { name: "initContainers", description: "What runs before the containers, one after the other. One with restartPolicy Always keeps running beside them.", shape: Shape::List, value: Value::Message(&M36), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
 Field { name: "nodeName", description: "The node the pod runs on. Set by the scheduler; when it is given, no other node will do.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "nodeSelector", description: "Labels that the node must have.", shape: Shape::Map, value: Value::Text, is_required: false, merging: &Merging { list_map_keys: &[], list_set: false, atomic: true, patch_merge_key: "", patch_strategy: "", default: "" } },
-Field { name: "os", description: "The operating system the pod is made for.", shape: Shape::One, value: Value::Message(&M152), is_required: false, merging: &PLAIN },
+Field { name: "os", description: "The operating system the pod is made for.", shape: Shape::One, value: Value::Message(&M146), is_required: false, merging: &PLAIN },
 Field { name: "overhead", description: "What the pod needs beside its containers.", shape: Shape::Map, value: Value::Quantity, is_required: false, merging: &PLAIN },
 Field { name: "preemptionPolicy", description: "Whether pods of lower priority may be ended to make room: PreemptLowerPriority or Never.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "priority", description: "How important the pod is: pods with a higher number get room first.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "priorityClassName", description: "The PriorityClass that says how important the pod is.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "readinessGates", description: "Conditions, set by others, without which the pod is not ready.", shape: Shape::List, value: Value::Message(&M153), is_required: false, merging: &PLAIN },
-Field { name: "resourceClaims", description: "Devices that the pod needs.", shape: Shape::List, value: Value::Message(&M154), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge,retainKeys", default: "" } },
-Field { name: "resources", description: "What all containers together need and may use.", shape: Shape::One, value: Value::Message(&M175), is_required: false, merging: &PLAIN },
+Field { name: "readinessGates", description: "Conditions, set by others, without which the pod is not ready.", shape: Shape::List, value: Value::Message(&M147), is_required: false, merging: &PLAIN },
+Field { name: "resourceClaims", description: "Devices that the pod needs.", shape: Shape::List, value: Value::Message(&M148), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge,retainKeys", default: "" } },
+Field { name: "resources", description: "What all containers together need and may use.", shape: Shape::One, value: Value::Message(&M169), is_required: false, merging: &PLAIN },
 Field { name: "restartPolicy", description: "Whether a container that has ended starts again: Always, OnFailure or Never.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "runtimeClassName", description: "What runs the containers.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "schedulerName", description: "Who finds a node for it; the scheduler that is built in when left out.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "schedulingGates", description: "The pod is not placed before this list is empty.", shape: Shape::List, value: Value::Message(&M156), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
-Field { name: "schedulingGroup", description: "", shape: Shape::One, value: Value::Message(&M157), is_required: false, merging: &PLAIN },
-Field { name: "securityContext", description: "Users and rights for all containers. Each of them may say otherwise.", shape: Shape::One, value: Value::Message(&M158), is_required: false, merging: &PLAIN },
+Field { name: "schedulingGates", description: "The pod is not placed before this list is empty.", shape: Shape::List, value: Value::Message(&M150), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
+Field { name: "schedulingGroup", description: "", shape: Shape::One, value: Value::Message(&M151), is_required: false, merging: &PLAIN },
+Field { name: "securityContext", description: "Users and rights for all containers. Each of them may say otherwise.", shape: Shape::One, value: Value::Message(&M152), is_required: false, merging: &PLAIN },
 Field { name: "serviceAccount", description: "The old name of serviceAccountName.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "serviceAccountName", description: "The account that the pod acts as.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "setHostnameAsFQDN", description: "Whether the host name has its domain.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "shareProcessNamespace", description: "Whether the containers see the processes of each other.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "subdomain", description: "The domain of the host name.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "terminationGracePeriodSeconds", description: "How many seconds the containers have between being asked to stop and being killed; 30 when left out.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
-Field { name: "tolerations", description: "Taints of nodes that the pod puts up with.", shape: Shape::List, value: Value::Message(&M197), is_required: false, merging: &PLAIN },
-Field { name: "topologySpreadConstraints", description: "How evenly the pod and those like it are spread.", shape: Shape::List, value: Value::Message(&M200), is_required: false, merging: &Merging { list_map_keys: &["topologyKey", "whenUnsatisfiable"], list_set: false, atomic: false, patch_merge_key: "topologyKey", patch_strategy: "merge", default: "" } },
-Field { name: "volumes", description: "Files that its containers can mount.", shape: Shape::List, value: Value::Message(&M203), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge,retainKeys", default: "" } },
+Field { name: "tolerations", description: "Taints of nodes that the pod puts up with.", shape: Shape::List, value: Value::Message(&M191), is_required: false, merging: &PLAIN },
+Field { name: "topologySpreadConstraints", description: "How evenly the pod and those like it are spread.", shape: Shape::List, value: Value::Message(&M194), is_required: false, merging: &Merging { list_map_keys: &["topologyKey", "whenUnsatisfiable"], list_set: false, atomic: false, patch_merge_key: "topologyKey", patch_strategy: "merge", default: "" } },
+Field { name: "volumes", description: "Files that its containers can mount.", shape: Shape::List, value: Value::Message(&M197), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge,retainKeys", default: "" } },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodSpec { fn schema() -> &'static Message { &M159 } }
-static M160: Message = Message { name: "io.k8s.api.core.v1.PodStatus", description: "What has become of a pod.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodSpec { fn schema() -> &'static Message { &M153 } }
+static M154: Message = Message { name: "io.k8s.api.core.v1.PodStatus", description: "What has become of a pod.", atomic: false, fields: &[
 Field { name: "allocatedResources", description: "", shape: Shape::Map, value: Value::Quantity, is_required: false, merging: &PLAIN },
-Field { name: "conditions", description: "Whether it has a node, is initialized and ready, and why not.", shape: Shape::List, value: Value::Message(&M146), is_required: false, merging: &Merging { list_map_keys: &["type"], list_set: false, atomic: false, patch_merge_key: "type", patch_strategy: "merge", default: "" } },
-Field { name: "containerStatuses", description: "How its containers are.", shape: Shape::List, value: Value::Message(&M53), is_required: false, merging: &PLAIN },
-Field { name: "ephemeralContainerStatuses", description: "", shape: Shape::List, value: Value::Message(&M53), is_required: false, merging: &PLAIN },
-Field { name: "extendedResourceClaimStatus", description: "", shape: Shape::One, value: Value::Message(&M149), is_required: false, merging: &PLAIN },
+Field { name: "conditions", description: "Whether it has a node, is initialized and ready, and why not.", shape: Shape::List, value: Value::Message(&M140), is_required: false, merging: &Merging { list_map_keys: &["type"], list_set: false, atomic: false, patch_merge_key: "type", patch_strategy: "merge", default: "" } },
+Field { name: "containerStatuses", description: "How its containers are.", shape: Shape::List, value: Value::Message(&M47), is_required: false, merging: &PLAIN },
+Field { name: "ephemeralContainerStatuses", description: "", shape: Shape::List, value: Value::Message(&M47), is_required: false, merging: &PLAIN },
+Field { name: "extendedResourceClaimStatus", description: "", shape: Shape::One, value: Value::Message(&M143), is_required: false, merging: &PLAIN },
 Field { name: "hostIP", description: "The address of its node.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "hostIPs", description: "All addresses of its node.", shape: Shape::List, value: Value::Message(&M85), is_required: false, merging: &Merging { list_map_keys: &[], list_set: false, atomic: false, patch_merge_key: "ip", patch_strategy: "merge", default: "" } },
-Field { name: "initContainerStatuses", description: "How its init containers are.", shape: Shape::List, value: Value::Message(&M53), is_required: false, merging: &PLAIN },
+Field { name: "hostIPs", description: "All addresses of its node.", shape: Shape::List, value: Value::Message(&M79), is_required: false, merging: &Merging { list_map_keys: &[], list_set: false, atomic: false, patch_merge_key: "ip", patch_strategy: "merge", default: "" } },
+Field { name: "initContainerStatuses", description: "How its init containers are.", shape: Shape::List, value: Value::Message(&M47), is_required: false, merging: &PLAIN },
 Field { name: "message", description: "Why it is in this phase, for people.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "nodeAllocatableResourceClaimStatuses", description: "", shape: Shape::List, value: Value::Message(&M109), is_required: false, merging: &Merging { list_map_keys: &["resourceClaimName"], list_set: false, atomic: false, patch_merge_key: "", patch_strategy: "", default: "" } },
+Field { name: "nodeAllocatableResourceClaimStatuses", description: "", shape: Shape::List, value: Value::Message(&M103), is_required: false, merging: &Merging { list_map_keys: &["resourceClaimName"], list_set: false, atomic: false, patch_merge_key: "", patch_strategy: "", default: "" } },
 Field { name: "nominatedNodeName", description: "The node where room is being made for it.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "observedGeneration", description: "The generation of the spec that this status is about.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
-Field { name: "onNodeLoss", description: "What happens to it when its node is cut off. Recorded when it gets its node, and never changed. Bosun's own, with a number that Kubernetes will not need.", shape: Shape::One, value: Value::Message(&M161), is_required: false, merging: &PLAIN },
+Field { name: "onNodeLoss", description: "What happens to it when its node is cut off. Recorded when it gets its node, and never changed. Bosun's own, with a number that Kubernetes will not need.", shape: Shape::One, value: Value::Message(&M155), is_required: false, merging: &PLAIN },
 Field { name: "phase", description: "Pending, Running, Succeeded or Failed.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "podIP", description: "Its address.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "podIPs", description: "All its addresses.", shape: Shape::List, value: Value::Message(&M150), is_required: false, merging: &Merging { list_map_keys: &["ip"], list_set: false, atomic: false, patch_merge_key: "ip", patch_strategy: "merge", default: "" } },
+Field { name: "podIPs", description: "All its addresses.", shape: Shape::List, value: Value::Message(&M144), is_required: false, merging: &Merging { list_map_keys: &["ip"], list_set: false, atomic: false, patch_merge_key: "ip", patch_strategy: "merge", default: "" } },
 Field { name: "qosClass", description: "Guaranteed, Burstable or BestEffort, which follows from requests and limits.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "reason", description: "Why it is in this phase, in one word.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "resize", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "resourceClaimStatuses", description: "", shape: Shape::List, value: Value::Message(&M155), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge,retainKeys", default: "" } },
-Field { name: "resources", description: "", shape: Shape::One, value: Value::Message(&M175), is_required: false, merging: &PLAIN },
+Field { name: "resourceClaimStatuses", description: "", shape: Shape::List, value: Value::Message(&M149), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge,retainKeys", default: "" } },
+Field { name: "resources", description: "", shape: Shape::One, value: Value::Message(&M169), is_required: false, merging: &PLAIN },
 Field { name: "startTime", description: "When its node took it on.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
-Field { name: "volumeHealth", description: "", shape: Shape::List, value: Value::Message(&M163), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "", patch_strategy: "", default: "" } },
+Field { name: "volumeHealth", description: "", shape: Shape::List, value: Value::Message(&M157), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "", patch_strategy: "", default: "" } },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodStatus { fn schema() -> &'static Message { &M160 } }
-static M161: Message = Message { name: "io.k8s.api.core.v1.NodeLossPolicy", description: "What happens to a pod when its node is cut off from the servers. Bosun's own.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodStatus { fn schema() -> &'static Message { &M154 } }
+static M155: Message = Message { name: "io.k8s.api.core.v1.NodeLossPolicy", description: "What happens to a pod when its node is cut off from the servers. Bosun's own.", atomic: false, fields: &[
 Field { name: "action", description: "wait, pause, stop or keep.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "delaySeconds", description: "How much later than other pods it is paused or stopped, and replaced.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "pauseLimitSeconds", description: "How long it may stay paused before it is killed.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeLossPolicy { fn schema() -> &'static Message { &M161 } }
-static M162: Message = Message { name: "io.k8s.api.core.v1.PodTemplateSpec", description: "The pods that are made from it.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::NodeLossPolicy { fn schema() -> &'static Message { &M155 } }
+static M156: Message = Message { name: "io.k8s.api.core.v1.PodTemplateSpec", description: "The pods that are made from it.", atomic: false, fields: &[
 Field { name: "metadata", description: "Labels and annotations for each pod.", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "What each pod runs.", shape: Shape::One, value: Value::Message(&M159), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "What each pod runs.", shape: Shape::One, value: Value::Message(&M153), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodTemplateSpec { fn schema() -> &'static Message { &M162 } }
-static M163: Message = Message { name: "io.k8s.api.core.v1.PodVolumeHealth", description: "", atomic: false, fields: &[
-Field { name: "healthConditions", description: "", shape: Shape::List, value: Value::Message(&M205), is_required: false, merging: &Merging { list_map_keys: &["status", "reason"], list_set: false, atomic: false, patch_merge_key: "", patch_strategy: "", default: "" } },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodTemplateSpec { fn schema() -> &'static Message { &M156 } }
+static M157: Message = Message { name: "io.k8s.api.core.v1.PodVolumeHealth", description: "", atomic: false, fields: &[
+Field { name: "healthConditions", description: "", shape: Shape::List, value: Value::Message(&M199), is_required: false, merging: &Merging { list_map_keys: &["status", "reason"], list_set: false, atomic: false, patch_merge_key: "", patch_strategy: "", default: "" } },
 Field { name: "lastTransitionTime", description: "", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodVolumeHealth { fn schema() -> &'static Message { &M163 } }
-static M164: Message = Message { name: "io.k8s.api.core.v1.PortworxVolumeSource", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PodVolumeHealth { fn schema() -> &'static Message { &M157 } }
+static M158: Message = Message { name: "io.k8s.api.core.v1.PortworxVolumeSource", description: "", atomic: false, fields: &[
 Field { name: "fsType", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "readOnly", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "volumeID", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PortworxVolumeSource { fn schema() -> &'static Message { &M164 } }
-static M165: Message = Message { name: "io.k8s.api.core.v1.PreferredSchedulingTerm", description: "", atomic: false, fields: &[
-Field { name: "preference", description: "", shape: Shape::One, value: Value::Message(&M121), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PortworxVolumeSource { fn schema() -> &'static Message { &M158 } }
+static M159: Message = Message { name: "io.k8s.api.core.v1.PreferredSchedulingTerm", description: "", atomic: false, fields: &[
+Field { name: "preference", description: "", shape: Shape::One, value: Value::Message(&M115), is_required: true, merging: &PLAIN },
 Field { name: "weight", description: "", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PreferredSchedulingTerm { fn schema() -> &'static Message { &M165 } }
-static M166: Message = Message { name: "io.k8s.api.core.v1.Probe", description: "A question that is put to a container again and again.", atomic: false, fields: &[
-Field { name: "exec", description: "Run a program in the container; exit code 0 is good.", shape: Shape::One, value: Value::Message(&M71), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::PreferredSchedulingTerm { fn schema() -> &'static Message { &M159 } }
+static M160: Message = Message { name: "io.k8s.api.core.v1.Probe", description: "A question that is put to a container again and again.", atomic: false, fields: &[
+Field { name: "exec", description: "Run a program in the container; exit code 0 is good.", shape: Shape::One, value: Value::Message(&M65), is_required: false, merging: &PLAIN },
 Field { name: "failureThreshold", description: "How many bad answers in a row it takes; 3 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "grpc", description: "Ask the health service of gRPC.", shape: Shape::One, value: Value::Message(&M78), is_required: false, merging: &PLAIN },
-Field { name: "httpGet", description: "Ask by HTTP; any answer from 200 to 399 is good.", shape: Shape::One, value: Value::Message(&M82), is_required: false, merging: &PLAIN },
+Field { name: "grpc", description: "Ask the health service of gRPC.", shape: Shape::One, value: Value::Message(&M72), is_required: false, merging: &PLAIN },
+Field { name: "httpGet", description: "Ask by HTTP; any answer from 200 to 399 is good.", shape: Shape::One, value: Value::Message(&M76), is_required: false, merging: &PLAIN },
 Field { name: "initialDelaySeconds", description: "How long after the container's start it is first asked.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "periodSeconds", description: "How often it is asked; every 10 seconds when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "successThreshold", description: "How many good answers in a row it takes after a bad one.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "tcpSocket", description: "Connect to a port.", shape: Shape::One, value: Value::Message(&M195), is_required: false, merging: &PLAIN },
+Field { name: "tcpSocket", description: "Connect to a port.", shape: Shape::One, value: Value::Message(&M189), is_required: false, merging: &PLAIN },
 Field { name: "terminationGracePeriodSeconds", description: "How long the container may take to end when this probe has failed.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
 Field { name: "timeoutSeconds", description: "How long an answer may take; 1 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::Probe { fn schema() -> &'static Message { &M166 } }
-static M167: Message = Message { name: "io.k8s.api.core.v1.ProbeHandler", description: "", atomic: false, fields: &[
-Field { name: "exec", description: "Run a program in the container; exit code 0 is good.", shape: Shape::One, value: Value::Message(&M71), is_required: false, merging: &PLAIN },
-Field { name: "grpc", description: "Ask the health service of gRPC.", shape: Shape::One, value: Value::Message(&M78), is_required: false, merging: &PLAIN },
-Field { name: "httpGet", description: "Ask by HTTP; any answer from 200 to 399 is good.", shape: Shape::One, value: Value::Message(&M82), is_required: false, merging: &PLAIN },
-Field { name: "tcpSocket", description: "Connect to a port.", shape: Shape::One, value: Value::Message(&M195), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::Probe { fn schema() -> &'static Message { &M160 } }
+static M161: Message = Message { name: "io.k8s.api.core.v1.ProbeHandler", description: "", atomic: false, fields: &[
+Field { name: "exec", description: "Run a program in the container; exit code 0 is good.", shape: Shape::One, value: Value::Message(&M65), is_required: false, merging: &PLAIN },
+Field { name: "grpc", description: "Ask the health service of gRPC.", shape: Shape::One, value: Value::Message(&M72), is_required: false, merging: &PLAIN },
+Field { name: "httpGet", description: "Ask by HTTP; any answer from 200 to 399 is good.", shape: Shape::One, value: Value::Message(&M76), is_required: false, merging: &PLAIN },
+Field { name: "tcpSocket", description: "Connect to a port.", shape: Shape::One, value: Value::Message(&M189), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ProbeHandler { fn schema() -> &'static Message { &M167 } }
-static M168: Message = Message { name: "io.k8s.api.core.v1.ProjectedVolumeSource", description: "Several sources in one directory.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ProbeHandler { fn schema() -> &'static Message { &M161 } }
+static M162: Message = Message { name: "io.k8s.api.core.v1.ProjectedVolumeSource", description: "Several sources in one directory.", atomic: false, fields: &[
 Field { name: "defaultMode", description: "The mode of the files; 0644 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "defaultUser", description: "", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
-Field { name: "sources", description: "The sources.", shape: Shape::List, value: Value::Message(&M210), is_required: false, merging: &PLAIN },
+Field { name: "sources", description: "The sources.", shape: Shape::List, value: Value::Message(&M204), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ProjectedVolumeSource { fn schema() -> &'static Message { &M168 } }
-static M169: Message = Message { name: "io.k8s.api.core.v1.QuobyteVolumeSource", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ProjectedVolumeSource { fn schema() -> &'static Message { &M162 } }
+static M163: Message = Message { name: "io.k8s.api.core.v1.QuobyteVolumeSource", description: "", atomic: false, fields: &[
 Field { name: "group", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "readOnly", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "registry", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
@@ -1323,222 +1288,222 @@ Field { name: "tenant", description: "", shape: Shape::One, value: Value::Text, 
 Field { name: "user", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "volume", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::QuobyteVolumeSource { fn schema() -> &'static Message { &M169 } }
-static M170: Message = Message { name: "io.k8s.api.core.v1.RBDPersistentVolumeSource", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::QuobyteVolumeSource { fn schema() -> &'static Message { &M163 } }
+static M164: Message = Message { name: "io.k8s.api.core.v1.RBDPersistentVolumeSource", description: "", atomic: false, fields: &[
 Field { name: "fsType", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "image", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "keyring", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "monitors", description: "", shape: Shape::List, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "pool", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "readOnly", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
-Field { name: "secretRef", description: "", shape: Shape::One, value: Value::Message(&M186), is_required: false, merging: &PLAIN },
+Field { name: "secretRef", description: "", shape: Shape::One, value: Value::Message(&M180), is_required: false, merging: &PLAIN },
 Field { name: "user", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::RbdPersistentVolumeSource { fn schema() -> &'static Message { &M170 } }
-static M171: Message = Message { name: "io.k8s.api.core.v1.RBDVolumeSource", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::RbdPersistentVolumeSource { fn schema() -> &'static Message { &M164 } }
+static M165: Message = Message { name: "io.k8s.api.core.v1.RBDVolumeSource", description: "", atomic: false, fields: &[
 Field { name: "fsType", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "image", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "keyring", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "monitors", description: "", shape: Shape::List, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "pool", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "readOnly", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
-Field { name: "secretRef", description: "", shape: Shape::One, value: Value::Message(&M95), is_required: false, merging: &PLAIN },
+Field { name: "secretRef", description: "", shape: Shape::One, value: Value::Message(&M89), is_required: false, merging: &PLAIN },
 Field { name: "user", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::RbdVolumeSource { fn schema() -> &'static Message { &M171 } }
-static M172: Message = Message { name: "io.k8s.api.core.v1.ResourceClaim", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::RbdVolumeSource { fn schema() -> &'static Message { &M165 } }
+static M166: Message = Message { name: "io.k8s.api.core.v1.ResourceClaim", description: "", atomic: false, fields: &[
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "request", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ResourceClaim { fn schema() -> &'static Message { &M172 } }
-static M173: Message = Message { name: "io.k8s.api.core.v1.ResourceFieldSelector", description: "A request or limit of a container.", atomic: true, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ResourceClaim { fn schema() -> &'static Message { &M166 } }
+static M167: Message = Message { name: "io.k8s.api.core.v1.ResourceFieldSelector", description: "A request or limit of a container.", atomic: true, fields: &[
 Field { name: "containerName", description: "The container. Its own when left out in a variable.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "divisor", description: "The unit that the value is given in; 1 when left out.", shape: Shape::One, value: Value::Quantity, is_required: false, merging: &PLAIN },
 Field { name: "resource", description: "Which one, such as limits.cpu.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ResourceFieldSelector { fn schema() -> &'static Message { &M173 } }
-static M174: Message = Message { name: "io.k8s.api.core.v1.ResourceHealth", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ResourceFieldSelector { fn schema() -> &'static Message { &M167 } }
+static M168: Message = Message { name: "io.k8s.api.core.v1.ResourceHealth", description: "", atomic: false, fields: &[
 Field { name: "health", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "message", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "resourceID", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ResourceHealth { fn schema() -> &'static Message { &M174 } }
-static M175: Message = Message { name: "io.k8s.api.core.v1.ResourceRequirements", description: "How much of the node a container needs and may use.", atomic: false, fields: &[
-Field { name: "claims", description: "Devices of the pod that it uses.", shape: Shape::List, value: Value::Message(&M172), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "", patch_strategy: "", default: "" } },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ResourceHealth { fn schema() -> &'static Message { &M168 } }
+static M169: Message = Message { name: "io.k8s.api.core.v1.ResourceRequirements", description: "How much of the node a container needs and may use.", atomic: false, fields: &[
+Field { name: "claims", description: "Devices of the pod that it uses.", shape: Shape::List, value: Value::Message(&M166), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "", patch_strategy: "", default: "" } },
 Field { name: "limits", description: "The most it may use, by resource: cpu, memory ...", shape: Shape::Map, value: Value::Quantity, is_required: false, merging: &PLAIN },
 Field { name: "requests", description: "What is set aside for it. The limits when left out.", shape: Shape::Map, value: Value::Quantity, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ResourceRequirements { fn schema() -> &'static Message { &M175 } }
-static M176: Message = Message { name: "io.k8s.api.core.v1.ResourceStatus", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ResourceRequirements { fn schema() -> &'static Message { &M169 } }
+static M170: Message = Message { name: "io.k8s.api.core.v1.ResourceStatus", description: "", atomic: false, fields: &[
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
-Field { name: "resources", description: "", shape: Shape::List, value: Value::Message(&M174), is_required: false, merging: &Merging { list_map_keys: &["resourceID"], list_set: false, atomic: false, patch_merge_key: "", patch_strategy: "", default: "" } },
+Field { name: "resources", description: "", shape: Shape::List, value: Value::Message(&M168), is_required: false, merging: &Merging { list_map_keys: &["resourceID"], list_set: false, atomic: false, patch_merge_key: "", patch_strategy: "", default: "" } },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ResourceStatus { fn schema() -> &'static Message { &M176 } }
-static M177: Message = Message { name: "io.k8s.api.core.v1.SELinuxOptions", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ResourceStatus { fn schema() -> &'static Message { &M170 } }
+static M171: Message = Message { name: "io.k8s.api.core.v1.SELinuxOptions", description: "", atomic: false, fields: &[
 Field { name: "level", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "role", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "type", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "user", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::SeLinuxOptions { fn schema() -> &'static Message { &M177 } }
-static M178: Message = Message { name: "io.k8s.api.core.v1.ScaleIOPersistentVolumeSource", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::SeLinuxOptions { fn schema() -> &'static Message { &M171 } }
+static M172: Message = Message { name: "io.k8s.api.core.v1.ScaleIOPersistentVolumeSource", description: "", atomic: false, fields: &[
 Field { name: "fsType", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "gateway", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "protectionDomain", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "readOnly", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
-Field { name: "secretRef", description: "", shape: Shape::One, value: Value::Message(&M186), is_required: false, merging: &PLAIN },
+Field { name: "secretRef", description: "", shape: Shape::One, value: Value::Message(&M180), is_required: false, merging: &PLAIN },
 Field { name: "sslEnabled", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "storageMode", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "storagePool", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "system", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "volumeName", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ScaleIoPersistentVolumeSource { fn schema() -> &'static Message { &M178 } }
-static M179: Message = Message { name: "io.k8s.api.core.v1.ScaleIOVolumeSource", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ScaleIoPersistentVolumeSource { fn schema() -> &'static Message { &M172 } }
+static M173: Message = Message { name: "io.k8s.api.core.v1.ScaleIOVolumeSource", description: "", atomic: false, fields: &[
 Field { name: "fsType", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "gateway", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "protectionDomain", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "readOnly", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
-Field { name: "secretRef", description: "", shape: Shape::One, value: Value::Message(&M95), is_required: false, merging: &PLAIN },
+Field { name: "secretRef", description: "", shape: Shape::One, value: Value::Message(&M89), is_required: false, merging: &PLAIN },
 Field { name: "sslEnabled", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "storageMode", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "storagePool", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "system", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "volumeName", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ScaleIoVolumeSource { fn schema() -> &'static Message { &M179 } }
-static M180: Message = Message { name: "io.k8s.api.core.v1.SeccompProfile", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ScaleIoVolumeSource { fn schema() -> &'static Message { &M173 } }
+static M174: Message = Message { name: "io.k8s.api.core.v1.SeccompProfile", description: "", atomic: false, fields: &[
 Field { name: "localhostProfile", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "type", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::SeccompProfile { fn schema() -> &'static Message { &M180 } }
-static M181: Message = Message { name: "io.k8s.api.core.v1.Secret", description: "Settings for pods that not everybody may read.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::SeccompProfile { fn schema() -> &'static Message { &M174 } }
+static M175: Message = Message { name: "io.k8s.api.core.v1.Secret", description: "Settings for pods that not everybody may read.", atomic: false, fields: &[
 Field { name: "data", description: "The entries, as base64.", shape: Shape::Map, value: Value::Bytes, is_required: false, merging: &PLAIN },
 Field { name: "immutable", description: "Whether it can only be deleted, not changed.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
 Field { name: "stringData", description: "Entries as plain text, for writing only: they are taken into data.", shape: Shape::Map, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "type", description: "What it is for; Opaque when left out.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::Secret { fn schema() -> &'static Message { &M181 } }
-static M182: Message = Message { name: "io.k8s.api.core.v1.SecretEnvSource", description: "A Secret whose entries become variables.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::Secret { fn schema() -> &'static Message { &M175 } }
+static M176: Message = Message { name: "io.k8s.api.core.v1.SecretEnvSource", description: "A Secret whose entries become variables.", atomic: false, fields: &[
 Field { name: "name", description: "Its name.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "optional", description: "Go on without it when it does not exist.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::SecretEnvSource { fn schema() -> &'static Message { &M182 } }
-static M183: Message = Message { name: "io.k8s.api.core.v1.SecretKeySelector", description: "An entry of a Secret.", atomic: true, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::SecretEnvSource { fn schema() -> &'static Message { &M176 } }
+static M177: Message = Message { name: "io.k8s.api.core.v1.SecretKeySelector", description: "An entry of a Secret.", atomic: true, fields: &[
 Field { name: "key", description: "The name of the entry.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "name", description: "Its name.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "optional", description: "Go on without it when it does not exist.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::SecretKeySelector { fn schema() -> &'static Message { &M183 } }
-static M184: Message = Message { name: "io.k8s.api.core.v1.SecretList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M181), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::SecretKeySelector { fn schema() -> &'static Message { &M177 } }
+static M178: Message = Message { name: "io.k8s.api.core.v1.SecretList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M175), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::SecretList { fn schema() -> &'static Message { &M184 } }
-static M185: Message = Message { name: "io.k8s.api.core.v1.SecretProjection", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M91), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::SecretList { fn schema() -> &'static Message { &M178 } }
+static M179: Message = Message { name: "io.k8s.api.core.v1.SecretProjection", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M85), is_required: false, merging: &PLAIN },
 Field { name: "name", description: "Its name.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "optional", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::SecretProjection { fn schema() -> &'static Message { &M185 } }
-static M186: Message = Message { name: "io.k8s.api.core.v1.SecretReference", description: "", atomic: true, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::SecretProjection { fn schema() -> &'static Message { &M179 } }
+static M180: Message = Message { name: "io.k8s.api.core.v1.SecretReference", description: "", atomic: true, fields: &[
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "namespace", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::SecretReference { fn schema() -> &'static Message { &M186 } }
-static M187: Message = Message { name: "io.k8s.api.core.v1.SecretVolumeSource", description: "The entries of a Secret as files.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::SecretReference { fn schema() -> &'static Message { &M180 } }
+static M181: Message = Message { name: "io.k8s.api.core.v1.SecretVolumeSource", description: "The entries of a Secret as files.", atomic: false, fields: &[
 Field { name: "defaultMode", description: "The mode of the files; 0644 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "defaultUser", description: "", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
-Field { name: "items", description: "Which entries, and where. All of them when left out.", shape: Shape::List, value: Value::Message(&M91), is_required: false, merging: &PLAIN },
+Field { name: "items", description: "Which entries, and where. All of them when left out.", shape: Shape::List, value: Value::Message(&M85), is_required: false, merging: &PLAIN },
 Field { name: "optional", description: "Go on without it when it does not exist.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "secretName", description: "The Secret.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::SecretVolumeSource { fn schema() -> &'static Message { &M187 } }
-static M188: Message = Message { name: "io.k8s.api.core.v1.SecurityContext", description: "Users and rights of a container.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::SecretVolumeSource { fn schema() -> &'static Message { &M181 } }
+static M182: Message = Message { name: "io.k8s.api.core.v1.SecurityContext", description: "Users and rights of a container.", atomic: false, fields: &[
 Field { name: "allowPrivilegeEscalation", description: "Whether it may get more rights than its parent has.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
-Field { name: "appArmorProfile", description: "", shape: Shape::One, value: Value::Message(&M21), is_required: false, merging: &PLAIN },
-Field { name: "capabilities", description: "Rights to add and to take away.", shape: Shape::One, value: Value::Message(&M29), is_required: false, merging: &PLAIN },
+Field { name: "appArmorProfile", description: "", shape: Shape::One, value: Value::Message(&M15), is_required: false, merging: &PLAIN },
+Field { name: "capabilities", description: "Rights to add and to take away.", shape: Shape::One, value: Value::Message(&M23), is_required: false, merging: &PLAIN },
 Field { name: "privileged", description: "Give it all rights of the node.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "procMount", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "readOnlyRootFilesystem", description: "Keep it from writing to the files of its image.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "runAsGroup", description: "The group's number.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
 Field { name: "runAsNonRoot", description: "Do not start it as user 0.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "runAsUser", description: "The user's number.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
-Field { name: "seLinuxOptions", description: "", shape: Shape::One, value: Value::Message(&M177), is_required: false, merging: &PLAIN },
-Field { name: "seccompProfile", description: "", shape: Shape::One, value: Value::Message(&M180), is_required: false, merging: &PLAIN },
-Field { name: "windowsOptions", description: "", shape: Shape::One, value: Value::Message(&M216), is_required: false, merging: &PLAIN },
+Field { name: "seLinuxOptions", description: "", shape: Shape::One, value: Value::Message(&M171), is_required: false, merging: &PLAIN },
+Field { name: "seccompProfile", description: "", shape: Shape::One, value: Value::Message(&M174), is_required: false, merging: &PLAIN },
+Field { name: "windowsOptions", description: "", shape: Shape::One, value: Value::Message(&M210), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::SecurityContext { fn schema() -> &'static Message { &M188 } }
-static M189: Message = Message { name: "io.k8s.api.core.v1.ServiceAccount", description: "A name under which the containers of pods use the cluster.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::SecurityContext { fn schema() -> &'static Message { &M182 } }
+static M183: Message = Message { name: "io.k8s.api.core.v1.ServiceAccount", description: "A name under which the containers of pods use the cluster.", atomic: false, fields: &[
 Field { name: "automountServiceAccountToken", description: "Whether its pods get a token of the account.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
-Field { name: "imagePullSecrets", description: "Secrets with which images may be pulled for its pods.", shape: Shape::List, value: Value::Message(&M95), is_required: false, merging: &PLAIN },
+Field { name: "imagePullSecrets", description: "Secrets with which images may be pulled for its pods.", shape: Shape::List, value: Value::Message(&M89), is_required: false, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "secrets", description: "Secrets that belong to the account.", shape: Shape::List, value: Value::Message(&M127), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
+Field { name: "secrets", description: "Secrets that belong to the account.", shape: Shape::List, value: Value::Message(&M121), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ServiceAccount { fn schema() -> &'static Message { &M189 } }
-static M190: Message = Message { name: "io.k8s.api.core.v1.ServiceAccountTokenProjection", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ServiceAccount { fn schema() -> &'static Message { &M183 } }
+static M184: Message = Message { name: "io.k8s.api.core.v1.ServiceAccountTokenProjection", description: "", atomic: false, fields: &[
 Field { name: "audience", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "expirationSeconds", description: "", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
 Field { name: "path", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "user", description: "", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ServiceAccountTokenProjection { fn schema() -> &'static Message { &M190 } }
-static M191: Message = Message { name: "io.k8s.api.core.v1.SleepAction", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::ServiceAccountTokenProjection { fn schema() -> &'static Message { &M184 } }
+static M185: Message = Message { name: "io.k8s.api.core.v1.SleepAction", description: "", atomic: false, fields: &[
 Field { name: "seconds", description: "", shape: Shape::One, value: Value::Int64, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::SleepAction { fn schema() -> &'static Message { &M191 } }
-static M192: Message = Message { name: "io.k8s.api.core.v1.StorageOSPersistentVolumeSource", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::SleepAction { fn schema() -> &'static Message { &M185 } }
+static M186: Message = Message { name: "io.k8s.api.core.v1.StorageOSPersistentVolumeSource", description: "", atomic: false, fields: &[
 Field { name: "fsType", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "readOnly", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
-Field { name: "secretRef", description: "", shape: Shape::One, value: Value::Message(&M127), is_required: false, merging: &PLAIN },
+Field { name: "secretRef", description: "", shape: Shape::One, value: Value::Message(&M121), is_required: false, merging: &PLAIN },
 Field { name: "volumeName", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "volumeNamespace", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::StorageOsPersistentVolumeSource { fn schema() -> &'static Message { &M192 } }
-static M193: Message = Message { name: "io.k8s.api.core.v1.StorageOSVolumeSource", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::StorageOsPersistentVolumeSource { fn schema() -> &'static Message { &M186 } }
+static M187: Message = Message { name: "io.k8s.api.core.v1.StorageOSVolumeSource", description: "", atomic: false, fields: &[
 Field { name: "fsType", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "readOnly", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
-Field { name: "secretRef", description: "", shape: Shape::One, value: Value::Message(&M95), is_required: false, merging: &PLAIN },
+Field { name: "secretRef", description: "", shape: Shape::One, value: Value::Message(&M89), is_required: false, merging: &PLAIN },
 Field { name: "volumeName", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "volumeNamespace", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::StorageOsVolumeSource { fn schema() -> &'static Message { &M193 } }
-static M194: Message = Message { name: "io.k8s.api.core.v1.Sysctl", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::StorageOsVolumeSource { fn schema() -> &'static Message { &M187 } }
+static M188: Message = Message { name: "io.k8s.api.core.v1.Sysctl", description: "", atomic: false, fields: &[
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "value", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::Sysctl { fn schema() -> &'static Message { &M194 } }
-static M195: Message = Message { name: "io.k8s.api.core.v1.TCPSocketAction", description: "A connection that is tried.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::Sysctl { fn schema() -> &'static Message { &M188 } }
+static M189: Message = Message { name: "io.k8s.api.core.v1.TCPSocketAction", description: "A connection that is tried.", atomic: false, fields: &[
 Field { name: "host", description: "The host; the pod itself when left out.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "port", description: "The port, by number or name.", shape: Shape::One, value: Value::IntOrString, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::TcpSocketAction { fn schema() -> &'static Message { &M195 } }
-static M196: Message = Message { name: "io.k8s.api.core.v1.Taint", description: "Keeps pods away from a node that do not tolerate it.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::TcpSocketAction { fn schema() -> &'static Message { &M189 } }
+static M190: Message = Message { name: "io.k8s.api.core.v1.Taint", description: "Keeps pods away from a node that do not tolerate it.", atomic: false, fields: &[
 Field { name: "effect", description: "NoSchedule, PreferNoSchedule, or NoExecute, which also ends pods that run.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "key", description: "The key.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "timeAdded", description: "Since when it is there.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "value", description: "The value.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::Taint { fn schema() -> &'static Message { &M196 } }
-static M197: Message = Message { name: "io.k8s.api.core.v1.Toleration", description: "A taint that the pod puts up with.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::Taint { fn schema() -> &'static Message { &M190 } }
+static M191: Message = Message { name: "io.k8s.api.core.v1.Toleration", description: "A taint that the pod puts up with.", atomic: false, fields: &[
 Field { name: "effect", description: "The taint's effect; any when left out.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "key", description: "The taint's key. Any, when it is left out and the operator is Exists.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "operator", description: "Exists, or Equal to compare the value.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "tolerationSeconds", description: "For how long it puts up with a taint of effect NoExecute; for ever when left out.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
 Field { name: "value", description: "The taint's value.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::Toleration { fn schema() -> &'static Message { &M197 } }
-static M198: Message = Message { name: "io.k8s.api.core.v1.TopologySelectorLabelRequirement", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::Toleration { fn schema() -> &'static Message { &M191 } }
+static M192: Message = Message { name: "io.k8s.api.core.v1.TopologySelectorLabelRequirement", description: "", atomic: false, fields: &[
 Field { name: "key", description: "The label.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "values", description: "One of these values will do.", shape: Shape::List, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::TopologySelectorLabelRequirement { fn schema() -> &'static Message { &M198 } }
-static M199: Message = Message { name: "io.k8s.api.core.v1.TopologySelectorTerm", description: "Conditions that must all hold for a node.", atomic: true, fields: &[
-Field { name: "matchLabelExpressions", description: "Conditions on its labels.", shape: Shape::List, value: Value::Message(&M198), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::TopologySelectorLabelRequirement { fn schema() -> &'static Message { &M192 } }
+static M193: Message = Message { name: "io.k8s.api.core.v1.TopologySelectorTerm", description: "Conditions that must all hold for a node.", atomic: true, fields: &[
+Field { name: "matchLabelExpressions", description: "Conditions on its labels.", shape: Shape::List, value: Value::Message(&M192), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::TopologySelectorTerm { fn schema() -> &'static Message { &M199 } }
-static M200: Message = Message { name: "io.k8s.api.core.v1.TopologySpreadConstraint", description: "How evenly pods are spread.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::TopologySelectorTerm { fn schema() -> &'static Message { &M193 } }
+static M194: Message = Message { name: "io.k8s.api.core.v1.TopologySpreadConstraint", description: "How evenly pods are spread.", atomic: false, fields: &[
 Field { name: "labelSelector", description: "Which pods are counted.", shape: Shape::One, value: Value::Message(&M2), is_required: false, merging: &PLAIN },
 Field { name: "matchLabelKeys", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "maxSkew", description: "By how many pods two places may differ.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
@@ -1548,71 +1513,71 @@ Field { name: "nodeTaintsPolicy", description: "", shape: Shape::One, value: Val
 Field { name: "topologyKey", description: "Nodes with the same value of this label are one place.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "whenUnsatisfiable", description: "DoNotSchedule, or ScheduleAnyway to only prefer it.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::TopologySpreadConstraint { fn schema() -> &'static Message { &M200 } }
-static M201: Message = Message { name: "io.k8s.api.core.v1.TypedLocalObjectReference", description: "", atomic: true, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::TopologySpreadConstraint { fn schema() -> &'static Message { &M194 } }
+static M195: Message = Message { name: "io.k8s.api.core.v1.TypedLocalObjectReference", description: "", atomic: true, fields: &[
 Field { name: "apiGroup", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "kind", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::TypedLocalObjectReference { fn schema() -> &'static Message { &M201 } }
-static M202: Message = Message { name: "io.k8s.api.core.v1.TypedObjectReference", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::TypedLocalObjectReference { fn schema() -> &'static Message { &M195 } }
+static M196: Message = Message { name: "io.k8s.api.core.v1.TypedObjectReference", description: "", atomic: false, fields: &[
 Field { name: "apiGroup", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "kind", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "namespace", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::TypedObjectReference { fn schema() -> &'static Message { &M202 } }
-static M203: Message = Message { name: "io.k8s.api.core.v1.Volume", description: "Files that containers can mount.", atomic: false, fields: &[
-Field { name: "awsElasticBlockStore", description: "", shape: Shape::One, value: Value::Message(&M19), is_required: false, merging: &PLAIN },
-Field { name: "azureDisk", description: "", shape: Shape::One, value: Value::Message(&M23), is_required: false, merging: &PLAIN },
-Field { name: "azureFile", description: "", shape: Shape::One, value: Value::Message(&M25), is_required: false, merging: &PLAIN },
-Field { name: "cephfs", description: "", shape: Shape::One, value: Value::Message(&M31), is_required: false, merging: &PLAIN },
-Field { name: "cinder", description: "", shape: Shape::One, value: Value::Message(&M33), is_required: false, merging: &PLAIN },
-Field { name: "configMap", description: "The entries of a ConfigMap as files.", shape: Shape::One, value: Value::Message(&M41), is_required: false, merging: &PLAIN },
-Field { name: "csi", description: "", shape: Shape::One, value: Value::Message(&M28), is_required: false, merging: &PLAIN },
-Field { name: "downwardAPI", description: "Fields of the pod as files.", shape: Shape::One, value: Value::Message(&M58), is_required: false, merging: &PLAIN },
-Field { name: "emptyDir", description: "An empty directory that lives as long as the pod.", shape: Shape::One, value: Value::Message(&M59), is_required: false, merging: &PLAIN },
-Field { name: "ephemeral", description: "", shape: Shape::One, value: Value::Message(&M65), is_required: false, merging: &PLAIN },
-Field { name: "fc", description: "", shape: Shape::One, value: Value::Message(&M72), is_required: false, merging: &PLAIN },
-Field { name: "flexVolume", description: "", shape: Shape::One, value: Value::Message(&M75), is_required: false, merging: &PLAIN },
-Field { name: "flocker", description: "", shape: Shape::One, value: Value::Message(&M76), is_required: false, merging: &PLAIN },
-Field { name: "gcePersistentDisk", description: "", shape: Shape::One, value: Value::Message(&M77), is_required: false, merging: &PLAIN },
-Field { name: "gitRepo", description: "", shape: Shape::One, value: Value::Message(&M79), is_required: false, merging: &PLAIN },
-Field { name: "glusterfs", description: "", shape: Shape::One, value: Value::Message(&M81), is_required: false, merging: &PLAIN },
-Field { name: "hostPath", description: "A file or directory of the node.", shape: Shape::One, value: Value::Message(&M86), is_required: false, merging: &PLAIN },
-Field { name: "image", description: "", shape: Shape::One, value: Value::Message(&M89), is_required: false, merging: &PLAIN },
-Field { name: "iscsi", description: "", shape: Shape::One, value: Value::Message(&M88), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::TypedObjectReference { fn schema() -> &'static Message { &M196 } }
+static M197: Message = Message { name: "io.k8s.api.core.v1.Volume", description: "Files that containers can mount.", atomic: false, fields: &[
+Field { name: "awsElasticBlockStore", description: "", shape: Shape::One, value: Value::Message(&M13), is_required: false, merging: &PLAIN },
+Field { name: "azureDisk", description: "", shape: Shape::One, value: Value::Message(&M17), is_required: false, merging: &PLAIN },
+Field { name: "azureFile", description: "", shape: Shape::One, value: Value::Message(&M19), is_required: false, merging: &PLAIN },
+Field { name: "cephfs", description: "", shape: Shape::One, value: Value::Message(&M25), is_required: false, merging: &PLAIN },
+Field { name: "cinder", description: "", shape: Shape::One, value: Value::Message(&M27), is_required: false, merging: &PLAIN },
+Field { name: "configMap", description: "The entries of a ConfigMap as files.", shape: Shape::One, value: Value::Message(&M35), is_required: false, merging: &PLAIN },
+Field { name: "csi", description: "", shape: Shape::One, value: Value::Message(&M22), is_required: false, merging: &PLAIN },
+Field { name: "downwardAPI", description: "Fields of the pod as files.", shape: Shape::One, value: Value::Message(&M52), is_required: false, merging: &PLAIN },
+Field { name: "emptyDir", description: "An empty directory that lives as long as the pod.", shape: Shape::One, value: Value::Message(&M53), is_required: false, merging: &PLAIN },
+Field { name: "ephemeral", description: "", shape: Shape::One, value: Value::Message(&M59), is_required: false, merging: &PLAIN },
+Field { name: "fc", description: "", shape: Shape::One, value: Value::Message(&M66), is_required: false, merging: &PLAIN },
+Field { name: "flexVolume", description: "", shape: Shape::One, value: Value::Message(&M69), is_required: false, merging: &PLAIN },
+Field { name: "flocker", description: "", shape: Shape::One, value: Value::Message(&M70), is_required: false, merging: &PLAIN },
+Field { name: "gcePersistentDisk", description: "", shape: Shape::One, value: Value::Message(&M71), is_required: false, merging: &PLAIN },
+Field { name: "gitRepo", description: "", shape: Shape::One, value: Value::Message(&M73), is_required: false, merging: &PLAIN },
+Field { name: "glusterfs", description: "", shape: Shape::One, value: Value::Message(&M75), is_required: false, merging: &PLAIN },
+Field { name: "hostPath", description: "A file or directory of the node.", shape: Shape::One, value: Value::Message(&M80), is_required: false, merging: &PLAIN },
+Field { name: "image", description: "", shape: Shape::One, value: Value::Message(&M83), is_required: false, merging: &PLAIN },
+Field { name: "iscsi", description: "", shape: Shape::One, value: Value::Message(&M82), is_required: false, merging: &PLAIN },
 Field { name: "name", description: "The name, unique in the pod.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
-Field { name: "nfs", description: "", shape: Shape::One, value: Value::Message(&M98), is_required: false, merging: &PLAIN },
-Field { name: "persistentVolumeClaim", description: "Storage that outlives the pod.", shape: Shape::One, value: Value::Message(&M135), is_required: false, merging: &PLAIN },
-Field { name: "photonPersistentDisk", description: "", shape: Shape::One, value: Value::Message(&M140), is_required: false, merging: &PLAIN },
-Field { name: "portworxVolume", description: "", shape: Shape::One, value: Value::Message(&M164), is_required: false, merging: &PLAIN },
-Field { name: "projected", description: "Several sources in one directory.", shape: Shape::One, value: Value::Message(&M168), is_required: false, merging: &PLAIN },
-Field { name: "quobyte", description: "", shape: Shape::One, value: Value::Message(&M169), is_required: false, merging: &PLAIN },
-Field { name: "rbd", description: "", shape: Shape::One, value: Value::Message(&M171), is_required: false, merging: &PLAIN },
-Field { name: "scaleIO", description: "", shape: Shape::One, value: Value::Message(&M179), is_required: false, merging: &PLAIN },
-Field { name: "secret", description: "The entries of a Secret as files.", shape: Shape::One, value: Value::Message(&M187), is_required: false, merging: &PLAIN },
-Field { name: "storageos", description: "", shape: Shape::One, value: Value::Message(&M193), is_required: false, merging: &PLAIN },
-Field { name: "vsphereVolume", description: "", shape: Shape::One, value: Value::Message(&M214), is_required: false, merging: &PLAIN },
+Field { name: "nfs", description: "", shape: Shape::One, value: Value::Message(&M92), is_required: false, merging: &PLAIN },
+Field { name: "persistentVolumeClaim", description: "Storage that outlives the pod.", shape: Shape::One, value: Value::Message(&M129), is_required: false, merging: &PLAIN },
+Field { name: "photonPersistentDisk", description: "", shape: Shape::One, value: Value::Message(&M134), is_required: false, merging: &PLAIN },
+Field { name: "portworxVolume", description: "", shape: Shape::One, value: Value::Message(&M158), is_required: false, merging: &PLAIN },
+Field { name: "projected", description: "Several sources in one directory.", shape: Shape::One, value: Value::Message(&M162), is_required: false, merging: &PLAIN },
+Field { name: "quobyte", description: "", shape: Shape::One, value: Value::Message(&M163), is_required: false, merging: &PLAIN },
+Field { name: "rbd", description: "", shape: Shape::One, value: Value::Message(&M165), is_required: false, merging: &PLAIN },
+Field { name: "scaleIO", description: "", shape: Shape::One, value: Value::Message(&M173), is_required: false, merging: &PLAIN },
+Field { name: "secret", description: "The entries of a Secret as files.", shape: Shape::One, value: Value::Message(&M181), is_required: false, merging: &PLAIN },
+Field { name: "storageos", description: "", shape: Shape::One, value: Value::Message(&M187), is_required: false, merging: &PLAIN },
+Field { name: "vsphereVolume", description: "", shape: Shape::One, value: Value::Message(&M208), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::Volume { fn schema() -> &'static Message { &M203 } }
-static M204: Message = Message { name: "io.k8s.api.core.v1.VolumeDevice", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::Volume { fn schema() -> &'static Message { &M197 } }
+static M198: Message = Message { name: "io.k8s.api.core.v1.VolumeDevice", description: "", atomic: false, fields: &[
 Field { name: "devicePath", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::VolumeDevice { fn schema() -> &'static Message { &M204 } }
-static M205: Message = Message { name: "io.k8s.api.core.v1.VolumeHealthCondition", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::VolumeDevice { fn schema() -> &'static Message { &M198 } }
+static M199: Message = Message { name: "io.k8s.api.core.v1.VolumeHealthCondition", description: "", atomic: false, fields: &[
 Field { name: "message", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "reason", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "status", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::VolumeHealthCondition { fn schema() -> &'static Message { &M205 } }
-static M206: Message = Message { name: "io.k8s.api.core.v1.VolumeHealthStatus", description: "", atomic: false, fields: &[
-Field { name: "healthConditions", description: "", shape: Shape::List, value: Value::Message(&M205), is_required: false, merging: &Merging { list_map_keys: &["status", "reason"], list_set: false, atomic: false, patch_merge_key: "status", patch_strategy: "merge", default: "" } },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::VolumeHealthCondition { fn schema() -> &'static Message { &M199 } }
+static M200: Message = Message { name: "io.k8s.api.core.v1.VolumeHealthStatus", description: "", atomic: false, fields: &[
+Field { name: "healthConditions", description: "", shape: Shape::List, value: Value::Message(&M199), is_required: false, merging: &Merging { list_map_keys: &["status", "reason"], list_set: false, atomic: false, patch_merge_key: "status", patch_strategy: "merge", default: "" } },
 Field { name: "lastTransitionTime", description: "", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::VolumeHealthStatus { fn schema() -> &'static Message { &M206 } }
-static M207: Message = Message { name: "io.k8s.api.core.v1.VolumeMount", description: "Where a container finds a volume.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::VolumeHealthStatus { fn schema() -> &'static Message { &M200 } }
+static M201: Message = Message { name: "io.k8s.api.core.v1.VolumeMount", description: "Where a container finds a volume.", atomic: false, fields: &[
 Field { name: "bindMountOptions", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &Merging { list_map_keys: &[], list_set: true, atomic: false, patch_merge_key: "", patch_strategy: "", default: "" } },
 Field { name: "mountPath", description: "Where it is in the container.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "mountPropagation", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
@@ -1622,377 +1587,162 @@ Field { name: "recursiveReadOnly", description: "", shape: Shape::One, value: Va
 Field { name: "subPath", description: "The part of the volume to mount.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "subPathExpr", description: "The same, with $(NAME) for environment variables.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::VolumeMount { fn schema() -> &'static Message { &M207 } }
-static M208: Message = Message { name: "io.k8s.api.core.v1.VolumeMountStatus", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::VolumeMount { fn schema() -> &'static Message { &M201 } }
+static M202: Message = Message { name: "io.k8s.api.core.v1.VolumeMountStatus", description: "", atomic: false, fields: &[
 Field { name: "mountPath", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "readOnly", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "recursiveReadOnly", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "volumeStatus", description: "", shape: Shape::One, value: Value::Message(&M213), is_required: false, merging: &PLAIN },
+Field { name: "volumeStatus", description: "", shape: Shape::One, value: Value::Message(&M207), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::VolumeMountStatus { fn schema() -> &'static Message { &M208 } }
-static M209: Message = Message { name: "io.k8s.api.core.v1.VolumeNodeAffinity", description: "Which nodes reach a volume.", atomic: false, fields: &[
-Field { name: "required", description: "By their labels.", shape: Shape::One, value: Value::Message(&M119), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::VolumeMountStatus { fn schema() -> &'static Message { &M202 } }
+static M203: Message = Message { name: "io.k8s.api.core.v1.VolumeNodeAffinity", description: "Which nodes reach a volume.", atomic: false, fields: &[
+Field { name: "required", description: "By their labels.", shape: Shape::One, value: Value::Message(&M113), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::VolumeNodeAffinity { fn schema() -> &'static Message { &M209 } }
-static M210: Message = Message { name: "io.k8s.api.core.v1.VolumeProjection", description: "", atomic: false, fields: &[
-Field { name: "clusterTrustBundle", description: "", shape: Shape::One, value: Value::Message(&M34), is_required: false, merging: &PLAIN },
-Field { name: "configMap", description: "", shape: Shape::One, value: Value::Message(&M40), is_required: false, merging: &PLAIN },
-Field { name: "downwardAPI", description: "", shape: Shape::One, value: Value::Message(&M56), is_required: false, merging: &PLAIN },
-Field { name: "podCertificate", description: "", shape: Shape::One, value: Value::Message(&M145), is_required: false, merging: &PLAIN },
-Field { name: "secret", description: "", shape: Shape::One, value: Value::Message(&M185), is_required: false, merging: &PLAIN },
-Field { name: "serviceAccountToken", description: "", shape: Shape::One, value: Value::Message(&M190), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::VolumeNodeAffinity { fn schema() -> &'static Message { &M203 } }
+static M204: Message = Message { name: "io.k8s.api.core.v1.VolumeProjection", description: "", atomic: false, fields: &[
+Field { name: "clusterTrustBundle", description: "", shape: Shape::One, value: Value::Message(&M28), is_required: false, merging: &PLAIN },
+Field { name: "configMap", description: "", shape: Shape::One, value: Value::Message(&M34), is_required: false, merging: &PLAIN },
+Field { name: "downwardAPI", description: "", shape: Shape::One, value: Value::Message(&M50), is_required: false, merging: &PLAIN },
+Field { name: "podCertificate", description: "", shape: Shape::One, value: Value::Message(&M139), is_required: false, merging: &PLAIN },
+Field { name: "secret", description: "", shape: Shape::One, value: Value::Message(&M179), is_required: false, merging: &PLAIN },
+Field { name: "serviceAccountToken", description: "", shape: Shape::One, value: Value::Message(&M184), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::VolumeProjection { fn schema() -> &'static Message { &M210 } }
-static M211: Message = Message { name: "io.k8s.api.core.v1.VolumeResourceRequirements", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::VolumeProjection { fn schema() -> &'static Message { &M204 } }
+static M205: Message = Message { name: "io.k8s.api.core.v1.VolumeResourceRequirements", description: "", atomic: false, fields: &[
 Field { name: "limits", description: "", shape: Shape::Map, value: Value::Quantity, is_required: false, merging: &PLAIN },
 Field { name: "requests", description: "", shape: Shape::Map, value: Value::Quantity, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::VolumeResourceRequirements { fn schema() -> &'static Message { &M211 } }
-static M212: Message = Message { name: "io.k8s.api.core.v1.VolumeSource", description: "", atomic: false, fields: &[
-Field { name: "awsElasticBlockStore", description: "", shape: Shape::One, value: Value::Message(&M19), is_required: false, merging: &PLAIN },
-Field { name: "azureDisk", description: "", shape: Shape::One, value: Value::Message(&M23), is_required: false, merging: &PLAIN },
-Field { name: "azureFile", description: "", shape: Shape::One, value: Value::Message(&M25), is_required: false, merging: &PLAIN },
-Field { name: "cephfs", description: "", shape: Shape::One, value: Value::Message(&M31), is_required: false, merging: &PLAIN },
-Field { name: "cinder", description: "", shape: Shape::One, value: Value::Message(&M33), is_required: false, merging: &PLAIN },
-Field { name: "configMap", description: "The entries of a ConfigMap as files.", shape: Shape::One, value: Value::Message(&M41), is_required: false, merging: &PLAIN },
-Field { name: "csi", description: "", shape: Shape::One, value: Value::Message(&M28), is_required: false, merging: &PLAIN },
-Field { name: "downwardAPI", description: "Fields of the pod as files.", shape: Shape::One, value: Value::Message(&M58), is_required: false, merging: &PLAIN },
-Field { name: "emptyDir", description: "An empty directory that lives as long as the pod.", shape: Shape::One, value: Value::Message(&M59), is_required: false, merging: &PLAIN },
-Field { name: "ephemeral", description: "", shape: Shape::One, value: Value::Message(&M65), is_required: false, merging: &PLAIN },
-Field { name: "fc", description: "", shape: Shape::One, value: Value::Message(&M72), is_required: false, merging: &PLAIN },
-Field { name: "flexVolume", description: "", shape: Shape::One, value: Value::Message(&M75), is_required: false, merging: &PLAIN },
-Field { name: "flocker", description: "", shape: Shape::One, value: Value::Message(&M76), is_required: false, merging: &PLAIN },
-Field { name: "gcePersistentDisk", description: "", shape: Shape::One, value: Value::Message(&M77), is_required: false, merging: &PLAIN },
-Field { name: "gitRepo", description: "", shape: Shape::One, value: Value::Message(&M79), is_required: false, merging: &PLAIN },
-Field { name: "glusterfs", description: "", shape: Shape::One, value: Value::Message(&M81), is_required: false, merging: &PLAIN },
-Field { name: "hostPath", description: "A file or directory of the node.", shape: Shape::One, value: Value::Message(&M86), is_required: false, merging: &PLAIN },
-Field { name: "image", description: "", shape: Shape::One, value: Value::Message(&M89), is_required: false, merging: &PLAIN },
-Field { name: "iscsi", description: "", shape: Shape::One, value: Value::Message(&M88), is_required: false, merging: &PLAIN },
-Field { name: "nfs", description: "", shape: Shape::One, value: Value::Message(&M98), is_required: false, merging: &PLAIN },
-Field { name: "persistentVolumeClaim", description: "Storage that outlives the pod.", shape: Shape::One, value: Value::Message(&M135), is_required: false, merging: &PLAIN },
-Field { name: "photonPersistentDisk", description: "", shape: Shape::One, value: Value::Message(&M140), is_required: false, merging: &PLAIN },
-Field { name: "portworxVolume", description: "", shape: Shape::One, value: Value::Message(&M164), is_required: false, merging: &PLAIN },
-Field { name: "projected", description: "Several sources in one directory.", shape: Shape::One, value: Value::Message(&M168), is_required: false, merging: &PLAIN },
-Field { name: "quobyte", description: "", shape: Shape::One, value: Value::Message(&M169), is_required: false, merging: &PLAIN },
-Field { name: "rbd", description: "", shape: Shape::One, value: Value::Message(&M171), is_required: false, merging: &PLAIN },
-Field { name: "scaleIO", description: "", shape: Shape::One, value: Value::Message(&M179), is_required: false, merging: &PLAIN },
-Field { name: "secret", description: "The entries of a Secret as files.", shape: Shape::One, value: Value::Message(&M187), is_required: false, merging: &PLAIN },
-Field { name: "storageos", description: "", shape: Shape::One, value: Value::Message(&M193), is_required: false, merging: &PLAIN },
-Field { name: "vsphereVolume", description: "", shape: Shape::One, value: Value::Message(&M214), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::VolumeResourceRequirements { fn schema() -> &'static Message { &M205 } }
+static M206: Message = Message { name: "io.k8s.api.core.v1.VolumeSource", description: "", atomic: false, fields: &[
+Field { name: "awsElasticBlockStore", description: "", shape: Shape::One, value: Value::Message(&M13), is_required: false, merging: &PLAIN },
+Field { name: "azureDisk", description: "", shape: Shape::One, value: Value::Message(&M17), is_required: false, merging: &PLAIN },
+Field { name: "azureFile", description: "", shape: Shape::One, value: Value::Message(&M19), is_required: false, merging: &PLAIN },
+Field { name: "cephfs", description: "", shape: Shape::One, value: Value::Message(&M25), is_required: false, merging: &PLAIN },
+Field { name: "cinder", description: "", shape: Shape::One, value: Value::Message(&M27), is_required: false, merging: &PLAIN },
+Field { name: "configMap", description: "The entries of a ConfigMap as files.", shape: Shape::One, value: Value::Message(&M35), is_required: false, merging: &PLAIN },
+Field { name: "csi", description: "", shape: Shape::One, value: Value::Message(&M22), is_required: false, merging: &PLAIN },
+Field { name: "downwardAPI", description: "Fields of the pod as files.", shape: Shape::One, value: Value::Message(&M52), is_required: false, merging: &PLAIN },
+Field { name: "emptyDir", description: "An empty directory that lives as long as the pod.", shape: Shape::One, value: Value::Message(&M53), is_required: false, merging: &PLAIN },
+Field { name: "ephemeral", description: "", shape: Shape::One, value: Value::Message(&M59), is_required: false, merging: &PLAIN },
+Field { name: "fc", description: "", shape: Shape::One, value: Value::Message(&M66), is_required: false, merging: &PLAIN },
+Field { name: "flexVolume", description: "", shape: Shape::One, value: Value::Message(&M69), is_required: false, merging: &PLAIN },
+Field { name: "flocker", description: "", shape: Shape::One, value: Value::Message(&M70), is_required: false, merging: &PLAIN },
+Field { name: "gcePersistentDisk", description: "", shape: Shape::One, value: Value::Message(&M71), is_required: false, merging: &PLAIN },
+Field { name: "gitRepo", description: "", shape: Shape::One, value: Value::Message(&M73), is_required: false, merging: &PLAIN },
+Field { name: "glusterfs", description: "", shape: Shape::One, value: Value::Message(&M75), is_required: false, merging: &PLAIN },
+Field { name: "hostPath", description: "A file or directory of the node.", shape: Shape::One, value: Value::Message(&M80), is_required: false, merging: &PLAIN },
+Field { name: "image", description: "", shape: Shape::One, value: Value::Message(&M83), is_required: false, merging: &PLAIN },
+Field { name: "iscsi", description: "", shape: Shape::One, value: Value::Message(&M82), is_required: false, merging: &PLAIN },
+Field { name: "nfs", description: "", shape: Shape::One, value: Value::Message(&M92), is_required: false, merging: &PLAIN },
+Field { name: "persistentVolumeClaim", description: "Storage that outlives the pod.", shape: Shape::One, value: Value::Message(&M129), is_required: false, merging: &PLAIN },
+Field { name: "photonPersistentDisk", description: "", shape: Shape::One, value: Value::Message(&M134), is_required: false, merging: &PLAIN },
+Field { name: "portworxVolume", description: "", shape: Shape::One, value: Value::Message(&M158), is_required: false, merging: &PLAIN },
+Field { name: "projected", description: "Several sources in one directory.", shape: Shape::One, value: Value::Message(&M162), is_required: false, merging: &PLAIN },
+Field { name: "quobyte", description: "", shape: Shape::One, value: Value::Message(&M163), is_required: false, merging: &PLAIN },
+Field { name: "rbd", description: "", shape: Shape::One, value: Value::Message(&M165), is_required: false, merging: &PLAIN },
+Field { name: "scaleIO", description: "", shape: Shape::One, value: Value::Message(&M173), is_required: false, merging: &PLAIN },
+Field { name: "secret", description: "The entries of a Secret as files.", shape: Shape::One, value: Value::Message(&M181), is_required: false, merging: &PLAIN },
+Field { name: "storageos", description: "", shape: Shape::One, value: Value::Message(&M187), is_required: false, merging: &PLAIN },
+Field { name: "vsphereVolume", description: "", shape: Shape::One, value: Value::Message(&M208), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::VolumeSource { fn schema() -> &'static Message { &M212 } }
-static M213: Message = Message { name: "io.k8s.api.core.v1.VolumeStatus", description: "", atomic: false, fields: &[
-Field { name: "image", description: "", shape: Shape::One, value: Value::Message(&M90), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::VolumeSource { fn schema() -> &'static Message { &M206 } }
+static M207: Message = Message { name: "io.k8s.api.core.v1.VolumeStatus", description: "", atomic: false, fields: &[
+Field { name: "image", description: "", shape: Shape::One, value: Value::Message(&M84), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::VolumeStatus { fn schema() -> &'static Message { &M213 } }
-static M214: Message = Message { name: "io.k8s.api.core.v1.VsphereVirtualDiskVolumeSource", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::VolumeStatus { fn schema() -> &'static Message { &M207 } }
+static M208: Message = Message { name: "io.k8s.api.core.v1.VsphereVirtualDiskVolumeSource", description: "", atomic: false, fields: &[
 Field { name: "fsType", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "storagePolicyID", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "storagePolicyName", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "volumePath", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::VsphereVirtualDiskVolumeSource { fn schema() -> &'static Message { &M214 } }
-static M215: Message = Message { name: "io.k8s.api.core.v1.WeightedPodAffinityTerm", description: "", atomic: false, fields: &[
-Field { name: "podAffinityTerm", description: "", shape: Shape::One, value: Value::Message(&M143), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::VsphereVirtualDiskVolumeSource { fn schema() -> &'static Message { &M208 } }
+static M209: Message = Message { name: "io.k8s.api.core.v1.WeightedPodAffinityTerm", description: "", atomic: false, fields: &[
+Field { name: "podAffinityTerm", description: "", shape: Shape::One, value: Value::Message(&M137), is_required: true, merging: &PLAIN },
 Field { name: "weight", description: "", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::WeightedPodAffinityTerm { fn schema() -> &'static Message { &M215 } }
-static M216: Message = Message { name: "io.k8s.api.core.v1.WindowsSecurityContextOptions", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::WeightedPodAffinityTerm { fn schema() -> &'static Message { &M209 } }
+static M210: Message = Message { name: "io.k8s.api.core.v1.WindowsSecurityContextOptions", description: "", atomic: false, fields: &[
 Field { name: "gmsaCredentialSpec", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "gmsaCredentialSpecName", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "hostProcess", description: "", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "runAsUserName", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::WindowsSecurityContextOptions { fn schema() -> &'static Message { &M216 } }
-static M217: Message = Message { name: "io.k8s.api.apps.v1.ControllerRevision", description: "An earlier or present template of a StatefulSet or a DaemonSet. `kubectl rollout undo` goes back to one.", atomic: false, fields: &[
-Field { name: "data", description: "A patch of its owner that brings this template back. Cannot be changed.", shape: Shape::One, value: Value::RawExtension, is_required: true, merging: &PLAIN },
-Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "revision", description: "Its number in the history of its owner. The highest one is in use.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
-] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::ControllerRevision { fn schema() -> &'static Message { &M217 } }
-static M218: Message = Message { name: "io.k8s.api.apps.v1.ControllerRevisionList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M217), is_required: true, merging: &PLAIN },
-Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
-] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::ControllerRevisionList { fn schema() -> &'static Message { &M218 } }
-static M219: Message = Message { name: "io.k8s.api.apps.v1.DaemonSet", description: "Keeps a pod on each node, or on each that the template chooses.", atomic: false, fields: &[
-Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "Which pods, on which nodes.", shape: Shape::One, value: Value::Message(&M222), is_required: false, merging: &PLAIN },
-Field { name: "status", description: "How many nodes have one.", shape: Shape::One, value: Value::Message(&M223), is_required: false, merging: &PLAIN },
-] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DaemonSet { fn schema() -> &'static Message { &M219 } }
-static M220: Message = Message { name: "io.k8s.api.apps.v1.DaemonSetCondition", description: "", atomic: false, fields: &[
-Field { name: "lastTransitionTime", description: "", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
-Field { name: "message", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "reason", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "status", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
-Field { name: "type", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
-] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DaemonSetCondition { fn schema() -> &'static Message { &M220 } }
-static M221: Message = Message { name: "io.k8s.api.apps.v1.DaemonSetList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M219), is_required: true, merging: &PLAIN },
-Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
-] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DaemonSetList { fn schema() -> &'static Message { &M221 } }
-static M222: Message = Message { name: "io.k8s.api.apps.v1.DaemonSetSpec", description: "Which pods a DaemonSet keeps, and how it replaces them.", atomic: false, fields: &[
-Field { name: "minReadySeconds", description: "For how long a pod must be ready before it counts as available.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "revisionHistoryLimit", description: "How many earlier templates are kept, to go back to them; 10 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "selector", description: "Which pods are its own. It must match the labels of the template, and cannot be changed.", shape: Shape::One, value: Value::Message(&M2), is_required: true, merging: &PLAIN },
-Field { name: "template", description: "The pods to create. Its nodeSelector, affinity and tolerations choose the nodes.", shape: Shape::One, value: Value::Message(&M162), is_required: true, merging: &PLAIN },
-Field { name: "updateStrategy", description: "What happens to the pods when the template changes.", shape: Shape::One, value: Value::Message(&M224), is_required: false, merging: &PLAIN },
-] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DaemonSetSpec { fn schema() -> &'static Message { &M222 } }
-static M223: Message = Message { name: "io.k8s.api.apps.v1.DaemonSetStatus", description: "How many nodes have a pod of a DaemonSet.", atomic: false, fields: &[
-Field { name: "collisionCount", description: "How often the name of a ControllerRevision was taken.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "conditions", description: "What other programs say about it.", shape: Shape::List, value: Value::Message(&M220), is_required: false, merging: &Merging { list_map_keys: &["type"], list_set: false, atomic: false, patch_merge_key: "type", patch_strategy: "merge", default: "" } },
-Field { name: "currentNumberScheduled", description: "How many nodes that should have a pod have one.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
-Field { name: "desiredNumberScheduled", description: "How many nodes should have a pod.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
-Field { name: "numberAvailable", description: "On how many it has been ready for minReadySeconds.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "numberMisscheduled", description: "How many nodes have a pod that should have none.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
-Field { name: "numberReady", description: "On how many of them it is ready.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
-Field { name: "numberUnavailable", description: "On how many it has not.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "observedGeneration", description: "The generation of the spec that these numbers are about.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
-Field { name: "updatedNumberScheduled", description: "On how many it is from the present template.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DaemonSetStatus { fn schema() -> &'static Message { &M223 } }
-static M224: Message = Message { name: "io.k8s.api.apps.v1.DaemonSetUpdateStrategy", description: "What happens to the pods of a DaemonSet when its template changes.", atomic: false, fields: &[
-Field { name: "rollingUpdate", description: "How many pods a rolling update replaces at a time.", shape: Shape::One, value: Value::Message(&M236), is_required: false, merging: &PLAIN },
-Field { name: "type", description: "RollingUpdate, which is the default, or OnDelete: pods are replaced only when somebody deletes them.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DaemonSetUpdateStrategy { fn schema() -> &'static Message { &M224 } }
-static M225: Message = Message { name: "io.k8s.api.apps.v1.Deployment", description: "Keeps a number of equal pods running, and replaces them step by step when their template changes.", atomic: false, fields: &[
-Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "Which pods, how many, and how new ones replace old ones.", shape: Shape::One, value: Value::Message(&M228), is_required: false, merging: &PLAIN },
-Field { name: "status", description: "How many there are, and whether the latest rollout has come to its end.", shape: Shape::One, value: Value::Message(&M229), is_required: false, merging: &PLAIN },
-] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::Deployment { fn schema() -> &'static Message { &M225 } }
-static M226: Message = Message { name: "io.k8s.api.apps.v1.DeploymentCondition", description: "What is known of a rollout.", atomic: false, fields: &[
-Field { name: "lastTransitionTime", description: "Since when it has this status.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
-Field { name: "lastUpdateTime", description: "When there was last any progress.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
-Field { name: "message", description: "Why, for people.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "reason", description: "One word that says why, for programs.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "status", description: "True, False or Unknown.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "type", description: "Available, Progressing or ReplicaFailure.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DeploymentCondition { fn schema() -> &'static Message { &M226 } }
-static M227: Message = Message { name: "io.k8s.api.apps.v1.DeploymentList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M225), is_required: true, merging: &PLAIN },
-Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
-] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DeploymentList { fn schema() -> &'static Message { &M227 } }
-static M228: Message = Message { name: "io.k8s.api.apps.v1.DeploymentSpec", description: "Which pods a Deployment keeps, how many, and how new ones replace old ones.", atomic: false, fields: &[
-Field { name: "minReadySeconds", description: "For how long a pod must be ready before it counts as available.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "paused", description: "While it is true, changes of the template begin no rollout.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
-Field { name: "progressDeadlineSeconds", description: "How many seconds a rollout may make no progress before the condition Progressing says that it hangs; 600 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "replicas", description: "How many pods are wanted; 1 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "revisionHistoryLimit", description: "How many earlier versions are kept, for going back to them; 10 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "selector", description: "Which pods are its own. It must match the labels of the template, and cannot be changed.", shape: Shape::One, value: Value::Message(&M2), is_required: true, merging: &PLAIN },
-Field { name: "strategy", description: "How new pods replace old ones.", shape: Shape::One, value: Value::Message(&M230), is_required: false, merging: &Merging { list_map_keys: &[], list_set: false, atomic: false, patch_merge_key: "", patch_strategy: "retainKeys", default: "" } },
-Field { name: "template", description: "The pods to make. A change of it begins a rollout.", shape: Shape::One, value: Value::Message(&M162), is_required: true, merging: &PLAIN },
-] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DeploymentSpec { fn schema() -> &'static Message { &M228 } }
-static M229: Message = Message { name: "io.k8s.api.apps.v1.DeploymentStatus", description: "How many pods a Deployment has, and how far its rollout is.", atomic: false, fields: &[
-Field { name: "availableReplicas", description: "How many have been ready for minReadySeconds.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "collisionCount", description: "How often the name for a new ReplicaSet was taken.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "conditions", description: "Whether enough pods are available, and whether the rollout makes progress.", shape: Shape::List, value: Value::Message(&M226), is_required: false, merging: &Merging { list_map_keys: &["type"], list_set: false, atomic: false, patch_merge_key: "type", patch_strategy: "merge", default: "" } },
-Field { name: "observedGeneration", description: "The generation of the spec that these numbers are about.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
-Field { name: "readyReplicas", description: "How many are ready.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "replicas", description: "How many pods there are, old and new.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "terminatingReplicas", description: "How many are being ended.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "unavailableReplicas", description: "How many are wanted and not available.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "updatedReplicas", description: "How many of them are made from the present template.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DeploymentStatus { fn schema() -> &'static Message { &M229 } }
-static M230: Message = Message { name: "io.k8s.api.apps.v1.DeploymentStrategy", description: "How new pods replace old ones.", atomic: false, fields: &[
-Field { name: "rollingUpdate", description: "How many pods may be missing and surplus during an update; only with RollingUpdate.", shape: Shape::One, value: Value::Message(&M237), is_required: false, merging: &PLAIN },
-Field { name: "type", description: "RollingUpdate (the default), or Recreate: all old pods end before the first new one starts.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DeploymentStrategy { fn schema() -> &'static Message { &M230 } }
-static M231: Message = Message { name: "io.k8s.api.apps.v1.ReplicaSet", description: "Keeps a number of equal pods running.", atomic: false, fields: &[
-Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "Which pods, and how many.", shape: Shape::One, value: Value::Message(&M234), is_required: false, merging: &PLAIN },
-Field { name: "status", description: "How many there are.", shape: Shape::One, value: Value::Message(&M235), is_required: false, merging: &PLAIN },
-] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::ReplicaSet { fn schema() -> &'static Message { &M231 } }
-static M232: Message = Message { name: "io.k8s.api.apps.v1.ReplicaSetCondition", description: "", atomic: false, fields: &[
-Field { name: "lastTransitionTime", description: "", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
-Field { name: "message", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "reason", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "status", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "type", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::ReplicaSetCondition { fn schema() -> &'static Message { &M232 } }
-static M233: Message = Message { name: "io.k8s.api.apps.v1.ReplicaSetList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M231), is_required: true, merging: &PLAIN },
-Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
-] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::ReplicaSetList { fn schema() -> &'static Message { &M233 } }
-static M234: Message = Message { name: "io.k8s.api.apps.v1.ReplicaSetSpec", description: "Which pods a ReplicaSet keeps, and how many.", atomic: false, fields: &[
-Field { name: "minReadySeconds", description: "For how long a pod must be ready before it counts as available.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "replicas", description: "How many pods are wanted; 1 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "selector", description: "Which pods are counted. It must match the labels of the template, and cannot be changed.", shape: Shape::One, value: Value::Message(&M2), is_required: true, merging: &PLAIN },
-Field { name: "template", description: "The pods to make. Those that exist keep what they were made from.", shape: Shape::One, value: Value::Message(&M162), is_required: false, merging: &PLAIN },
-] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::ReplicaSetSpec { fn schema() -> &'static Message { &M234 } }
-static M235: Message = Message { name: "io.k8s.api.apps.v1.ReplicaSetStatus", description: "How many pods a ReplicaSet has.", atomic: false, fields: &[
-Field { name: "availableReplicas", description: "How many have been ready for minReadySeconds.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "conditions", description: "What keeps it from having the pods it wants.", shape: Shape::List, value: Value::Message(&M232), is_required: false, merging: &Merging { list_map_keys: &["type"], list_set: false, atomic: false, patch_merge_key: "type", patch_strategy: "merge", default: "" } },
-Field { name: "fullyLabeledReplicas", description: "How many of them have all labels of the template.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "observedGeneration", description: "The generation of the spec that these numbers are about.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
-Field { name: "readyReplicas", description: "How many are ready.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "replicas", description: "How many pods there are.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
-Field { name: "terminatingReplicas", description: "How many are being ended.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::ReplicaSetStatus { fn schema() -> &'static Message { &M235 } }
-static M236: Message = Message { name: "io.k8s.api.apps.v1.RollingUpdateDaemonSet", description: "How many pods of a DaemonSet are replaced at a time.", atomic: false, fields: &[
-Field { name: "maxSurge", description: "On how many nodes the new pod may start before the old one ends; 0 when left out.", shape: Shape::One, value: Value::IntOrString, is_required: false, merging: &PLAIN },
-Field { name: "maxUnavailable", description: "On how many nodes the pod may be missing or not available meanwhile: a number, or a share such as 10%; 1 when left out.", shape: Shape::One, value: Value::IntOrString, is_required: false, merging: &PLAIN },
-] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::RollingUpdateDaemonSet { fn schema() -> &'static Message { &M236 } }
-static M237: Message = Message { name: "io.k8s.api.apps.v1.RollingUpdateDeployment", description: "How many pods may be missing and surplus during an update. One of the two has to be more than 0.", atomic: false, fields: &[
-Field { name: "maxSurge", description: "How many pods may exist beyond the wanted ones, as a number or a share such as 25%, rounded up; 25% when left out.", shape: Shape::One, value: Value::IntOrString, is_required: false, merging: &PLAIN },
-Field { name: "maxUnavailable", description: "How many of the wanted pods may be unavailable, as a number or a share such as 25%, rounded down; 25% when left out.", shape: Shape::One, value: Value::IntOrString, is_required: false, merging: &PLAIN },
-] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::RollingUpdateDeployment { fn schema() -> &'static Message { &M237 } }
-static M238: Message = Message { name: "io.k8s.api.apps.v1.RollingUpdateStatefulSetStrategy", description: "Which pods of a StatefulSet are replaced, and how many at a time.", atomic: false, fields: &[
-Field { name: "maxUnavailable", description: "How many pods may be missing or not available meanwhile: a number, or a share such as 10%; 1 when left out.", shape: Shape::One, value: Value::IntOrString, is_required: false, merging: &PLAIN },
-Field { name: "partition", description: "Pods with a lower number keep the old template; 0 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::RollingUpdateStatefulSetStrategy { fn schema() -> &'static Message { &M238 } }
-static M239: Message = Message { name: "io.k8s.api.apps.v1.StatefulSet", description: "Keeps pods that each have a lasting name and, if it has claim templates, storage of their own.", atomic: false, fields: &[
-Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "Which pods, and how many.", shape: Shape::One, value: Value::Message(&M244), is_required: false, merging: &PLAIN },
-Field { name: "status", description: "How many there are.", shape: Shape::One, value: Value::Message(&M245), is_required: false, merging: &PLAIN },
-] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::StatefulSet { fn schema() -> &'static Message { &M239 } }
-static M240: Message = Message { name: "io.k8s.api.apps.v1.StatefulSetCondition", description: "", atomic: false, fields: &[
-Field { name: "lastTransitionTime", description: "", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
-Field { name: "message", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "reason", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "status", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
-Field { name: "type", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
-] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::StatefulSetCondition { fn schema() -> &'static Message { &M240 } }
-static M241: Message = Message { name: "io.k8s.api.apps.v1.StatefulSetList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M239), is_required: true, merging: &PLAIN },
-Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
-] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::StatefulSetList { fn schema() -> &'static Message { &M241 } }
-static M242: Message = Message { name: "io.k8s.api.apps.v1.StatefulSetOrdinals", description: "Which numbers the pods of a StatefulSet have.", atomic: false, fields: &[
-Field { name: "start", description: "The first number; 0 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::StatefulSetOrdinals { fn schema() -> &'static Message { &M242 } }
-static M243: Message = Message { name: "io.k8s.api.apps.v1.StatefulSetPersistentVolumeClaimRetentionPolicy", description: "What happens to the claims of pods that are not wanted any more: Retain, which is the default, or Delete.", atomic: false, fields: &[
-Field { name: "whenDeleted", description: "When the StatefulSet is deleted.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "whenScaled", description: "When it gets fewer replicas.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::StatefulSetPersistentVolumeClaimRetentionPolicy { fn schema() -> &'static Message { &M243 } }
-static M244: Message = Message { name: "io.k8s.api.apps.v1.StatefulSetSpec", description: "Which pods a StatefulSet keeps, and how it replaces them.", atomic: false, fields: &[
-Field { name: "minReadySeconds", description: "For how long a pod must be ready before it counts as available.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "ordinals", description: "Which numbers the pods have.", shape: Shape::One, value: Value::Message(&M242), is_required: false, merging: &PLAIN },
-Field { name: "persistentVolumeClaimRetentionPolicy", description: "What happens to the claims of pods that are not wanted any more.", shape: Shape::One, value: Value::Message(&M243), is_required: false, merging: &PLAIN },
-Field { name: "podManagementPolicy", description: "OrderedReady, which is the default: a pod is created when all before it are ready. Or Parallel.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "replicas", description: "How many pods are wanted; 1 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "revisionHistoryLimit", description: "How many earlier templates are kept, to go back to them; 10 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "selector", description: "Which pods are its own. It must match the labels of the template, and cannot be changed.", shape: Shape::One, value: Value::Message(&M2), is_required: true, merging: &PLAIN },
-Field { name: "serviceName", description: "The Service that gives the pods DNS names. It becomes their subdomain.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "template", description: "The pods to create.", shape: Shape::One, value: Value::Message(&M162), is_required: true, merging: &PLAIN },
-Field { name: "updateStrategy", description: "What happens to the pods when the template changes.", shape: Shape::One, value: Value::Message(&M246), is_required: false, merging: &PLAIN },
-Field { name: "volumeClaimTemplates", description: "Claims for storage. Each pod gets its own, and keeps them when it is replaced. Containers mount them by their names.", shape: Shape::List, value: Value::Message(&M129), is_required: false, merging: &PLAIN },
-] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::StatefulSetSpec { fn schema() -> &'static Message { &M244 } }
-static M245: Message = Message { name: "io.k8s.api.apps.v1.StatefulSetStatus", description: "How many pods a StatefulSet has.", atomic: false, fields: &[
-Field { name: "availableReplicas", description: "How many have been ready for minReadySeconds.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "collisionCount", description: "How often the name of a ControllerRevision was taken.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "conditions", description: "What other programs say about it.", shape: Shape::List, value: Value::Message(&M240), is_required: false, merging: &Merging { list_map_keys: &["type"], list_set: false, atomic: false, patch_merge_key: "type", patch_strategy: "merge", default: "" } },
-Field { name: "currentReplicas", description: "How many are from currentRevision.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "currentRevision", description: "The ControllerRevision from before the update that is going on; without one, the same as updateRevision.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "observedGeneration", description: "The generation of the spec that these numbers are about.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
-Field { name: "readyReplicas", description: "How many are ready.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "replicas", description: "How many pods there are.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
-Field { name: "updateRevision", description: "The ControllerRevision of the present template.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "updatedReplicas", description: "How many are from updateRevision.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::StatefulSetStatus { fn schema() -> &'static Message { &M245 } }
-static M246: Message = Message { name: "io.k8s.api.apps.v1.StatefulSetUpdateStrategy", description: "What happens to the pods of a StatefulSet when its template changes.", atomic: false, fields: &[
-Field { name: "rollingUpdate", description: "Which pods a rolling update replaces, and how many at a time.", shape: Shape::One, value: Value::Message(&M238), is_required: false, merging: &PLAIN },
-Field { name: "type", description: "RollingUpdate, which is the default, or OnDelete: pods are replaced only when somebody deletes them.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-] };
-impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::StatefulSetUpdateStrategy { fn schema() -> &'static Message { &M246 } }
-static M247: Message = Message { name: "io.k8s.api.scheduling.v1alpha3.TopologyConstraint", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::core::v1::WindowsSecurityContextOptions { fn schema() -> &'static Message { &M210 } }
+static M211: Message = Message { name: "io.k8s.api.scheduling.v1alpha3.TopologyConstraint", description: "", atomic: false, fields: &[
 Field { name: "key", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1alpha3::TopologyConstraint { fn schema() -> &'static Message { &M247 } }
-static M248: Message = Message { name: "io.k8s.api.scheduling.v1alpha3.WorkloadPodGroupAllDisruptionMode", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1alpha3::TopologyConstraint { fn schema() -> &'static Message { &M211 } }
+static M212: Message = Message { name: "io.k8s.api.scheduling.v1alpha3.WorkloadPodGroupAllDisruptionMode", description: "", atomic: false, fields: &[
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupAllDisruptionMode { fn schema() -> &'static Message { &M248 } }
-static M249: Message = Message { name: "io.k8s.api.scheduling.v1alpha3.WorkloadPodGroupBasicSchedulingPolicy", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupAllDisruptionMode { fn schema() -> &'static Message { &M212 } }
+static M213: Message = Message { name: "io.k8s.api.scheduling.v1alpha3.WorkloadPodGroupBasicSchedulingPolicy", description: "", atomic: false, fields: &[
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupBasicSchedulingPolicy { fn schema() -> &'static Message { &M249 } }
-static M250: Message = Message { name: "io.k8s.api.scheduling.v1alpha3.WorkloadPodGroupDisruptionMode", description: "", atomic: false, fields: &[
-Field { name: "all", description: "", shape: Shape::One, value: Value::Message(&M248), is_required: false, merging: &PLAIN },
-Field { name: "single", description: "", shape: Shape::One, value: Value::Message(&M255), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupBasicSchedulingPolicy { fn schema() -> &'static Message { &M213 } }
+static M214: Message = Message { name: "io.k8s.api.scheduling.v1alpha3.WorkloadPodGroupDisruptionMode", description: "", atomic: false, fields: &[
+Field { name: "all", description: "", shape: Shape::One, value: Value::Message(&M212), is_required: false, merging: &PLAIN },
+Field { name: "single", description: "", shape: Shape::One, value: Value::Message(&M219), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupDisruptionMode { fn schema() -> &'static Message { &M250 } }
-static M251: Message = Message { name: "io.k8s.api.scheduling.v1alpha3.WorkloadPodGroupGangSchedulingPolicy", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupDisruptionMode { fn schema() -> &'static Message { &M214 } }
+static M215: Message = Message { name: "io.k8s.api.scheduling.v1alpha3.WorkloadPodGroupGangSchedulingPolicy", description: "", atomic: false, fields: &[
 Field { name: "minCount", description: "", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupGangSchedulingPolicy { fn schema() -> &'static Message { &M251 } }
-static M252: Message = Message { name: "io.k8s.api.scheduling.v1alpha3.WorkloadPodGroupResourceClaim", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupGangSchedulingPolicy { fn schema() -> &'static Message { &M215 } }
+static M216: Message = Message { name: "io.k8s.api.scheduling.v1alpha3.WorkloadPodGroupResourceClaim", description: "", atomic: false, fields: &[
 Field { name: "name", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "resourceClaimName", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "resourceClaimTemplateName", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupResourceClaim { fn schema() -> &'static Message { &M252 } }
-static M253: Message = Message { name: "io.k8s.api.scheduling.v1alpha3.WorkloadPodGroupSchedulingConstraints", description: "", atomic: false, fields: &[
-Field { name: "topology", description: "", shape: Shape::List, value: Value::Message(&M247), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupResourceClaim { fn schema() -> &'static Message { &M216 } }
+static M217: Message = Message { name: "io.k8s.api.scheduling.v1alpha3.WorkloadPodGroupSchedulingConstraints", description: "", atomic: false, fields: &[
+Field { name: "topology", description: "", shape: Shape::List, value: Value::Message(&M211), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupSchedulingConstraints { fn schema() -> &'static Message { &M253 } }
-static M254: Message = Message { name: "io.k8s.api.scheduling.v1alpha3.WorkloadPodGroupSchedulingPolicy", description: "", atomic: false, fields: &[
-Field { name: "basic", description: "", shape: Shape::One, value: Value::Message(&M249), is_required: false, merging: &PLAIN },
-Field { name: "gang", description: "", shape: Shape::One, value: Value::Message(&M251), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupSchedulingConstraints { fn schema() -> &'static Message { &M217 } }
+static M218: Message = Message { name: "io.k8s.api.scheduling.v1alpha3.WorkloadPodGroupSchedulingPolicy", description: "", atomic: false, fields: &[
+Field { name: "basic", description: "", shape: Shape::One, value: Value::Message(&M213), is_required: false, merging: &PLAIN },
+Field { name: "gang", description: "", shape: Shape::One, value: Value::Message(&M215), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupSchedulingPolicy { fn schema() -> &'static Message { &M254 } }
-static M255: Message = Message { name: "io.k8s.api.scheduling.v1alpha3.WorkloadPodGroupSingleDisruptionMode", description: "", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupSchedulingPolicy { fn schema() -> &'static Message { &M218 } }
+static M219: Message = Message { name: "io.k8s.api.scheduling.v1alpha3.WorkloadPodGroupSingleDisruptionMode", description: "", atomic: false, fields: &[
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupSingleDisruptionMode { fn schema() -> &'static Message { &M255 } }
-static M256: Message = Message { name: "io.k8s.api.batch.v1.CronJob", description: "Makes a Job at each time of a schedule.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1alpha3::WorkloadPodGroupSingleDisruptionMode { fn schema() -> &'static Message { &M219 } }
+static M220: Message = Message { name: "io.k8s.api.batch.v1.CronJob", description: "Makes a Job at each time of a schedule.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "When, and which Job.", shape: Shape::One, value: Value::Message(&M258), is_required: false, merging: &PLAIN },
-Field { name: "status", description: "Which Jobs it runs now, and when it last did.", shape: Shape::One, value: Value::Message(&M259), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "When, and which Job.", shape: Shape::One, value: Value::Message(&M222), is_required: false, merging: &PLAIN },
+Field { name: "status", description: "Which Jobs it runs now, and when it last did.", shape: Shape::One, value: Value::Message(&M223), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::CronJob { fn schema() -> &'static Message { &M256 } }
-static M257: Message = Message { name: "io.k8s.api.batch.v1.CronJobList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M256), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::CronJob { fn schema() -> &'static Message { &M220 } }
+static M221: Message = Message { name: "io.k8s.api.batch.v1.CronJobList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M220), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::CronJobList { fn schema() -> &'static Message { &M257 } }
-static M258: Message = Message { name: "io.k8s.api.batch.v1.CronJobSpec", description: "When a CronJob makes Jobs, and which.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::CronJobList { fn schema() -> &'static Message { &M221 } }
+static M222: Message = Message { name: "io.k8s.api.batch.v1.CronJobSpec", description: "When a CronJob makes Jobs, and which.", atomic: false, fields: &[
 Field { name: "concurrencyPolicy", description: "What to do when the last run has not ended: Allow both, Forbid the new one, or Replace the old one.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "failedJobsHistoryLimit", description: "How many failed Jobs are kept; 1 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "jobTemplate", description: "The Jobs to make.", shape: Shape::One, value: Value::Message(&M267), is_required: true, merging: &PLAIN },
+Field { name: "jobTemplate", description: "The Jobs to make.", shape: Shape::One, value: Value::Message(&M231), is_required: true, merging: &PLAIN },
 Field { name: "schedule", description: "Minute, hour, day of the month, month and day of the week, as in */5 * * * *; or a word such as @hourly.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "startingDeadlineSeconds", description: "A run that could not start in time is dropped when it is late by more than this.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
 Field { name: "successfulJobsHistoryLimit", description: "How many completed Jobs are kept; 3 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "suspend", description: "Starts nothing new while it is true.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "timeZone", description: "The time zone of the schedule, such as Europe/Berlin; UTC when left out.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::CronJobSpec { fn schema() -> &'static Message { &M258 } }
-static M259: Message = Message { name: "io.k8s.api.batch.v1.CronJobStatus", description: "What a CronJob does at present.", atomic: false, fields: &[
-Field { name: "active", description: "The Jobs that have not ended.", shape: Shape::List, value: Value::Message(&M127), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::CronJobSpec { fn schema() -> &'static Message { &M222 } }
+static M223: Message = Message { name: "io.k8s.api.batch.v1.CronJobStatus", description: "What a CronJob does at present.", atomic: false, fields: &[
+Field { name: "active", description: "The Jobs that have not ended.", shape: Shape::List, value: Value::Message(&M121), is_required: false, merging: &PLAIN },
 Field { name: "lastScheduleTime", description: "Which time of the schedule was last acted on.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "lastSuccessfulTime", description: "When a Job last completed.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "nextScheduleTime", description: "When a run starts next, whatever may then prevent it; absent while suspended. Bosun's own, with a number that Kubernetes will not need.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::CronJobStatus { fn schema() -> &'static Message { &M259 } }
-static M260: Message = Message { name: "io.k8s.api.batch.v1.Job", description: "Runs pods until enough of them have succeeded.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::CronJobStatus { fn schema() -> &'static Message { &M223 } }
+static M224: Message = Message { name: "io.k8s.api.batch.v1.Job", description: "Runs pods until enough of them have succeeded.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "What is to be run, and how often.", shape: Shape::One, value: Value::Message(&M264), is_required: false, merging: &PLAIN },
-Field { name: "status", description: "How far it is.", shape: Shape::One, value: Value::Message(&M265), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "What is to be run, and how often.", shape: Shape::One, value: Value::Message(&M228), is_required: false, merging: &PLAIN },
+Field { name: "status", description: "How far it is.", shape: Shape::One, value: Value::Message(&M229), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::Job { fn schema() -> &'static Message { &M260 } }
-static M261: Message = Message { name: "io.k8s.api.batch.v1.JobCondition", description: "One thing that is true of a Job or not.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::Job { fn schema() -> &'static Message { &M224 } }
+static M225: Message = Message { name: "io.k8s.api.batch.v1.JobCondition", description: "One thing that is true of a Job or not.", atomic: false, fields: &[
 Field { name: "lastProbeTime", description: "When it was last looked at.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "lastTransitionTime", description: "When the status last changed.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "message", description: "Why, in words for people.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
@@ -2000,20 +1750,20 @@ Field { name: "reason", description: "Why, in one word for programs.", shape: Sh
 Field { name: "status", description: "True, False or Unknown.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "type", description: "Complete, Failed, Suspended, SuccessCriteriaMet or FailureTarget.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::JobCondition { fn schema() -> &'static Message { &M261 } }
-static M262: Message = Message { name: "io.k8s.api.batch.v1.JobList", description: "", atomic: false, fields: &[
-Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M260), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::JobCondition { fn schema() -> &'static Message { &M225 } }
+static M226: Message = Message { name: "io.k8s.api.batch.v1.JobList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M224), is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::JobList { fn schema() -> &'static Message { &M262 } }
-static M263: Message = Message { name: "io.k8s.api.batch.v1.JobSchedulingConfiguration", description: "", atomic: false, fields: &[
-Field { name: "disruptionMode", description: "", shape: Shape::One, value: Value::Message(&M250), is_required: false, merging: &PLAIN },
-Field { name: "resourceClaims", description: "", shape: Shape::List, value: Value::Message(&M252), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
-Field { name: "schedulingConstraints", description: "", shape: Shape::One, value: Value::Message(&M253), is_required: false, merging: &PLAIN },
-Field { name: "schedulingPolicy", description: "", shape: Shape::One, value: Value::Message(&M254), is_required: false, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::JobList { fn schema() -> &'static Message { &M226 } }
+static M227: Message = Message { name: "io.k8s.api.batch.v1.JobSchedulingConfiguration", description: "", atomic: false, fields: &[
+Field { name: "disruptionMode", description: "", shape: Shape::One, value: Value::Message(&M214), is_required: false, merging: &PLAIN },
+Field { name: "resourceClaims", description: "", shape: Shape::List, value: Value::Message(&M216), is_required: false, merging: &Merging { list_map_keys: &["name"], list_set: false, atomic: false, patch_merge_key: "name", patch_strategy: "merge", default: "" } },
+Field { name: "schedulingConstraints", description: "", shape: Shape::One, value: Value::Message(&M217), is_required: false, merging: &PLAIN },
+Field { name: "schedulingPolicy", description: "", shape: Shape::One, value: Value::Message(&M218), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::JobSchedulingConfiguration { fn schema() -> &'static Message { &M263 } }
-static M264: Message = Message { name: "io.k8s.api.batch.v1.JobSpec", description: "What a Job runs, and when it counts as done or failed.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::JobSchedulingConfiguration { fn schema() -> &'static Message { &M227 } }
+static M228: Message = Message { name: "io.k8s.api.batch.v1.JobSpec", description: "What a Job runs, and when it counts as done or failed.", atomic: false, fields: &[
 Field { name: "activeDeadlineSeconds", description: "How many seconds after its start the Job fails and its pods are ended, if it has not finished by then.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
 Field { name: "backoffLimit", description: "How many failures are made good by another try before the Job fails; 6 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "backoffLimitPerIndex", description: "How many failures each index may have before it is given up, while the others go on. Needs completionMode Indexed.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
@@ -2023,77 +1773,327 @@ Field { name: "managedBy", description: "Who looks after the Job, if it is not t
 Field { name: "manualSelector", description: "Take the selector as it is written, instead of making one.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
 Field { name: "maxFailedIndexes", description: "The Job fails as soon as more indexes than this have failed. Needs backoffLimitPerIndex.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "parallelism", description: "How many pods may run at the same time; 1 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "podFailurePolicy", description: "What the failure of a pod means, judged by exit codes and conditions. Without it, each one counts.", shape: Shape::One, value: Value::Message(&M268), is_required: false, merging: &PLAIN },
+Field { name: "podFailurePolicy", description: "What the failure of a pod means, judged by exit codes and conditions. Without it, each one counts.", shape: Shape::One, value: Value::Message(&M232), is_required: false, merging: &PLAIN },
 Field { name: "podReplacementPolicy", description: "When a pod gets a successor: TerminatingOrFailed as soon as it begins to end, Failed once it has ended.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "scheduling", description: "How its pods are placed as a group.", shape: Shape::One, value: Value::Message(&M263), is_required: false, merging: &PLAIN },
+Field { name: "scheduling", description: "How its pods are placed as a group.", shape: Shape::One, value: Value::Message(&M227), is_required: false, merging: &PLAIN },
 Field { name: "selector", description: "Which pods belong to the Job. Leave it out: the server makes one that fits.", shape: Shape::One, value: Value::Message(&M2), is_required: false, merging: &PLAIN },
-Field { name: "successPolicy", description: "When the Job has succeeded although not all indexes have. Needs completionMode Indexed.", shape: Shape::One, value: Value::Message(&M272), is_required: false, merging: &PLAIN },
+Field { name: "successPolicy", description: "When the Job has succeeded although not all indexes have. Needs completionMode Indexed.", shape: Shape::One, value: Value::Message(&M236), is_required: false, merging: &PLAIN },
 Field { name: "suspend", description: "Runs no pods while it is true. Those that run are ended.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
-Field { name: "template", description: "The pods to run. Their restartPolicy must be Never or OnFailure.", shape: Shape::One, value: Value::Message(&M162), is_required: true, merging: &PLAIN },
+Field { name: "template", description: "The pods to run. Their restartPolicy must be Never or OnFailure.", shape: Shape::One, value: Value::Message(&M156), is_required: true, merging: &PLAIN },
 Field { name: "ttlSecondsAfterFinished", description: "How many seconds after its end the Job is deleted, with its pods. It stays when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::JobSpec { fn schema() -> &'static Message { &M264 } }
-static M265: Message = Message { name: "io.k8s.api.batch.v1.JobStatus", description: "How far a Job is.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::JobSpec { fn schema() -> &'static Message { &M228 } }
+static M229: Message = Message { name: "io.k8s.api.batch.v1.JobStatus", description: "How far a Job is.", atomic: false, fields: &[
 Field { name: "active", description: "How many pods are running or about to.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "completedIndexes", description: "Which indexes have succeeded, as in 1,3-5.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "completionTime", description: "When it completed. A Job that fails has none.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
-Field { name: "conditions", description: "Whether it is complete, failed or suspended, and why.", shape: Shape::List, value: Value::Message(&M261), is_required: false, merging: &Merging { list_map_keys: &[], list_set: false, atomic: false, patch_merge_key: "type", patch_strategy: "merge", default: "" } },
+Field { name: "conditions", description: "Whether it is complete, failed or suspended, and why.", shape: Shape::List, value: Value::Message(&M225), is_required: false, merging: &Merging { list_map_keys: &[], list_set: false, atomic: false, patch_merge_key: "type", patch_strategy: "merge", default: "" } },
 Field { name: "failed", description: "How many pods have failed.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "failedIndexes", description: "Which indexes have failed for good, as in 1,3-5.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "nodeLosses", description: "The failures of nodes that have ended pods of it, oldest first. These pods are not among the failed ones. Bosun's own, with a number that Kubernetes will not need.", shape: Shape::List, value: Value::Message(&M266), is_required: false, merging: &PLAIN },
+Field { name: "nodeLosses", description: "The failures of nodes that have ended pods of it, oldest first. These pods are not among the failed ones. Bosun's own, with a number that Kubernetes will not need.", shape: Shape::List, value: Value::Message(&M230), is_required: false, merging: &PLAIN },
 Field { name: "ready", description: "How many pods are ready.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "startTime", description: "When it started, or was last resumed.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "succeeded", description: "How many pods have succeeded.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "terminating", description: "How many pods are being ended.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "uncountedTerminatedPods", description: "Pods that have ended and are not counted yet.", shape: Shape::One, value: Value::Message(&M274), is_required: false, merging: &PLAIN },
+Field { name: "uncountedTerminatedPods", description: "Pods that have ended and are not counted yet.", shape: Shape::One, value: Value::Message(&M238), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::JobStatus { fn schema() -> &'static Message { &M265 } }
-static M266: Message = Message { name: "io.k8s.api.batch.v1.JobNodeLoss", description: "The pods that a Job has lost by one failure or shutdown of a node. Bosun's own.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::JobStatus { fn schema() -> &'static Message { &M229 } }
+static M230: Message = Message { name: "io.k8s.api.batch.v1.JobNodeLoss", description: "The pods that a Job has lost by one failure or shutdown of a node. Bosun's own.", atomic: false, fields: &[
 Field { name: "node", description: "The name of the node.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "pods", description: "How many pods were lost.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "time", description: "When the first of these pods was counted.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::JobNodeLoss { fn schema() -> &'static Message { &M266 } }
-static M267: Message = Message { name: "io.k8s.api.batch.v1.JobTemplateSpec", description: "The Jobs that are made from it.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::JobNodeLoss { fn schema() -> &'static Message { &M230 } }
+static M231: Message = Message { name: "io.k8s.api.batch.v1.JobTemplateSpec", description: "The Jobs that are made from it.", atomic: false, fields: &[
 Field { name: "metadata", description: "Labels and annotations for each Job.", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
-Field { name: "spec", description: "What each Job runs.", shape: Shape::One, value: Value::Message(&M264), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "What each Job runs.", shape: Shape::One, value: Value::Message(&M228), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::JobTemplateSpec { fn schema() -> &'static Message { &M267 } }
-static M268: Message = Message { name: "io.k8s.api.batch.v1.PodFailurePolicy", description: "What the failure of a pod means for its Job.", atomic: false, fields: &[
-Field { name: "rules", description: "The first one that matches decides. When none does, the failure counts towards backoffLimit.", shape: Shape::List, value: Value::Message(&M271), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::JobTemplateSpec { fn schema() -> &'static Message { &M231 } }
+static M232: Message = Message { name: "io.k8s.api.batch.v1.PodFailurePolicy", description: "What the failure of a pod means for its Job.", atomic: false, fields: &[
+Field { name: "rules", description: "The first one that matches decides. When none does, the failure counts towards backoffLimit.", shape: Shape::List, value: Value::Message(&M235), is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::PodFailurePolicy { fn schema() -> &'static Message { &M268 } }
-static M269: Message = Message { name: "io.k8s.api.batch.v1.PodFailurePolicyOnExitCodesRequirement", description: "Exit codes that a rule looks for.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::PodFailurePolicy { fn schema() -> &'static Message { &M232 } }
+static M233: Message = Message { name: "io.k8s.api.batch.v1.PodFailurePolicyOnExitCodesRequirement", description: "Exit codes that a rule looks for.", atomic: false, fields: &[
 Field { name: "containerName", description: "Look at this container only.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "operator", description: "In or NotIn.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 Field { name: "values", description: "The exit codes, sorted and at most 255 of them.", shape: Shape::List, value: Value::Int32, is_required: true, merging: &Merging { list_map_keys: &[], list_set: true, atomic: false, patch_merge_key: "", patch_strategy: "", default: "" } },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::PodFailurePolicyOnExitCodesRequirement { fn schema() -> &'static Message { &M269 } }
-static M270: Message = Message { name: "io.k8s.api.batch.v1.PodFailurePolicyOnPodConditionsPattern", description: "A condition that a rule looks for.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::PodFailurePolicyOnExitCodesRequirement { fn schema() -> &'static Message { &M233 } }
+static M234: Message = Message { name: "io.k8s.api.batch.v1.PodFailurePolicyOnPodConditionsPattern", description: "A condition that a rule looks for.", atomic: false, fields: &[
 Field { name: "status", description: "Its status; True when left out.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "type", description: "The condition's type, such as DisruptionTarget.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::PodFailurePolicyOnPodConditionsPattern { fn schema() -> &'static Message { &M270 } }
-static M271: Message = Message { name: "io.k8s.api.batch.v1.PodFailurePolicyRule", description: "What to do about failures of one sort.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::PodFailurePolicyOnPodConditionsPattern { fn schema() -> &'static Message { &M234 } }
+static M235: Message = Message { name: "io.k8s.api.batch.v1.PodFailurePolicyRule", description: "What to do about failures of one sort.", atomic: false, fields: &[
 Field { name: "action", description: "FailJob, FailIndex, Ignore (do not count it) or Count.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
-Field { name: "onExitCodes", description: "Matches by the exit codes of containers.", shape: Shape::One, value: Value::Message(&M269), is_required: false, merging: &PLAIN },
-Field { name: "onPodConditions", description: "Matches when the pod has one of these conditions.", shape: Shape::List, value: Value::Message(&M270), is_required: false, merging: &PLAIN },
+Field { name: "onExitCodes", description: "Matches by the exit codes of containers.", shape: Shape::One, value: Value::Message(&M233), is_required: false, merging: &PLAIN },
+Field { name: "onPodConditions", description: "Matches when the pod has one of these conditions.", shape: Shape::List, value: Value::Message(&M234), is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::PodFailurePolicyRule { fn schema() -> &'static Message { &M271 } }
-static M272: Message = Message { name: "io.k8s.api.batch.v1.SuccessPolicy", description: "When a Job has succeeded early.", atomic: false, fields: &[
-Field { name: "rules", description: "One that is met is enough.", shape: Shape::List, value: Value::Message(&M273), is_required: true, merging: &PLAIN },
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::PodFailurePolicyRule { fn schema() -> &'static Message { &M235 } }
+static M236: Message = Message { name: "io.k8s.api.batch.v1.SuccessPolicy", description: "When a Job has succeeded early.", atomic: false, fields: &[
+Field { name: "rules", description: "One that is met is enough.", shape: Shape::List, value: Value::Message(&M237), is_required: true, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::SuccessPolicy { fn schema() -> &'static Message { &M272 } }
-static M273: Message = Message { name: "io.k8s.api.batch.v1.SuccessPolicyRule", description: "What has to have succeeded.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::SuccessPolicy { fn schema() -> &'static Message { &M236 } }
+static M237: Message = Message { name: "io.k8s.api.batch.v1.SuccessPolicyRule", description: "What has to have succeeded.", atomic: false, fields: &[
 Field { name: "succeededCount", description: "How many indexes must have succeeded; with succeededIndexes, how many of these.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "succeededIndexes", description: "These indexes, as in 1,3-5.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::SuccessPolicyRule { fn schema() -> &'static Message { &M273 } }
-static M274: Message = Message { name: "io.k8s.api.batch.v1.UncountedTerminatedPods", description: "Pods that have ended and are not counted yet.", atomic: false, fields: &[
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::SuccessPolicyRule { fn schema() -> &'static Message { &M237 } }
+static M238: Message = Message { name: "io.k8s.api.batch.v1.UncountedTerminatedPods", description: "Pods that have ended and are not counted yet.", atomic: false, fields: &[
 Field { name: "failed", description: "The uids of those that failed.", shape: Shape::List, value: Value::Text, is_required: false, merging: &Merging { list_map_keys: &[], list_set: true, atomic: false, patch_merge_key: "", patch_strategy: "", default: "" } },
 Field { name: "succeeded", description: "The uids of those that succeeded.", shape: Shape::List, value: Value::Text, is_required: false, merging: &Merging { list_map_keys: &[], list_set: true, atomic: false, patch_merge_key: "", patch_strategy: "", default: "" } },
 ] };
-impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::UncountedTerminatedPods { fn schema() -> &'static Message { &M274 } }
+impl crate::schema::Described for crate::generated::k8s::io::api::batch::v1::UncountedTerminatedPods { fn schema() -> &'static Message { &M238 } }
+static M239: Message = Message { name: "io.k8s.api.access.v1.User", description: "A person who may use the cluster. Deleting it ends their access at once.", atomic: false, fields: &[
+Field { name: "groups", description: "The groups that the person is in. A binding can give a role to a group.", shape: Shape::List, value: Value::Text, is_required: false, merging: &Merging { list_map_keys: &[], list_set: true, atomic: false, patch_merge_key: "", patch_strategy: "", default: "" } },
+Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::access::v1::User { fn schema() -> &'static Message { &M239 } }
+static M240: Message = Message { name: "io.k8s.api.access.v1.UserList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M239), is_required: true, merging: &PLAIN },
+Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::access::v1::UserList { fn schema() -> &'static Message { &M240 } }
+static M241: Message = Message { name: "io.k8s.api.access.v1.Credential", description: "A key that proves who sends a request. It is named by the SHA-256 hash of the public key. Its owner reference says whose key it is: a User's or a Node's. Deleting it ends the access by this key at once.", atomic: false, fields: &[
+Field { name: "invitation", description: "The Invitation that let the key in.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "machine", description: "The host name of the machine that a person has logged in on, as that machine says. Empty for nodes.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::access::v1::Credential { fn schema() -> &'static Message { &M241 } }
+static M242: Message = Message { name: "io.k8s.api.access.v1.CredentialList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M241), is_required: true, merging: &PLAIN },
+Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::access::v1::CredentialList { fn schema() -> &'static Message { &M242 } }
+static M243: Message = Message { name: "io.k8s.api.access.v1.Invitation", description: "Lets a person or new nodes into the cluster. Whoever has its secret may register a key. Deleting it makes the secret useless; keys that were registered before stay valid.", atomic: false, fields: &[
+Field { name: "expirationSeconds", description: "How long it is valid, from its creation. One day by default.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
+Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
+Field { name: "secretHash", description: "The SHA-256 hash of the secret, in hexadecimal digits. The secret itself is not stored.", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
+Field { name: "singleUse", description: "Whether it lets in a single key.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
+Field { name: "usedBy", description: "The Credential that has used it up, if singleUse is set. Set by the system.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "user", description: "The User whom it lets in, who must also be its owner. If empty, it lets in nodes.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::access::v1::Invitation { fn schema() -> &'static Message { &M243 } }
+static M244: Message = Message { name: "io.k8s.api.access.v1.InvitationList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M243), is_required: true, merging: &PLAIN },
+Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::access::v1::InvitationList { fn schema() -> &'static Message { &M244 } }
+static M245: Message = Message { name: "io.k8s.api.apps.v1.ControllerRevision", description: "An earlier or present template of a StatefulSet or a DaemonSet. `kubectl rollout undo` goes back to one.", atomic: false, fields: &[
+Field { name: "data", description: "A patch of its owner that brings this template back. Cannot be changed.", shape: Shape::One, value: Value::RawExtension, is_required: true, merging: &PLAIN },
+Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
+Field { name: "revision", description: "Its number in the history of its owner. The highest one is in use.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::ControllerRevision { fn schema() -> &'static Message { &M245 } }
+static M246: Message = Message { name: "io.k8s.api.apps.v1.ControllerRevisionList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M245), is_required: true, merging: &PLAIN },
+Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::ControllerRevisionList { fn schema() -> &'static Message { &M246 } }
+static M247: Message = Message { name: "io.k8s.api.apps.v1.DaemonSet", description: "Keeps a pod on each node, or on each that the template chooses.", atomic: false, fields: &[
+Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "Which pods, on which nodes.", shape: Shape::One, value: Value::Message(&M250), is_required: false, merging: &PLAIN },
+Field { name: "status", description: "How many nodes have one.", shape: Shape::One, value: Value::Message(&M251), is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DaemonSet { fn schema() -> &'static Message { &M247 } }
+static M248: Message = Message { name: "io.k8s.api.apps.v1.DaemonSetCondition", description: "", atomic: false, fields: &[
+Field { name: "lastTransitionTime", description: "", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
+Field { name: "message", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "reason", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "status", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
+Field { name: "type", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DaemonSetCondition { fn schema() -> &'static Message { &M248 } }
+static M249: Message = Message { name: "io.k8s.api.apps.v1.DaemonSetList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M247), is_required: true, merging: &PLAIN },
+Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DaemonSetList { fn schema() -> &'static Message { &M249 } }
+static M250: Message = Message { name: "io.k8s.api.apps.v1.DaemonSetSpec", description: "Which pods a DaemonSet keeps, and how it replaces them.", atomic: false, fields: &[
+Field { name: "minReadySeconds", description: "For how long a pod must be ready before it counts as available.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "revisionHistoryLimit", description: "How many earlier templates are kept, to go back to them; 10 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "selector", description: "Which pods are its own. It must match the labels of the template, and cannot be changed.", shape: Shape::One, value: Value::Message(&M2), is_required: true, merging: &PLAIN },
+Field { name: "template", description: "The pods to create. Its nodeSelector, affinity and tolerations choose the nodes.", shape: Shape::One, value: Value::Message(&M156), is_required: true, merging: &PLAIN },
+Field { name: "updateStrategy", description: "What happens to the pods when the template changes.", shape: Shape::One, value: Value::Message(&M252), is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DaemonSetSpec { fn schema() -> &'static Message { &M250 } }
+static M251: Message = Message { name: "io.k8s.api.apps.v1.DaemonSetStatus", description: "How many nodes have a pod of a DaemonSet.", atomic: false, fields: &[
+Field { name: "collisionCount", description: "How often the name of a ControllerRevision was taken.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "conditions", description: "What other programs say about it.", shape: Shape::List, value: Value::Message(&M248), is_required: false, merging: &Merging { list_map_keys: &["type"], list_set: false, atomic: false, patch_merge_key: "type", patch_strategy: "merge", default: "" } },
+Field { name: "currentNumberScheduled", description: "How many nodes that should have a pod have one.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
+Field { name: "desiredNumberScheduled", description: "How many nodes should have a pod.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
+Field { name: "numberAvailable", description: "On how many it has been ready for minReadySeconds.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "numberMisscheduled", description: "How many nodes have a pod that should have none.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
+Field { name: "numberReady", description: "On how many of them it is ready.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
+Field { name: "numberUnavailable", description: "On how many it has not.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "observedGeneration", description: "The generation of the spec that these numbers are about.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
+Field { name: "updatedNumberScheduled", description: "On how many it is from the present template.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DaemonSetStatus { fn schema() -> &'static Message { &M251 } }
+static M252: Message = Message { name: "io.k8s.api.apps.v1.DaemonSetUpdateStrategy", description: "What happens to the pods of a DaemonSet when its template changes.", atomic: false, fields: &[
+Field { name: "rollingUpdate", description: "How many pods a rolling update replaces at a time.", shape: Shape::One, value: Value::Message(&M264), is_required: false, merging: &PLAIN },
+Field { name: "type", description: "RollingUpdate, which is the default, or OnDelete: pods are replaced only when somebody deletes them.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DaemonSetUpdateStrategy { fn schema() -> &'static Message { &M252 } }
+static M253: Message = Message { name: "io.k8s.api.apps.v1.Deployment", description: "Keeps a number of equal pods running, and replaces them step by step when their template changes.", atomic: false, fields: &[
+Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "Which pods, how many, and how new ones replace old ones.", shape: Shape::One, value: Value::Message(&M256), is_required: false, merging: &PLAIN },
+Field { name: "status", description: "How many there are, and whether the latest rollout has come to its end.", shape: Shape::One, value: Value::Message(&M257), is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::Deployment { fn schema() -> &'static Message { &M253 } }
+static M254: Message = Message { name: "io.k8s.api.apps.v1.DeploymentCondition", description: "What is known of a rollout.", atomic: false, fields: &[
+Field { name: "lastTransitionTime", description: "Since when it has this status.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
+Field { name: "lastUpdateTime", description: "When there was last any progress.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
+Field { name: "message", description: "Why, for people.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "reason", description: "One word that says why, for programs.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "status", description: "True, False or Unknown.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "type", description: "Available, Progressing or ReplicaFailure.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DeploymentCondition { fn schema() -> &'static Message { &M254 } }
+static M255: Message = Message { name: "io.k8s.api.apps.v1.DeploymentList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M253), is_required: true, merging: &PLAIN },
+Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DeploymentList { fn schema() -> &'static Message { &M255 } }
+static M256: Message = Message { name: "io.k8s.api.apps.v1.DeploymentSpec", description: "Which pods a Deployment keeps, how many, and how new ones replace old ones.", atomic: false, fields: &[
+Field { name: "minReadySeconds", description: "For how long a pod must be ready before it counts as available.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "paused", description: "While it is true, changes of the template begin no rollout.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
+Field { name: "progressDeadlineSeconds", description: "How many seconds a rollout may make no progress before the condition Progressing says that it hangs; 600 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "replicas", description: "How many pods are wanted; 1 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "revisionHistoryLimit", description: "How many earlier versions are kept, for going back to them; 10 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "selector", description: "Which pods are its own. It must match the labels of the template, and cannot be changed.", shape: Shape::One, value: Value::Message(&M2), is_required: true, merging: &PLAIN },
+Field { name: "strategy", description: "How new pods replace old ones.", shape: Shape::One, value: Value::Message(&M258), is_required: false, merging: &Merging { list_map_keys: &[], list_set: false, atomic: false, patch_merge_key: "", patch_strategy: "retainKeys", default: "" } },
+Field { name: "template", description: "The pods to make. A change of it begins a rollout.", shape: Shape::One, value: Value::Message(&M156), is_required: true, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DeploymentSpec { fn schema() -> &'static Message { &M256 } }
+static M257: Message = Message { name: "io.k8s.api.apps.v1.DeploymentStatus", description: "How many pods a Deployment has, and how far its rollout is.", atomic: false, fields: &[
+Field { name: "availableReplicas", description: "How many have been ready for minReadySeconds.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "collisionCount", description: "How often the name for a new ReplicaSet was taken.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "conditions", description: "Whether enough pods are available, and whether the rollout makes progress.", shape: Shape::List, value: Value::Message(&M254), is_required: false, merging: &Merging { list_map_keys: &["type"], list_set: false, atomic: false, patch_merge_key: "type", patch_strategy: "merge", default: "" } },
+Field { name: "observedGeneration", description: "The generation of the spec that these numbers are about.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
+Field { name: "readyReplicas", description: "How many are ready.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "replicas", description: "How many pods there are, old and new.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "terminatingReplicas", description: "How many are being ended.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "unavailableReplicas", description: "How many are wanted and not available.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "updatedReplicas", description: "How many of them are made from the present template.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DeploymentStatus { fn schema() -> &'static Message { &M257 } }
+static M258: Message = Message { name: "io.k8s.api.apps.v1.DeploymentStrategy", description: "How new pods replace old ones.", atomic: false, fields: &[
+Field { name: "rollingUpdate", description: "How many pods may be missing and surplus during an update; only with RollingUpdate.", shape: Shape::One, value: Value::Message(&M265), is_required: false, merging: &PLAIN },
+Field { name: "type", description: "RollingUpdate (the default), or Recreate: all old pods end before the first new one starts.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::DeploymentStrategy { fn schema() -> &'static Message { &M258 } }
+static M259: Message = Message { name: "io.k8s.api.apps.v1.ReplicaSet", description: "Keeps a number of equal pods running.", atomic: false, fields: &[
+Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "Which pods, and how many.", shape: Shape::One, value: Value::Message(&M262), is_required: false, merging: &PLAIN },
+Field { name: "status", description: "How many there are.", shape: Shape::One, value: Value::Message(&M263), is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::ReplicaSet { fn schema() -> &'static Message { &M259 } }
+static M260: Message = Message { name: "io.k8s.api.apps.v1.ReplicaSetCondition", description: "", atomic: false, fields: &[
+Field { name: "lastTransitionTime", description: "", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
+Field { name: "message", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "reason", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "status", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "type", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::ReplicaSetCondition { fn schema() -> &'static Message { &M260 } }
+static M261: Message = Message { name: "io.k8s.api.apps.v1.ReplicaSetList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M259), is_required: true, merging: &PLAIN },
+Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::ReplicaSetList { fn schema() -> &'static Message { &M261 } }
+static M262: Message = Message { name: "io.k8s.api.apps.v1.ReplicaSetSpec", description: "Which pods a ReplicaSet keeps, and how many.", atomic: false, fields: &[
+Field { name: "minReadySeconds", description: "For how long a pod must be ready before it counts as available.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "replicas", description: "How many pods are wanted; 1 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "selector", description: "Which pods are counted. It must match the labels of the template, and cannot be changed.", shape: Shape::One, value: Value::Message(&M2), is_required: true, merging: &PLAIN },
+Field { name: "template", description: "The pods to make. Those that exist keep what they were made from.", shape: Shape::One, value: Value::Message(&M156), is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::ReplicaSetSpec { fn schema() -> &'static Message { &M262 } }
+static M263: Message = Message { name: "io.k8s.api.apps.v1.ReplicaSetStatus", description: "How many pods a ReplicaSet has.", atomic: false, fields: &[
+Field { name: "availableReplicas", description: "How many have been ready for minReadySeconds.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "conditions", description: "What keeps it from having the pods it wants.", shape: Shape::List, value: Value::Message(&M260), is_required: false, merging: &Merging { list_map_keys: &["type"], list_set: false, atomic: false, patch_merge_key: "type", patch_strategy: "merge", default: "" } },
+Field { name: "fullyLabeledReplicas", description: "How many of them have all labels of the template.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "observedGeneration", description: "The generation of the spec that these numbers are about.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
+Field { name: "readyReplicas", description: "How many are ready.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "replicas", description: "How many pods there are.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
+Field { name: "terminatingReplicas", description: "How many are being ended.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::ReplicaSetStatus { fn schema() -> &'static Message { &M263 } }
+static M264: Message = Message { name: "io.k8s.api.apps.v1.RollingUpdateDaemonSet", description: "How many pods of a DaemonSet are replaced at a time.", atomic: false, fields: &[
+Field { name: "maxSurge", description: "On how many nodes the new pod may start before the old one ends; 0 when left out.", shape: Shape::One, value: Value::IntOrString, is_required: false, merging: &PLAIN },
+Field { name: "maxUnavailable", description: "On how many nodes the pod may be missing or not available meanwhile: a number, or a share such as 10%; 1 when left out.", shape: Shape::One, value: Value::IntOrString, is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::RollingUpdateDaemonSet { fn schema() -> &'static Message { &M264 } }
+static M265: Message = Message { name: "io.k8s.api.apps.v1.RollingUpdateDeployment", description: "How many pods may be missing and surplus during an update. One of the two has to be more than 0.", atomic: false, fields: &[
+Field { name: "maxSurge", description: "How many pods may exist beyond the wanted ones, as a number or a share such as 25%, rounded up; 25% when left out.", shape: Shape::One, value: Value::IntOrString, is_required: false, merging: &PLAIN },
+Field { name: "maxUnavailable", description: "How many of the wanted pods may be unavailable, as a number or a share such as 25%, rounded down; 25% when left out.", shape: Shape::One, value: Value::IntOrString, is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::RollingUpdateDeployment { fn schema() -> &'static Message { &M265 } }
+static M266: Message = Message { name: "io.k8s.api.apps.v1.RollingUpdateStatefulSetStrategy", description: "Which pods of a StatefulSet are replaced, and how many at a time.", atomic: false, fields: &[
+Field { name: "maxUnavailable", description: "How many pods may be missing or not available meanwhile: a number, or a share such as 10%; 1 when left out.", shape: Shape::One, value: Value::IntOrString, is_required: false, merging: &PLAIN },
+Field { name: "partition", description: "Pods with a lower number keep the old template; 0 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::RollingUpdateStatefulSetStrategy { fn schema() -> &'static Message { &M266 } }
+static M267: Message = Message { name: "io.k8s.api.apps.v1.StatefulSet", description: "Keeps pods that each have a lasting name and, if it has claim templates, storage of their own.", atomic: false, fields: &[
+Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
+Field { name: "spec", description: "Which pods, and how many.", shape: Shape::One, value: Value::Message(&M272), is_required: false, merging: &PLAIN },
+Field { name: "status", description: "How many there are.", shape: Shape::One, value: Value::Message(&M273), is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::StatefulSet { fn schema() -> &'static Message { &M267 } }
+static M268: Message = Message { name: "io.k8s.api.apps.v1.StatefulSetCondition", description: "", atomic: false, fields: &[
+Field { name: "lastTransitionTime", description: "", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
+Field { name: "message", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "reason", description: "", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "status", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
+Field { name: "type", description: "", shape: Shape::One, value: Value::Text, is_required: true, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::StatefulSetCondition { fn schema() -> &'static Message { &M268 } }
+static M269: Message = Message { name: "io.k8s.api.apps.v1.StatefulSetList", description: "", atomic: false, fields: &[
+Field { name: "items", description: "", shape: Shape::List, value: Value::Message(&M267), is_required: true, merging: &PLAIN },
+Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M4), is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::StatefulSetList { fn schema() -> &'static Message { &M269 } }
+static M270: Message = Message { name: "io.k8s.api.apps.v1.StatefulSetOrdinals", description: "Which numbers the pods of a StatefulSet have.", atomic: false, fields: &[
+Field { name: "start", description: "The first number; 0 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::StatefulSetOrdinals { fn schema() -> &'static Message { &M270 } }
+static M271: Message = Message { name: "io.k8s.api.apps.v1.StatefulSetPersistentVolumeClaimRetentionPolicy", description: "What happens to the claims of pods that are not wanted any more: Retain, which is the default, or Delete.", atomic: false, fields: &[
+Field { name: "whenDeleted", description: "When the StatefulSet is deleted.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "whenScaled", description: "When it gets fewer replicas.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::StatefulSetPersistentVolumeClaimRetentionPolicy { fn schema() -> &'static Message { &M271 } }
+static M272: Message = Message { name: "io.k8s.api.apps.v1.StatefulSetSpec", description: "Which pods a StatefulSet keeps, and how it replaces them.", atomic: false, fields: &[
+Field { name: "minReadySeconds", description: "For how long a pod must be ready before it counts as available.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "ordinals", description: "Which numbers the pods have.", shape: Shape::One, value: Value::Message(&M270), is_required: false, merging: &PLAIN },
+Field { name: "persistentVolumeClaimRetentionPolicy", description: "What happens to the claims of pods that are not wanted any more.", shape: Shape::One, value: Value::Message(&M271), is_required: false, merging: &PLAIN },
+Field { name: "podManagementPolicy", description: "OrderedReady, which is the default: a pod is created when all before it are ready. Or Parallel.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "replicas", description: "How many pods are wanted; 1 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "revisionHistoryLimit", description: "How many earlier templates are kept, to go back to them; 10 when left out.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "selector", description: "Which pods are its own. It must match the labels of the template, and cannot be changed.", shape: Shape::One, value: Value::Message(&M2), is_required: true, merging: &PLAIN },
+Field { name: "serviceName", description: "The Service that gives the pods DNS names. It becomes their subdomain.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "template", description: "The pods to create.", shape: Shape::One, value: Value::Message(&M156), is_required: true, merging: &PLAIN },
+Field { name: "updateStrategy", description: "What happens to the pods when the template changes.", shape: Shape::One, value: Value::Message(&M274), is_required: false, merging: &PLAIN },
+Field { name: "volumeClaimTemplates", description: "Claims for storage. Each pod gets its own, and keeps them when it is replaced. Containers mount them by their names.", shape: Shape::List, value: Value::Message(&M123), is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::StatefulSetSpec { fn schema() -> &'static Message { &M272 } }
+static M273: Message = Message { name: "io.k8s.api.apps.v1.StatefulSetStatus", description: "How many pods a StatefulSet has.", atomic: false, fields: &[
+Field { name: "availableReplicas", description: "How many have been ready for minReadySeconds.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "collisionCount", description: "How often the name of a ControllerRevision was taken.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "conditions", description: "What other programs say about it.", shape: Shape::List, value: Value::Message(&M268), is_required: false, merging: &Merging { list_map_keys: &["type"], list_set: false, atomic: false, patch_merge_key: "type", patch_strategy: "merge", default: "" } },
+Field { name: "currentReplicas", description: "How many are from currentRevision.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "currentRevision", description: "The ControllerRevision from before the update that is going on; without one, the same as updateRevision.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "observedGeneration", description: "The generation of the spec that these numbers are about.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
+Field { name: "readyReplicas", description: "How many are ready.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+Field { name: "replicas", description: "How many pods there are.", shape: Shape::One, value: Value::Int32, is_required: true, merging: &PLAIN },
+Field { name: "updateRevision", description: "The ControllerRevision of the present template.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "updatedReplicas", description: "How many are from updateRevision.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::StatefulSetStatus { fn schema() -> &'static Message { &M273 } }
+static M274: Message = Message { name: "io.k8s.api.apps.v1.StatefulSetUpdateStrategy", description: "What happens to the pods of a StatefulSet when its template changes.", atomic: false, fields: &[
+Field { name: "rollingUpdate", description: "Which pods a rolling update replaces, and how many at a time.", shape: Shape::One, value: Value::Message(&M266), is_required: false, merging: &PLAIN },
+Field { name: "type", description: "RollingUpdate, which is the default, or OnDelete: pods are replaced only when somebody deletes them.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+] };
+impl crate::schema::Described for crate::generated::k8s::io::api::apps::v1::StatefulSetUpdateStrategy { fn schema() -> &'static Message { &M274 } }
 static M275: Message = Message { name: "io.k8s.api.coordination.v1.Lease", description: "Who has something, and for how long.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
 Field { name: "spec", description: "The holder and its time.", shape: Shape::One, value: Value::Message(&M277), is_required: false, merging: &PLAIN },
@@ -2272,7 +2272,7 @@ Field { name: "metadata", description: "", shape: Shape::One, value: Value::Mess
 impl crate::schema::Described for crate::generated::k8s::io::api::scheduling::v1::PriorityClassList { fn schema() -> &'static Message { &M301 } }
 static M302: Message = Message { name: "io.k8s.api.storage.v1.StorageClass", description: "Where PersistentVolumeClaims that name it get their storage from.", atomic: false, fields: &[
 Field { name: "allowVolumeExpansion", description: "Whether claims may ask for more later.", shape: Shape::One, value: Value::Flag, is_required: false, merging: &PLAIN },
-Field { name: "allowedTopologies", description: "The nodes on which volumes may be created; all when left out.", shape: Shape::List, value: Value::Message(&M199), is_required: false, merging: &PLAIN },
+Field { name: "allowedTopologies", description: "The nodes on which volumes may be created; all when left out.", shape: Shape::List, value: Value::Message(&M193), is_required: false, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
 Field { name: "mountOptions", description: "", shape: Shape::List, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "parameters", description: "", shape: Shape::Map, value: Value::Text, is_required: false, merging: &PLAIN },
@@ -2405,13 +2405,13 @@ Field { name: "action", description: "What was done or tried.", shape: Shape::On
 Field { name: "deprecatedCount", description: "How often, in Events of the older form.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "deprecatedFirstTimestamp", description: "When it first happened, in Events of the older form.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "deprecatedLastTimestamp", description: "When it last happened, in Events of the older form.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
-Field { name: "deprecatedSource", description: "Who says so, in Events of the older form.", shape: Shape::One, value: Value::Message(&M69), is_required: false, merging: &PLAIN },
+Field { name: "deprecatedSource", description: "Who says so, in Events of the older form.", shape: Shape::One, value: Value::Message(&M63), is_required: false, merging: &PLAIN },
 Field { name: "eventTime", description: "When it was first seen.", shape: Shape::One, value: Value::MicroTime, is_required: true, merging: &PLAIN },
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
 Field { name: "note", description: "What, in words for people.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "reason", description: "What, in one word for programs.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "regarding", description: "The object.", shape: Shape::One, value: Value::Message(&M127), is_required: false, merging: &PLAIN },
-Field { name: "related", description: "Another object that has to do with it.", shape: Shape::One, value: Value::Message(&M127), is_required: false, merging: &PLAIN },
+Field { name: "regarding", description: "The object.", shape: Shape::One, value: Value::Message(&M121), is_required: false, merging: &PLAIN },
+Field { name: "related", description: "Another object that has to do with it.", shape: Shape::One, value: Value::Message(&M121), is_required: false, merging: &PLAIN },
 Field { name: "reportingController", description: "The part of the system that says so.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "reportingInstance", description: "Which one of them.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "series", description: "How often it was seen since, and when last.", shape: Shape::One, value: Value::Message(&M324), is_required: false, merging: &PLAIN },

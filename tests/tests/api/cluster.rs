@@ -167,6 +167,11 @@ impl Cluster {
         }
     }
 
+    pub(crate) async fn stop_leader(&mut self) {
+        let leader = self.members.remove(&self.leader().await);
+        soon(leader.expect("a member").server.stop()).await;
+    }
+
     pub(crate) async fn stop(self) {
         for (_, member) in self.members {
             soon(member.server.stop()).await;

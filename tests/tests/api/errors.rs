@@ -4,7 +4,8 @@ use bosun_proto::meta_v1::Status as MetaStatus;
 use bosun_proto::{Kind, Object, api};
 use prost::Message as _;
 use serde_json::{Value, json};
-use tonic::{Code, Status};
+use tonic::{Code, Request, Status};
+use tonic_types::StatusExt as _;
 
 use crate::server::{TestServer, idle_pod, job, object, soon, wire};
 
@@ -125,5 +126,52 @@ async fn an_object_of_no_kind_or_of_garbage_is_refused() {
         .await
         .expect_err("an empty pod");
     assert!(status.message().contains("metadata.name"), "{status}");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn released_services_have_standard_details_on_request() {
+    let server = TestServer::start().await;
+    let mut wrong = job("wrong");
+    wrong["spec"]["parallelism"] = json!(-1);
+    let mut request = Request::new(api::CreateRequest {
+        object: Some(object(wrong).to_wire()),
+        dry_run: false,
+    });
+    let form = "google.rpc".parse().expect("text");
+    request.metadata_mut().insert("bosun-error-details", form);
+    let status = soon(server.objects().create(request))
+        .await
+        .expect_err("it is invalid");
+    let details = status.check_error_details().expect("a google.rpc.Status");
+    let info = details.error_info().expect("ErrorInfo");
+    assert_eq!((&*info.reason, &*info.metadata["name"]), ("INVALID", "wrong"));
+    let violations = &details.bad_request().expect("BadRequest").field_violations;
+    assert_eq!(violations[0].field, "spec.parallelism");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn the_service_of_jobs_always_has_standard_details() {
+    let server = TestServer::start().await;
+    let mut jobs = api::jobs_client::JobsClient::new(server.channel.clone());
+    let missing = api::FollowJobRequest {
+        name: "missing".into(),
+        ..api::FollowJobRequest::default()
+    };
+    let status = soon(jobs.follow(missing)).await.expect_err("there is none");
+    let info = status.get_details_error_info().expect("ErrorInfo");
+    assert_eq!((status.code(), &*info.reason), (Code::NotFound, "NOT_FOUND"));
+    let status = soon(jobs.run(api::RunJobRequest::default()))
+        .await
+        .expect_err("no work");
+    let violations = status
+        .get_details_bad_request()
+        .expect("BadRequest")
+        .field_violations;
+    assert_eq!(
+        (status.code(), &*violations[0].field),
+        (Code::InvalidArgument, "work")
+    );
     server.stop().await;
 }

@@ -42,8 +42,10 @@ impl Client {
         let address = server.http().0.to_string();
         let path = format!("ws://{address}/api/v1/namespaces/default/pods/{part}");
         let mut request = path.into_client_request().expect("an address");
-        let protocols = HeaderValue::from_str(protocols).expect("names");
-        request.headers_mut().insert("sec-websocket-protocol", protocols);
+        if !protocols.is_empty() {
+            let protocols = HeaderValue::from_str(protocols).expect("names");
+            request.headers_mut().insert("sec-websocket-protocol", protocols);
+        }
         let stream = soon(host.network.connect(&address)).await.expect("it listens");
         match soon(client_async(request, stream)).await {
             Ok((socket, _)) => Ok(Self(socket)),
@@ -349,5 +351,23 @@ async fn what_cannot_begin_is_refused_by_an_ordinary_answer() {
     let path = format!("/api/v1/namespaces/default/pods/{name}/exec?command=ls&stdout=1");
     let answer = server.http().get(&path).await;
     assert!(answer.text.contains("WebSocket"), "{}", answer.text);
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_client_that_offers_no_protocol_gets_binary_channels() {
+    let server = TestServer::start().await;
+    let (mut agent, _) = Agent::start(&server).await;
+    let name = pod(&server, &mut agent).await;
+    for part in ["exec?command=ls&stdin=1&stdout=1", "portforward?ports=80"] {
+        let part = format!("{name}/{part}");
+        let (client, (mut partner, _)) = futures::join!(
+            Client::open(&server, &part, ""),
+            Partner::come(&server, &mut agent)
+        );
+        let mut client = client.expect("it is taken");
+        client.say(b"\x00in").await;
+        assert_eq!(partner.next().await, Some(Input::Data("in".into())));
+    }
     server.stop().await;
 }

@@ -87,9 +87,13 @@ async fn a_repeated_write_is_done_once_and_answered_as_the_first() {
     let status = soon(objects.delete(delete("p"))).await.expect_err("it is gone");
     assert_eq!(status.code(), Code::NotFound);
 
-    let status = soon(objects.create(under("12", create(idle_pod("q")))))
+    for _ in 0..2 {
+        let created = soon(objects.create(under("order 12", create(idle_pod("q"))))).await;
+        created.expect("any short text is an id");
+    }
+    let status = soon(objects.create(under(&"x".repeat(257), create(idle_pod("r")))))
         .await
-        .expect_err("no id");
+        .expect_err("it is too long");
     assert_eq!(status.code(), Code::InvalidArgument);
     server.stop().await;
 }

@@ -387,3 +387,51 @@ async fn what_was_shown_can_be_put_back_and_changes_nothing() {
     }
     server.stop().await;
 }
+
+#[tokio::test]
+async fn a_path_with_an_empty_namespace_deletes_nothing() {
+    let server = TestServer::start().await;
+    server.create(crate::server::namespace("shop", json!({}))).await;
+    server.create(idle_pod("p")).await;
+    let http = server.http();
+    for path in ["/api/v1/namespaces/", "/api/v1/namespaces", "/api/v1/pods"] {
+        let answer = http.send(Method::DELETE, path, &[], "").await;
+        assert_eq!(answer.code, StatusCode::METHOD_NOT_ALLOWED, "{path}");
+    }
+    for path in ["/api/v1/namespaces/shop", &format!("{PODS}/p")] {
+        let found = http.get(path).await.json();
+        assert!(
+            found["metadata"]["uid"].is_string() && found["metadata"]["deletionTimestamp"].is_null(),
+            "{found}"
+        );
+    }
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn the_manifest_of_a_bound_volume_can_be_applied_again() {
+    let server = TestServer::start().await;
+    let (modes, size) = (json!(["ReadWriteOnce"]), json!({"storage": "1Mi"}));
+    let spec = json!({"accessModes": modes, "capacity": size, "hostPath": {"path": "/x"}, "claimRef": {"namespace": "default", "name": "c"}});
+    let volume = json!({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "v", "namespace": "stray"}, "spec": spec});
+    let (http, path) = (
+        server.http(),
+        "/api/v1/persistentvolumes/v?fieldManager=m&force=true",
+    );
+    let headers = [("content-type", "application/apply-patch+yaml")];
+    let apply = async || {
+        http.send(Method::PATCH, path, &headers, volume.to_string())
+            .await
+            .json()
+    };
+    apply().await;
+    let spec = json!({"accessModes": modes, "storageClassName": "", "resources": {"requests": size}});
+    server.create(json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "c"}, "spec": spec})).await;
+    crate::server::soon(async { while http.get(path).await.json()["status"]["phase"] != "Bound" {} }).await;
+    let bound = http.get(path).await.json();
+    assert_eq!(
+        apply().await["metadata"]["resourceVersion"],
+        bound["metadata"]["resourceVersion"]
+    );
+    server.stop().await;
+}

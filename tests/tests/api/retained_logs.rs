@@ -3,56 +3,17 @@
 use std::time::Duration;
 
 use bosun_client::{ApiError, Client, LogOptions, Query, Step};
-use bosun_node_agent::runtime::process::ProcessRuntime;
-use bosun_node_agent::{Shutdown, ShutdownMode};
 use bosun_proto::api::tails_client::TailsClient;
 use bosun_proto::api::{FindTailsResponse, KeepTailsRequest, Tail};
 use bosun_proto::core_v1::Pod;
 use bosun_proto::meta_v1::DeleteOptions;
 use bosun_proto::{Key, Kind, Resource as _};
 use serde_json::{Value, json};
-use tempfile::TempDir;
-use tokio::task::JoinHandle;
 use tonic::Code;
 
 use crate::cluster::Cluster;
+use crate::node::Node;
 use crate::server::{TestServer, object, soon};
-
-/// An agent with processes.
-struct Node {
-    shutdown: Shutdown,
-    agent: JoinHandle<()>,
-    _directory: TempDir,
-}
-
-impl Node {
-    fn start(cluster: &Cluster) -> Self {
-        let directory = tempfile::tempdir().expect("a temporary directory");
-        let shutdown = Shutdown::default();
-        let config = bosun_node_agent::Config {
-            insecure_plaintext: true,
-            shutdown: shutdown.clone(),
-            ..bosun_node_agent::Config::new("n1", Cluster::addresses(), directory.path())
-        };
-        let host = cluster.host();
-        let runtime = ProcessRuntime::new(host.clone(), directory.path());
-        let agent = async move {
-            bosun_node_agent::run(config, host, runtime)
-                .await
-                .expect("it runs");
-        };
-        Self {
-            shutdown,
-            agent: tokio::spawn(agent),
-            _directory: directory,
-        }
-    }
-
-    async fn stop(self) {
-        self.shutdown.request(ShutdownMode::StopPods);
-        soon(self.agent).await.expect("it ends");
-    }
-}
 
 /// A Job whose pods run a script, one after the other until one succeeds.
 fn job(name: &str, script: &str) -> Value {

@@ -308,6 +308,11 @@ async fn grpc_lets_everybody_do_what_the_table_says() {
     let row = table["jobrecords.bosun.dev"];
     check(&callers, records, row, 'r', || call(records, &[])).await;
     seen.insert(records.to_owned());
+    for (method, name, mark, message) in job_calls() {
+        let path = format!("/bosun.api.v1.Jobs/{method}");
+        check(&callers, &path, table[name], mark, || call(&path, &message)).await;
+        seen.insert(path);
+    }
     for path in all_calls() {
         let service = path.rsplit_once('/').map_or("", |(service, _)| service);
         let row = table.get(&*path).or_else(|| table.get(&*format!("{service}/*")));
@@ -399,6 +404,25 @@ fn object_calls(kind: Kind) -> Vec<(&'static str, &'static str, char, Vec<u8>)> 
         calls.extend(pod_calls());
     }
     calls
+}
+
+/// The calls of the service Jobs, with the row that decides. The Job to be started is invalid.
+fn job_calls() -> [(&'static str, &'static str, char, Vec<u8>); 5] {
+    let run = api::RunJobRequest {
+        work: Some(api::run_job_request::Work::Job(Default::default())),
+        ..api::RunJobRequest::default()
+    };
+    let named = api::WaitForJobRequest {
+        name: MISSING.to_owned(),
+        ..api::WaitForJobRequest::default()
+    };
+    [
+        ("Run", "jobs.batch", 'w', run.encode_to_vec()),
+        ("Start", "jobs.batch", 'w', run.encode_to_vec()),
+        ("Follow", "pods/log", 'r', named.encode_to_vec()),
+        ("Wait", "jobs.batch", 'r', named.encode_to_vec()),
+        ("Cancel", "jobs.batch", 'w', named.encode_to_vec()),
+    ]
 }
 
 /// The same for what only pods have.

@@ -56,14 +56,27 @@ async fn reflection_lists_the_services_and_describes_them() {
     };
     let names: BTreeSet<_> = listed.service.into_iter().map(|service| service.name).collect();
     for name in [
-        "bosun.api.v1.Objects",
-        "bosun.api.v1.Cluster",
+        "bosun.api.v1.Jobs",
         "bosun.node.v1.NodeAgents",
+        "grpc.health.v1.Health",
     ] {
         assert!(names.contains(name), "{name} is not among {names:?}");
     }
+    for name in &names {
+        let is_served = ["bosun.api.", "bosun.node.", "bosun.raft.", "grpc."]
+            .iter()
+            .any(|package| name.starts_with(package));
+        assert!(is_served, "servers only call {name}");
+    }
     let symbol = MessageRequest::FileContainingSymbol("bosun.api.v1.Objects".into());
     let objects = file(&server, symbol).await;
+    let places = objects.source_code_info.iter().flat_map(|info| &info.location);
+    assert!(
+        places
+            .filter(|place| !place.leading_comments().is_empty())
+            .count()
+            > 17
+    );
     let methods: BTreeSet<_> = objects.service[0]
         .method
         .iter()

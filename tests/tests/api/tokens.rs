@@ -1,5 +1,7 @@
 //! Programs with a token of a ServiceAccount, as `kubectl create token` requests it.
 
+use base64::Engine as _;
+use base64::prelude::BASE64_URL_SAFE_NO_PAD;
 use bosun_proto::Kind;
 use bosun_proto::api::WatchRequest;
 use http::{Method, StatusCode};
@@ -16,6 +18,13 @@ pub(crate) async fn status(http: Http, token: &str) -> StatusCode {
     let credential = format!("Bearer {token}");
     let headers = [("authorization", credential.as_str())];
     http.send(Method::GET, "/version", &headers, "").await.code
+}
+
+/// How long a token is valid, by its claims.
+pub(crate) fn seconds_valid(token: &str) -> Option<i64> {
+    let claims = BASE64_URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?);
+    let claims: serde_json::Value = serde_json::from_slice(&claims.ok()?).ok()?;
+    Some(claims["exp"].as_i64()? - claims["iat"].as_i64()?)
 }
 
 #[tokio::test]
@@ -72,5 +81,38 @@ async fn a_token_identifies_its_service_account_until_that_is_deleted() {
     assert_eq!(answer["authenticated"], false, "{answer}");
     let ended = soon(watch.message()).await.expect_err("its access has ended");
     assert!(ended.message().contains("deleted"), "{ended}");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn each_namespace_has_the_certificate_of_the_servers_also_after_its_deletion() {
+    let server = invitations::server().await;
+    server.create(crate::server::namespace("shop", json!({}))).await;
+    let (http, path) = (
+        server.http(),
+        "/api/v1/namespaces/shop/configmaps/kube-root-ca.crt",
+    );
+    for _ in 0..2 {
+        soon(async { while http.get(path).await.code != StatusCode::OK {} }).await;
+        let certificate = http.get(path).await.json()["data"]["ca.crt"].to_string();
+        assert!(certificate.contains("BEGIN CERTIFICATE"), "{certificate}");
+        http.send(Method::DELETE, path, &[], "").await;
+    }
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn the_message_for_a_wrong_token_has_the_word_that_clients_look_for() {
+    let server = invitations::server().await;
+    let headers = [("authorization", "Bearer wrong")];
+    let refusal = server
+        .http()
+        .send(Method::GET, "/version", &headers, "")
+        .await
+        .json();
+    assert!(
+        refusal["message"].to_string().contains("Unauthorized"),
+        "{refusal}"
+    );
     server.stop().await;
 }

@@ -3,6 +3,8 @@
 use std::path::Path;
 use std::process::Command;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bosun_client::Client;
 use bosun_host::Host;
 use bosun_host_testing::skipped;
@@ -168,6 +170,43 @@ async fn a_watch_can_be_read_over_a_web_socket() {
         ),
     ] {
         assert_eq!(open(path, origin).await.err(), Some(code), "{path} {origin}");
+    }
+    server.stop().await;
+}
+
+/// The test runs as the owner of the server, so a token that is ignored would give all rights.
+#[tokio::test]
+async fn a_terminal_has_the_rights_of_the_session_and_only_on_the_own_page() {
+    let server = invitations::server().await;
+    let http = server.http();
+    let mut tokens = Vec::new();
+    for (name, role) in [("alice", "edit"), ("bob", "view")] {
+        let person = invitations::person(&server, name).await;
+        invitations::give_role(&server, name, role).await;
+        let answer = sign_in(http, &link(&server, &person).await).await;
+        tokens.push(answer.json()["token"].as_str().expect("a token").to_owned());
+    }
+    let (editor, viewer) = (&*tokens[0], &*tokens[1]);
+    let own = format!("http://{}", http.0);
+    let path = "/api/v1/namespaces/default/pods/p/exec?command=sh&stdin=true";
+    for (token, header, code) in [
+        // The request is authorized, and there is no such pod.
+        (editor, ("origin", &*own), StatusCode::NOT_FOUND),
+        (viewer, ("origin", &*own), StatusCode::FORBIDDEN),
+        ("bosun-ui-ended", ("origin", &*own), StatusCode::UNAUTHORIZED),
+        (editor, ("origin", "http://other.example"), StatusCode::FORBIDDEN),
+        (editor, ("sec-fetch-site", "cross-site"), StatusCode::FORBIDDEN),
+        (
+            editor,
+            ("authorization", "Bearer wrong"),
+            StatusCode::UNAUTHORIZED,
+        ),
+    ] {
+        let encoded = URL_SAFE_NO_PAD.encode(token);
+        let protocols = format!("v4.channel.k8s.io, base64url.bearer.authorization.k8s.io.{encoded}");
+        let headers = [header, ("sec-websocket-protocol", &*protocols)];
+        let answer = http.send(Method::GET, path, &headers, "").await;
+        assert_eq!(answer.code, code, "{header:?}: {answer:?}");
     }
     server.stop().await;
 }

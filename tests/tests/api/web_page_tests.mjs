@@ -3,12 +3,28 @@
 import assert from 'node:assert/strict';
 
 import {attention, lastRuns} from './attention.js';
+import {changes} from './changes.js';
 import {upcoming} from './cron.js';
-import {bytesOf, quantity, span, time} from './format.js';
+import {drainPlan} from './drain.js';
+import {bytes, bytesOf, quantity, span, time} from './format.js';
+import {keyInput, pasteInput} from './keys.js';
+import {commandLine} from './manifest.js';
+import {requested} from './resources.js';
 import {lastRetry, missingIndexes, retryOf, runNow} from './retry.js';
-import {goingBack, revisionsOf} from './revisions.js';
-import {deploymentState, jobFailure, jobState, podState, schedule} from './state.js';
+import {deploymentRevisions, goingBack, revisionsOf} from './revisions.js';
+import {Screen, SCROLLBACK_MAX} from './screen.js';
+import {
+  claimState,
+  daemonSetState,
+  deploymentState,
+  jobFailure,
+  jobState,
+  podState,
+  schedule,
+  statefulSetState
+} from './state.js';
 import {readLine} from './terminal.js';
+import {yaml} from './yaml.js';
 
 const times = (schedule, zone, jitters, next, end) => upcoming(
                                                         schedule, zone, jitters, Date.parse(next), Date.parse(end)
@@ -127,18 +143,43 @@ assert.equal(others.length, 0);
 assert.deepEqual([found.kind, found.text], ['cronjob', 'failed: exit code 3 on n1, in the last of 2 attempts']);
 assert.deepEqual(found.output, {namespace: 'shop', pod: 'p', container: 'main', run: 0});
 assert.equal(attention({...all, jobs: [failed, job('nightly-2', 'Complete', '2026-11-26T03:10:00Z')]}).length, 0);
-const unused = {...cronJob, metadata: {...cronJob.metadata, name: 'new', uid: 'new'}};
+const unused = {
+  ...cronJob,
+  metadata: {...cronJob.metadata, name: 'new', uid: 'new'}
+};
 const succeeded = job('nightly-2', 'Complete', '2026-11-26T03:10:00Z');
-assert.equal(lastRuns([cronJob, unused], [succeeded]), '1 of 1 CronJob succeeded last time, 1 not run yet');
-assert.equal(lastRuns([cronJob], [failed]), '0 of 1 CronJob succeeded last time, 1 failed');
-assert.equal(lastRuns([unused], []), '1 CronJob, 1 not run yet');
+assert.equal(lastRuns([cronJob, unused], [succeeded]), '2 CronJobs: 1 succeeded last time, 1 not run yet');
+assert.equal(lastRuns([cronJob], [failed]), '1 CronJob: 1 failed');
+assert.equal(lastRuns([unused], []), '1 CronJob: 1 not run yet');
+// Each CronJob counts once.
+const suspended = (original) => ({...original, spec: {...original.spec, suspend: true}});
+const active = {
+  ...job('nightly-3', 'None', '2026-11-27T03:00:00Z'),
+  status: {active: 1}
+};
+assert.equal(lastRuns([suspended(cronJob), suspended(unused)], [failed, active]), '2 CronJobs: 1 running, 1 suspended');
+assert.equal(lastRuns([{...cronJob, status: {lastScheduleTime: 'then'}}], []), '1 CronJob: 1 without a result');
 assert.equal(schedule(cronJob, [failed]).last, failed);
 assert.equal(jobState(failed).word, 'Failed');
 assert.equal(podState(pod).detail, 'exit code 3');
 assert.equal(jobFailure(failed, []), '');
 assert.equal(time('an annotation'), undefined);
 
-// Objects without a page of their own have nothing but their pods to say that something is wrong.
+// A Job is starting only as long as one of its pods is.
+const pending = (status) => ({
+  metadata: {...pod.metadata, ownerReferences: [{kind: 'Job', uid: 'nightly-3', controller: true}]},
+  spec: {},
+  status: {phase: 'Pending', ...status}
+});
+const unschedulable = pending({conditions: [{type: 'PodScheduled', status: 'False', message: 'no room'}]});
+const noImage = pending({containerStatuses: [{state: {waiting: {reason: 'ImagePullBackOff'}}}]});
+assert.deepEqual(
+  [[unschedulable], [noImage], [unschedulable, pending({})], []].map((pods) => jobState(active, pods).word),
+  ['Unschedulable', 'Cannot start', 'Starting', 'Starting']
+);
+assert.match(attention({...all, jobs: [active], pods: [noImage]}).at(-1).text, /1 pod cannot start/);
+
+// The pods of StatefulSets and DaemonSets say themselves that something is wrong.
 const waiting = (kind) => ({
   metadata: {name: 'db-0', creationTimestamp: '2026-11-25T03:05:00Z', ownerReferences: [{kind, controller: true}]},
   spec: {},
@@ -196,7 +237,7 @@ assert.deepEqual(
 );
 assert.deepEqual(deployed(half), []);
 assert.equal(revisionsOf(deployment(half), revisions)[0], revisions[1]);
-assert.deepEqual(goingBack(deployment(half), revisions[0]), [
+assert.deepEqual(goingBack(deployment(half), deploymentRevisions(deployment(half), revisions)[1]), [
   {op: 'replace', path: '/spec/template', value: {metadata: {labels: {app: 'web'}}, spec: {containers: []}}},
   {op: 'remove', path: '/metadata/annotations/kubernetes.io~1change-cause'},
 ]);
@@ -218,4 +259,99 @@ assert.deepEqual(
   [span(151_000), span(3_600_000), quantity('500m'), quantity('3Gi'), bytesOf(2 ** 30, 2 ** 35)],
   ['2 min 31 s', '1 h', 0.5, 3 * 2 ** 30, '1 of 32 GiB']
 );
+assert.deepEqual([bytes(2 ** 27), bytes(1.5 * 2 ** 30), bytes(0)], ['128 MiB', '1.5 GiB', '0 B']);
+
+// Old pods that stay on purpose are no rollout.
+const twoOld = {
+  replicas: 3,
+  readyReplicas: 3,
+  updatedReplicas: 1
+};
+for (const [updateStrategy, word] of
+       [[{}, 'Rolling out'], [{type: 'OnDelete'}, '3 of 3 ready'], [{rollingUpdate: {partition: 2}}, '3 of 3 ready']])
+  assert.equal(statefulSetState({spec: {replicas: 3, updateStrategy}, status: twoOld}, []).word, word);
+assert.equal(daemonSetState({spec: {}, status: {}}, []).word, 'No node matches');
+assert.deepEqual(
+  [[], [noImage]].map((pods) => claimState({metadata: {}, status: {phase: 'Pending'}}, pods).level), ['quiet', 'warn']
+);
+
+// A manifest has quotes wherever YAML would read something else, and hides no character.
+assert.equal(
+  yaml({a: [{b: 'no', c: ['1', 1, 'x: y']}, {}], d: {'e f': 'one\n\n two\n', g: ' x\ny', h: 'a\u202eb', i: []}}),
+  'a:\n- b: "no"\n  c:\n  - "1"\n  - 1\n  - "x: y"\n- {}\n' +
+    'd:\n  e f: |\n    one\n\n     two\n  g: " x\\ny"\n  h: "a\\u202eb"\n  i: []\n'
+);
+assert.equal(commandLine({command: ['sh', '-c'], args: ['a b', 'it\'s', '\'$', '']}), `sh -c 'a b' "it's" ''\\''$' ''`);
+assert.equal(commandLine({command: ['sh', '-c', 'echo \'a\'\nb\n']}), 'sh -c \necho \'a\'\nb');
+
+// Items with names are compared by name, and other lists as a whole.
+const changed = (before, after) => changes(before, after).map(({path, before, after}) => [path, before, after]);
+const [a, b] = [{name: 'a', value: '1'}, {name: 'b'}];
+assert.deepEqual(
+  changed({env: [a], args: ['x']}, {env: [b, {...a, value: '2'}], args: ['x', 'y'], limits: {cpu: '1'}}),
+  [['env[b]', undefined, b], ['env[a].value', '1', '2'], ['args', ['x'], ['x', 'y']], ['limits.cpu', undefined, '1']]
+);
+assert.deepEqual(changed({env: [a, b]}, {env: [b, a]}), [['order of env', ['a', 'b'], ['b', 'a']]]);
+
+// A node's requests are those of the scheduler: with sidecars and init containers, and without pods that have ended.
+const asks = (cpu, restartPolicy) => ({resources: {requests: {cpu}}, restartPolicy});
+const asking = (spec, phase) => ({spec: {containers: [asks('1'), asks('1')], ...spec}, status: {phase}});
+assert.deepEqual(
+  [
+    asking({}),
+    asking({}, 'Failed'),
+    asking({initContainers: [asks('1', 'Always')]}),
+    asking({initContainers: [asks('1', 'Always'), asks('4')]}),
+    asking({resources: {requests: {cpu: '8'}}, overhead: {cpu: '1'}}),
+  ].map((one) => requested([one], 'cpu')),
+  [2, 0, 3, 5, 9]
+);
+
+// A drain decides like `bosun drain`.
+const placed = (name, kind, volumes, phase) =>
+  ({metadata: {name, ownerReferences: kind && [{kind, controller: true}]}, spec: {volumes}, status: {phase}});
+const plan = drainPlan([
+  placed('daemon', 'DaemonSet', [{emptyDir: {}}]),
+  placed('cache', 'ReplicaSet', [{emptyDir: {}}]),
+  placed('lone'),
+  placed('ended', undefined, [{emptyDir: {}}], 'Failed'),
+]);
+assert.deepEqual(
+  [plan.evicted, plan.unowned, plan.withData].map((pods) => pods.map(({metadata}) => metadata.name).join()),
+  ['cache,lone,ended', 'lone', 'cache']
+);
+
+// A screen of 5 columns and 3 rows shows the same wherever the output is divided.
+for (const [output, expected] of [
+       ['abcde\r\nf', 'abcde|f|'],
+       ['abcdefg', 'abcde|fg|'],
+       ['1\r\n2\r\n3\r\n4', '2|3|4'],
+       ['abc\b\b\x1b[K', 'a||'],
+       ['abcd\x1b[1;2H\x1b[2P\x1b[@', 'a d||'],
+       ['1\r\n2\r\n3\x1b[2;3r\x1b[2H\x1bM', '1||2'],
+       ['1\r\n2\r\n3\x1b[H\x1b[M', '2|3|'],
+       ['sh\x1b[?1049h\x1b[2J\x1b[Hvi\x1b[?1049l!', 'sh!||'],
+       ['\x1b]0;title\x1b\\a\x1b[>4;2m\u202e\x1b(0q\x1b(Bq', 'a─q||'],
+       ['abcd日e\u0301', 'abcd|日e\u0301|'],
+       ['\x1b[999999999;999999999Hx\x1b[999999999L', '||'],
+]) {
+  for (const pieces of [[output], [...output]]) {
+    const screen = new Screen(5, 3);
+    for (const piece of pieces) screen.write(piece);
+    const rows = screen.lines.map((line) => line.map(({text}) => text).join('').trimEnd());
+    assert.equal(rows.join('|'), expected, JSON.stringify(output));
+  }
+}
+const screen = new Screen(5, 3);
+assert.equal(screen.write(`${'\n'.repeat(2 * SCROLLBACK_MAX)}ab\x1b[6n`), '\x1b[3;3R');
+assert.equal(screen.scrolledOut.length, SCROLLBACK_MAX);
+assert.deepEqual(
+  [{key: 'c', ctrlKey: true}, {key: 'v', ctrlKey: true}, {key: 'Tab', shiftKey: true}, {key: 'ArrowUp'}].map(
+    (key) => keyInput(key, screen.modes)
+  ),
+  ['\x03', undefined, undefined, '\x1b[A']
+);
+screen.write('\x1b[?1;2004h');
+assert.equal(keyInput({key: 'ArrowUp'}, screen.modes), '\x1bOA');
+assert.equal(pasteInput('a\x1b[201~\nb', screen.modes), '\x1b[200~a[201~\rb\x1b[201~');
 console.log('all done');

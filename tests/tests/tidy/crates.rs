@@ -4,7 +4,7 @@ use crate::expect_none;
 use crate::repository::{files, read};
 
 /// Each crate of ours with the crates of ours it may use. The floors of ARCHITECTURE.md, spelled out.
-const ALLOWED: [(&str, &[&str]); 16] = [
+const ALLOWED: [(&str, &[&str]); 17] = [
     ("proto", &[]),
     ("proto/generator", &[]),
     ("host", &[]),
@@ -14,7 +14,16 @@ const ALLOWED: [(&str, &[&str]); 16] = [
     ("control-plane/core", &["bosun-proto"]),
     ("control-plane/raft-histogram", &[]),
     ("control-plane/raft-time-zones", &[]),
-    ("client", &["bosun-proto", "bosun-host", HOST_TESTING]),
+    (
+        "client",
+        &[
+            "bosun-proto",
+            "bosun-host",
+            "bosun-identity",
+            "bosun-yaml",
+            HOST_TESTING,
+        ],
+    ),
     (
         "control-plane",
         &[
@@ -37,6 +46,16 @@ const ALLOWED: [(&str, &[&str]); 16] = [
             HOST_TESTING,
         ],
     ),
+    (
+        "chaos",
+        &[
+            "bosun-client",
+            "bosun-core",
+            "bosun-identity",
+            "bosun-proto",
+            "bosun-host",
+        ],
+    ),
     ("cli", &BELOW_CLI),
     ("tests", &ALL),
     ("bench", &ALL),
@@ -46,7 +65,8 @@ const ALLOWED: [(&str, &[&str]); 16] = [
 const FUZZ: &str = "fuzz";
 /// Only for tests, whichever crate uses it.
 const HOST_TESTING: &str = "bosun-host-testing";
-const BELOW_CLI: [&str; 10] = [
+const BELOW_CLI: [&str; 11] = [
+    "bosun-chaos",
     "bosun-yaml",
     "bosun-control-plane",
     "bosun-core",
@@ -152,6 +172,7 @@ fn every_crate_has_a_floor() {
     let unknown: Vec<_> = files(&["toml"])
         .into_iter()
         .filter_map(|file| Some(file.path.strip_suffix("/Cargo.toml")?.to_owned()))
+        .filter(|folder| !folder.starts_with("examples/"))
         .filter(|folder| !ALLOWED.iter().any(|(known, _)| known == folder))
         .collect();
     expect_none(

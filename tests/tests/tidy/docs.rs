@@ -4,7 +4,8 @@ use crate::expect_none;
 use crate::repository::{exists, files};
 
 /// Folders that a path in a page may begin with, seen from the root.
-const TOP: [&str; 12] = [
+const TOP: [&str; 13] = [
+    "chaos/",
     "proto/",
     "host/",
     "control-plane/",

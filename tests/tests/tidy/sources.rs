@@ -10,7 +10,8 @@ const LINES_MAX: usize = 500;
 const PAUSE_MAX_MS: u32 = 20;
 
 /// The folders that a release is built from.
-const PRODUCTION: [&str; 6] = [
+const PRODUCTION: [&str; 7] = [
+    "chaos/",
     "proto/",
     "host/",
     "control-plane/",
@@ -252,7 +253,10 @@ fn after_backticks(line: &str) -> Option<&str> {
 #[test]
 fn documentation_has_no_tests() {
     let mut found = Vec::new();
-    for file in files(&["rs"]) {
+    for file in files(&["rs"])
+        .iter()
+        .filter(|file| !file.path.starts_with("client/"))
+    {
         let numbered = file.text.lines().enumerate();
         let fences = numbered.filter_map(|(number, line)| Some((number + 1, after_backticks(line)?)));
         // Each second one ends a block.

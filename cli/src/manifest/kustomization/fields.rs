@@ -1,9 +1,9 @@
 //! Reads the fields of a kustomization file strictly: a field that is unknown or of the wrong type would otherwise be ignored, and its
 //! change would be missing.
 
-use super::source;
-use anyhow::{Context as _, Result, anyhow, bail};
-use bosun_yaml::YamlNode;
+use super::super::source;
+use super::{Unsupported, document};
+use anyhow::{Context as _, Result, bail};
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -42,60 +42,87 @@ pub(super) struct Kustomization {
     pub(super) folder: PathBuf,
     /// Its name for messages.
     pub(super) file: String,
-    content: YamlNode,
+    content: Value,
 }
 
 impl Kustomization {
-    /// Reads the one in a folder.
+    /// Reads the kustomization file in a folder.
     pub(super) fn read(folder: &Path) -> Result<Self> {
         let paths = FILE_NAMES.map(|name| folder.join(name));
-        let Some(path) = paths.into_iter().find(|path| source::exists(path)) else {
-            bail!("{} holds no {}", folder.display(), FILE_NAMES[0]);
+        let paths: Vec<&PathBuf> = paths.iter().filter(|path| source::exists(path)).collect();
+        let file = match paths[..] {
+            [path] => path,
+            [] => {
+                refuse_remote(&folder.to_string_lossy())?;
+                bail!("{} holds no {}", folder.display(), FILE_NAMES[0])
+            }
+            [one, other, ..] => bail!("both {} and {} exist; remove one", one.display(), other.display()),
         };
-        let mut documents = documents(&path)?;
-        if documents.len() != 1 {
-            bail!("{}: expected one document", path.display());
-        }
-        let found = Self {
-            folder: folder.to_owned(),
-            file: path.display().to_string(),
-            content: documents.remove(0),
+        let documents = document::read(file)?;
+        let file = file.display().to_string();
+        let document = match &documents[..] {
+            [document] if document.json.is_object() => document,
+            [] | [_] => bail!("{file}: expected an object with fields such as resources"),
+            [..] => bail!(Unsupported(format!("{file}: expected one document"))),
         };
-        let mut fields = found.content.fields().iter();
+        let mut fields = document.tree.fields().iter();
         if let Some(other) = fields.find(|field| !FIELDS.contains(&field.name.as_str())) {
-            bail!(
-                "{}:{}: {}: Bosun does not know this field; try: kubectl kustomize {} | bosun apply -f -",
-                found.file,
-                other.line,
-                other.name,
-                folder.display()
-            );
+            bail!(Unsupported(format!(
+                "{file}:{}: {}: Bosun does not know this field",
+                other.line, other.name
+            )));
         }
-        Ok(found)
+        Ok(Self {
+            folder: folder.to_owned(),
+            file,
+            content: document.as_yaml_1_1(),
+        })
+    }
+
+    /// Whether it changes the resources of the Kustomization that names it.
+    pub(super) fn is_component(&self) -> bool {
+        self.content["kind"] == "Component"
+    }
+
+    /// Whether `apiVersion` and `kind` are absent, or those that Kustomize expects.
+    pub(super) fn has_known_type(&self) -> bool {
+        let is = |field: &str, text: &str| self.content[field].as_str().is_none_or(|stated| stated == text);
+        if self.is_component() {
+            is("apiVersion", "kustomize.config.k8s.io/v1alpha1")
+        } else {
+            is("apiVersion", "kustomize.config.k8s.io/v1beta1") && is("kind", "Kustomization")
+        }
     }
 
     /// The value of a field; null if it is absent.
-    pub(super) fn value(&self, field: &str) -> Value {
-        self.content.field(field).map_or(Value::Null, YamlNode::to_json)
+    pub(super) fn value(&self, field: &str) -> &Value {
+        &self.content[field]
     }
 
     /// Its value as text; empty if it is absent.
     pub(super) fn text(&self, field: &str) -> Result<String> {
-        text(&self.value(field), field)
+        text(self.value(field), field)
     }
 
     /// The elements of a list.
-    pub(super) fn list(&self, field: &str) -> Result<Vec<Value>> {
-        list(&self.value(field), field)
+    pub(super) fn list(&self, field: &str) -> Result<&[Value]> {
+        list(self.value(field), field)
+    }
+
+    /// The path of a file or folder that the Kustomization names. Fails if nothing is there.
+    pub(super) fn path(&self, name: &str) -> Result<PathBuf> {
+        let path = self.folder.join(name);
+        if name.is_empty() || !source::exists(&path) {
+            refuse_remote(name)?;
+            bail!("{name:?} is neither a file nor a folder");
+        }
+        Ok(path)
     }
 
     /// The path of a file that a generator reads. As with kubectl, it has to be in the folder: otherwise a Kustomization from somebody else
     /// could send the user's private files to the cluster.
     pub(super) fn own_file(&self, name: &str) -> Result<PathBuf> {
-        let path = self.folder.join(name);
-        if !source::exists(&path) {
-            bail!("there is no file {}", path.display());
-        }
+        let path = self.path(name)?;
         if !source::is_below(&path, &self.folder) {
             bail!(
                 "{} is not in the folder of the Kustomization; copy it there",
@@ -106,15 +133,15 @@ impl Kustomization {
     }
 }
 
-/// All documents of a file.
-pub(super) fn documents(path: &Path) -> Result<Vec<YamlNode>> {
-    let texts = source::read_all(&[path.to_owned()], false)?;
-    let mut documents = Vec::new();
-    for source::Text { source, text } in texts {
-        let read = text.and_then(|text| bosun_yaml::documents(&text));
-        documents.extend(read.map_err(|error| anyhow!("{source}:{}: {}", error.line, error.message))?);
+/// Kustomize fetches URLs and Git repositories.
+fn refuse_remote(name: &str) -> Result<()> {
+    let host = name.split(['/', ':']).next().unwrap_or_default();
+    if name.contains("://") || host.contains('@') || host.eq_ignore_ascii_case("github.com") {
+        bail!(Unsupported(format!(
+            "{name}: Bosun fetches nothing over the network"
+        )));
     }
-    Ok(documents)
+    Ok(())
 }
 
 /// The value as an object that has only these fields. `what` names the value in errors.
@@ -123,15 +150,17 @@ pub(super) fn object<'v>(value: &'v Value, what: &str, known: &[&str]) -> Result
         .as_object()
         .with_context(|| format!("{what}: expected an object"))?;
     match fields.keys().find(|name| !known.contains(&name.as_str())) {
-        Some(other) => bail!("{what}: Bosun does not know the field {other}"),
+        Some(other) => bail!(Unsupported(format!(
+            "{what}: Bosun does not know the field {other}"
+        ))),
         None => Ok(fields),
     }
 }
 
-pub(super) fn list(value: &Value, what: &str) -> Result<Vec<Value>> {
+fn list<'v>(value: &'v Value, what: &str) -> Result<&'v [Value]> {
     match value {
-        Value::Null => Ok(Vec::new()),
-        Value::Array(items) => Ok(items.clone()),
+        Value::Null => Ok(&[]),
+        Value::Array(items) => Ok(items),
         _ => bail!("{what}: expected a list"),
     }
 }

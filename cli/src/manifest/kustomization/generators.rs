@@ -1,9 +1,13 @@
 //! ConfigMaps and Secrets that a Kustomization makes from files, env files and literals. Their names get a hash of their content, so that a
 //! change makes new objects, and the objects that use them change, too. Source of the rules and of the hash: kustomize.
 
+use super::super::source;
+use super::Unsupported;
+use super::document::Document;
 use super::fields::{self, Kustomization};
-use super::resource::{Resource, fields as fields_of};
-use super::{Layer, read_object, source};
+use super::layer::Layer;
+use super::resource::{History, Resource, mapping};
+use super::shared_values::SharedValues;
 use anyhow::{Context as _, Result, bail};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -33,10 +37,10 @@ const ENTRY_FIELDS: [&str; 9] = [
 
 /// Carries out `configMapGenerator` and `secretGenerator`.
 pub(super) fn generate(kustomization: &Kustomization, layer: &mut Layer) -> Result<()> {
-    let of_all = Options::read(&kustomization.value("generatorOptions"))?;
+    let of_all = Options::read(kustomization.value("generatorOptions"))?;
     for (field, kind) in [("configMapGenerator", "ConfigMap"), ("secretGenerator", "Secret")] {
         for entry in kustomization.list(field)? {
-            fields::object(&entry, field, &ENTRY_FIELDS)?;
+            fields::object(entry, field, &ENTRY_FIELDS)?;
             let name = fields::text(&entry["name"], &format!("{field}.name"))?;
             if name.is_empty() {
                 bail!("{field}: each needs a name");
@@ -45,10 +49,17 @@ pub(super) fn generate(kustomization: &Kustomization, layer: &mut Layer) -> Resu
             let options = Options::read(&entry["options"])
                 .with_context(context)?
                 .or(&of_all);
-            let data = data(kustomization, &entry).with_context(context)?;
-            let object = object(kind, &entry, &options, &data).with_context(context)?;
-            let mut resource = Resource::new(read_object(&kustomization.file, &object)?);
-            resource.has_hash = !options.has_plain_name;
+            let data = data(kustomization, entry).with_context(context)?;
+            let object = object(kind, entry, &options, &data).with_context(context)?;
+            let resource = Resource {
+                document: Document::generated(&kustomization.file, object),
+                history: History {
+                    is_generated: true,
+                    needs_hash: !options.has_plain_name,
+                    ..History::default()
+                },
+                shared: SharedValues::default(),
+            };
             let behavior = fields::text(&entry["behavior"], "behavior").with_context(context)?;
             add(resource, &behavior, layer).with_context(context)?;
         }
@@ -107,13 +118,13 @@ fn data(kustomization: &Kustomization, entry: &Value) -> Result<Data> {
     for name in env_files {
         let content = source::read_bytes(&kustomization.own_file(&name)?)?;
         let content = String::from_utf8(content).with_context(|| format!("{name} is not UTF-8"))?;
-        for line in content.trim_start_matches(BYTE_ORDER_MARK).lines() {
-            let line = line.trim_start();
-            if line.is_empty() || line.starts_with('#') {
+        for line in content.trim_start_matches(BYTE_ORDER_MARK).split('\n') {
+            let line = line.strip_suffix('\r').unwrap_or(line).trim_start();
+            if line.is_empty() || line.starts_with(['#', '=']) {
                 continue;
             }
             let Some((key, value)) = line.split_once('=') else {
-                bail!("{name}: {line}: write NAME=VALUE; variables of your shell are not read");
+                bail!(Unsupported(format!("{name}: {line}: write NAME=VALUE")));
             };
             found.push((key.to_owned(), value.as_bytes().to_vec()));
         }
@@ -126,6 +137,9 @@ fn data(kustomization: &Kustomization, entry: &Value) -> Result<Data> {
     }
     for file in fields::texts(&entry["files"], "files")? {
         let (key, path) = match file.split_once('=') {
+            Some((_, path)) if path.contains('=') => {
+                bail!("files: {file}: write PATH or NAME=PATH, with one =")
+            }
             Some((key, path)) => (key.to_owned(), path),
             None => (file_name(&file), file.as_str()),
         };
@@ -156,8 +170,9 @@ fn without_quotes(value: &str) -> &str {
 
 fn object(kind: &str, entry: &Value, options: &Options, data: &Data) -> Result<Value> {
     let mut object = json!({"apiVersion": "v1", "kind": kind, "metadata": {"name": entry["name"]}});
-    if !entry["namespace"].is_null() {
-        object["metadata"]["namespace"] = entry["namespace"].clone();
+    let namespace = fields::text(&entry["namespace"], "namespace")?;
+    if !namespace.is_empty() {
+        object["metadata"]["namespace"] = namespace.into();
     }
     for (field, pairs) in [("labels", &options.labels), ("annotations", &options.annotations)] {
         if !pairs.is_empty() {
@@ -175,6 +190,7 @@ fn object(kind: &str, entry: &Value, options: &Options, data: &Data) -> Result<V
             &stated_type
         };
         object["type"] = kind_of_secret.into();
+        object["data"] = json!({});
     } else if !stated_type.is_empty() {
         bail!("type: only Secrets have one");
     }
@@ -183,7 +199,7 @@ fn object(kind: &str, entry: &Value, options: &Options, data: &Data) -> Result<V
             Ok(text) if kind == "ConfigMap" => object["data"][key] = text.into(),
             _ => {
                 let field = if kind == "Secret" { "data" } else { "binaryData" };
-                object[field][key] = BASE64_STANDARD.encode(value).into();
+                object[field][key] = base64_lines(value).into();
             }
         }
     }
@@ -192,83 +208,85 @@ fn object(kind: &str, entry: &Value, options: &Options, data: &Data) -> Result<V
 
 /// Adds a generated object, or changes the one of that name.
 fn add(new: Resource, behavior: &str, layer: &mut Layer) -> Result<()> {
-    let (kind, name) = (new.kind(), new.name().to_owned());
-    let namespace = new.stated_namespace().map(str::to_owned);
-    let mut existing = layer.resources.iter_mut().filter(|resource| {
-        let is_there = namespace.is_none() || resource.stated_namespace() == namespace.as_deref();
-        resource.kind() == kind && is_there && resource.has_name(|own| own == name)
-    });
-    match (behavior, existing.next()) {
-        ("" | "create", None) => {
-            layer.resources.push(new);
-            Ok(())
-        }
-        ("" | "create", Some(_)) => {
+    if !["", "create", "merge", "replace"].contains(&behavior) {
+        bail!(Unsupported(format!(
+            "behavior: {behavior:?} is none of create, merge and replace"
+        )));
+    }
+    let mut existing = layer
+        .resources
+        .iter_mut()
+        .filter(|resource| resource.is_named_by(&new.document));
+    match (behavior, existing.next(), existing.next()) {
+        (_, Some(one), Some(other)) => bail!("the name may mean {one} or {other}; use a current name"),
+        ("" | "create", None, _) => layer.resources.push(new),
+        ("" | "create", Some(_), _) => {
             bail!("there is one already; with behavior: merge or replace, the generator changes it")
         }
-        ("merge" | "replace", None) => bail!("behavior is {behavior}, but there is no such {kind}"),
-        ("merge" | "replace", Some(old)) => {
-            old.has_hash &= new.has_hash;
-            let (old, new) = (&mut old.manifest.json, &new.manifest.json);
+        (_, None, _) => bail!(
+            "behavior is {behavior}, but there is no such {}; check its name and namespace",
+            new.kind()
+        ),
+        (_, Some(old), _) => {
+            // All other fields of the old object are lost, such as `type`, `immutable` and `stringData`.
+            let mut json = new.document.json;
+            let before = &old.document.json;
             for field in ["labels", "annotations"] {
-                merge(&mut old["metadata"], &new["metadata"], field);
+                inherit(&mut json["metadata"], &before["metadata"], field)?;
             }
-            if behavior == "replace" {
-                old["data"] = Value::Null;
-                old["binaryData"] = Value::Null;
+            if behavior == "merge" {
+                inherit(&mut json, before, "data")?;
+                inherit(&mut json, before, "binaryData")?;
             }
-            for (field, other) in [("data", "binaryData"), ("binaryData", "data")] {
-                let keys: Vec<String> = new[field]
-                    .as_object()
-                    .map(|data| data.keys().cloned().collect())
-                    .unwrap_or_default();
-                if let Some(other) = old[other].as_object_mut() {
-                    other.retain(|key, _| !keys.contains(key));
-                }
-                merge(old, new, field);
+            let metadata = mapping(&mut json["metadata"]);
+            for field in ["name", "namespace"] {
+                match old.document.metadata_text(field) {
+                    "" => metadata.remove(field),
+                    text => metadata.insert(field.to_owned(), text.into()),
+                };
             }
-            for field in ["type", "immutable"] {
-                if !new[field].is_null() {
-                    old[field] = new[field].clone();
-                }
-            }
-            remove_nulls(old);
-            Ok(())
+            old.document.json = json;
+            old.history.is_generated = true;
+            old.history.needs_hash &= new.history.needs_hash;
         }
-        (other, _) => bail!("behavior: {other:?} is none of create, merge and replace"),
     }
+    Ok(())
 }
 
-/// Copies the entries of a field from `new` to `old`.
-fn merge(old: &mut Value, new: &Value, field: &str) {
-    if let Some(entries) = new[field].as_object() {
-        let merged = fields_of(old, field);
-        merged.extend(entries.iter().map(|(name, value)| (name.clone(), value.clone())));
+/// Adds the entries of a field of `old` that `new` does not have.
+fn inherit(new: &mut Value, old: &Value, field: &str) -> Result<()> {
+    let entries = mapping(&mut new[field]);
+    for (name, value) in old[field].as_object().into_iter().flatten() {
+        if !value.is_string() {
+            bail!(Unsupported(format!(
+                "{field}.{name}: expected text, found {value}; write it in quotes"
+            )));
+        }
+        entries.entry(name).or_insert_with(|| value.clone());
     }
+    if entries.is_empty() {
+        mapping(new).remove(field);
+    }
+    Ok(())
 }
 
-fn remove_nulls(object: &mut Value) {
-    if let Some(fields) = object.as_object_mut() {
-        fields.retain(|_, value| !value.is_null());
-    }
-}
-
-/// The name of an object with the hash of its content. Source of the form: `kubectl kustomize`, so that both make the same names.
-pub(super) fn hashed_name(resource: &Resource) -> String {
-    let object = &resource.manifest.json;
+/// The name of a ConfigMap or Secret with the hash of its content.
+pub(super) fn hashed_name(object: &Value) -> String {
+    let or_empty = |field: &str| object.get(field).cloned().unwrap_or_else(|| "".into());
     // The keys of each object are sorted.
     let mut hashed = BTreeMap::from([
-        ("kind", resource.kind().into()),
+        ("kind", or_empty("kind")),
         ("name", "".into()),
-        ("data", lines(&object["data"], resource.kind() == "Secret")),
+        ("data", or_empty("data")),
     ]);
-    if resource.kind() == "Secret" {
-        hashed.insert("type", object["type"].clone());
-    }
-    for field in ["binaryData", "stringData"] {
-        if object[field].is_object() {
-            hashed.insert(field, lines(&object[field], field == "binaryData"));
-        }
+    let optional = if object["kind"] == "Secret" {
+        hashed.insert("type", or_empty("type"));
+        "stringData"
+    } else {
+        "binaryData"
+    };
+    if object[optional].is_object() {
+        hashed.insert(optional, object[optional].clone());
     }
     let text = json!(hashed).to_string();
     // As Go writes JSON.
@@ -287,27 +305,19 @@ pub(super) fn hashed_name(resource: &Resource) -> String {
         .take(HASH_DIGITS)
         .map(|digit| char::from(b"gh2k456789mbcdtf"[usize::from(digit)]))
         .collect();
-    format!("{}-{digits}", resource.name())
+    format!(
+        "{}-{digits}",
+        object["metadata"]["name"].as_str().unwrap_or_default()
+    )
 }
 
-/// The data of an object; long values in base64 with line breaks, and an empty text if there is none.
-fn lines(data: &Value, is_base64: bool) -> Value {
-    let Some(data) = data.as_object() else {
-        return "".into();
-    };
-    let sorted: BTreeMap<&String, Value> = data
-        .iter()
-        .map(|(key, value)| match value.as_str() {
-            Some(text) if is_base64 && text.len() >= BASE64_LINE => (key, broken(text).into()),
-            _ => (key, value.clone()),
-        })
-        .collect();
-    json!(sorted)
-}
-
-fn broken(text: &str) -> String {
+fn base64_lines(bytes: &[u8]) -> String {
+    let text = BASE64_STANDARD.encode(bytes);
+    if text.len() < BASE64_LINE {
+        return text;
+    }
     let mut lines = String::with_capacity(text.len() + text.len() / BASE64_LINE + 1);
-    let mut rest = text;
+    let mut rest = text.as_str();
     while !rest.is_empty() {
         let (line, after) = rest.split_at_checked(BASE64_LINE).unwrap_or((rest, ""));
         lines.push_str(line);

@@ -1,57 +1,20 @@
-//! What a Kustomization does to all its objects: namespace, name, labels and annotations. Source of the rules: kustomize.
+//! What a Kustomization does to all its objects: namespace, name, labels and annotations.
 
 use super::fields::{self, Kustomization};
-use super::resource::{Resource, fields as fields_of, pod_spec, visit};
-use anyhow::Result;
+use super::resource::{CLUSTER_SCOPE, Missing, Resource, visit};
+use anyhow::{Context as _, Result};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
 type Pairs = BTreeMap<String, String>;
 
-/// Kinds whose selector has to match the labels of their template.
-const WITH_SELECTOR: [&str; 4] = ["ReplicaSet", "Deployment", "StatefulSet", "DaemonSet"];
-/// Selectors that get labels only if they exist.
-const OPTIONAL_SELECTORS: [(&str, &[&str]); 3] = [
-    ("Job", &["spec", "selector", "matchLabels"]),
-    (
-        "CronJob",
-        &["spec", "jobTemplate", "spec", "selector", "matchLabels"],
-    ),
-    ("PodDisruptionBudget", &["spec", "selector", "matchLabels"]),
-];
-/// The same in the pods of Deployments and StatefulSets.
-const POD_SELECTORS: [&[&str]; 5] = [
-    &[
-        "affinity",
-        "podAffinity",
-        "preferredDuringSchedulingIgnoredDuringExecution",
-        "podAffinityTerm",
-        "labelSelector",
-        "matchLabels",
-    ],
-    &[
-        "affinity",
-        "podAffinity",
-        "requiredDuringSchedulingIgnoredDuringExecution",
-        "labelSelector",
-        "matchLabels",
-    ],
-    &[
-        "affinity",
-        "podAntiAffinity",
-        "preferredDuringSchedulingIgnoredDuringExecution",
-        "podAffinityTerm",
-        "labelSelector",
-        "matchLabels",
-    ],
-    &[
-        "affinity",
-        "podAntiAffinity",
-        "requiredDuringSchedulingIgnoredDuringExecution",
-        "labelSelector",
-        "matchLabels",
-    ],
-    &["topologySpreadConstraints", "labelSelector", "matchLabels"],
+/// The selectors in the pods of Deployments and StatefulSets.
+const POD_SELECTORS: [&str; 5] = [
+    "affinity/podAffinity/preferredDuringSchedulingIgnoredDuringExecution/podAffinityTerm",
+    "affinity/podAffinity/requiredDuringSchedulingIgnoredDuringExecution",
+    "affinity/podAntiAffinity/preferredDuringSchedulingIgnoredDuringExecution/podAffinityTerm",
+    "affinity/podAntiAffinity/requiredDuringSchedulingIgnoredDuringExecution",
+    "topologySpreadConstraints",
 ];
 
 /// Carries out `namespace`, `namePrefix`, `nameSuffix`, `labels`, `commonLabels` and `commonAnnotations`.
@@ -62,37 +25,54 @@ pub(super) fn change(kustomization: &Kustomization, resources: &mut [Resource]) 
         kustomization.text("nameSuffix")?,
     );
     let labels = label_sets(kustomization)?;
-    let annotations = fields::pairs(&kustomization.value("commonAnnotations"), "commonAnnotations")?;
+    let annotations = fields::pairs(kustomization.value("commonAnnotations"), "commonAnnotations")?;
     for resource in resources {
         if !namespace.is_empty() {
             move_to(resource, &namespace);
         }
-        if resource.kind() != "Namespace" {
-            resource.rename(format!("{prefix}{}{suffix}", resource.name()));
+        let keeps_name = resource.name().is_empty()
+            || matches!(
+                resource.kind(),
+                "Namespace" | "CustomResourceDefinition" | "APIService"
+            );
+        if !keeps_name && !prefix.is_empty() {
+            resource.history.prefixes.push(prefix.clone());
+            resource.rename(format!("{prefix}{}", resource.name()));
+        }
+        if !keeps_name && !suffix.is_empty() {
+            resource.history.suffixes.push(suffix.clone());
+            resource.rename(format!("{}{suffix}", resource.name()));
         }
         for set in &labels {
+            resource.shared.begin_set();
             add_labels(resource, set);
         }
-        add(&mut resource.manifest.json, "annotations", &annotations);
+        resource.shared.begin_set();
+        add(resource, "metadata/annotations", Missing::Create, &annotations);
         add_in_templates(resource, "annotations", &annotations);
+        let checked = resource.shared.check(&mut resource.document.json);
+        checked.with_context(|| resource.to_string())?;
     }
     Ok(())
 }
 
 fn move_to(resource: &mut Resource, namespace: &str) {
-    if resource.kind() == "Namespace" {
-        resource.rename(namespace.to_owned());
-    } else if resource.is_namespaced() {
+    resource.remember_id();
+    if resource.id().namespace != CLUSTER_SCOPE {
         resource
             .metadata()
             .insert("namespace".to_owned(), namespace.into());
+    } else if resource.kind() == "Namespace" {
+        resource.metadata().insert("name".to_owned(), namespace.into());
     }
-    // References follow ServiceAccounts of the Kustomization. The one called default exists without a manifest.
-    visit(&mut resource.manifest.json, &["subjects"], &mut |subject| {
-        if subject["name"] == "default" {
+    // References follow the ServiceAccounts of the Kustomization. The one called default exists without a manifest.
+    if matches!(resource.kind(), "RoleBinding" | "ClusterRoleBinding")
+        && let Some(Value::Array(subjects)) = resource.document.json.get_mut("subjects")
+    {
+        for subject in subjects.iter_mut().filter(|subject| subject["name"] == "default") {
             subject["namespace"] = namespace.into();
         }
-    });
+    }
 }
 
 /// Labels, and where they are added in addition to the object itself.
@@ -106,27 +86,29 @@ struct LabelSet {
     in_selectors: bool,
 }
 
+/// Bosun's own option of `labels`. Kustomize adds labels to the templates of claims together with the other templates.
+pub(super) const INCLUDE_CLAIMS: &str = "includeVolumeClaimTemplates";
+
 fn label_sets(kustomization: &Kustomization) -> Result<Vec<LabelSet>> {
     let mut sets = Vec::new();
-    let known = [
-        "pairs",
-        "includeSelectors",
-        "includeTemplates",
-        "includeVolumeClaimTemplates",
-    ];
     for entry in kustomization.list("labels")? {
-        fields::object(&entry, "labels", &known)?;
+        fields::object(
+            entry,
+            "labels",
+            &["pairs", "includeSelectors", "includeTemplates", INCLUDE_CLAIMS],
+        )?;
         let flag = |field: &str| fields::flag(&entry[field], &format!("labels.{field}"));
         let in_selectors = flag("includeSelectors")?;
+        let in_templates = flag("includeTemplates")? || in_selectors;
         sets.push(LabelSet {
             pairs: fields::pairs(&entry["pairs"], "labels.pairs")?,
-            in_templates: in_selectors || flag("includeTemplates")?,
-            in_claims: in_selectors || flag("includeVolumeClaimTemplates")?,
+            in_templates,
+            in_claims: flag(INCLUDE_CLAIMS)? || in_templates,
             in_selectors,
         });
     }
     sets.push(LabelSet {
-        pairs: fields::pairs(&kustomization.value("commonLabels"), "commonLabels")?,
+        pairs: fields::pairs(kustomization.value("commonLabels"), "commonLabels")?,
         in_templates: true,
         in_claims: true,
         in_selectors: true,
@@ -135,67 +117,65 @@ fn label_sets(kustomization: &Kustomization) -> Result<Vec<LabelSet>> {
 }
 
 fn add_labels(resource: &mut Resource, set: &LabelSet) {
-    let kind = resource.kind();
-    add(&mut resource.manifest.json, "labels", &set.pairs);
+    let (kind, pairs) = (resource.kind().to_owned(), &set.pairs);
+    add(resource, "metadata/labels", Missing::Create, pairs);
     if set.in_templates {
-        add_in_templates(resource, "labels", &set.pairs);
+        add_in_templates(resource, "labels", pairs);
     }
-    let json = &mut resource.manifest.json;
     if set.in_claims && kind == "StatefulSet" {
-        visit(json, &["spec", "volumeClaimTemplates"], &mut |claim| {
-            add(claim, "labels", &set.pairs);
-        });
+        add(
+            resource,
+            "spec/volumeClaimTemplates[]/metadata/labels",
+            Missing::Create,
+            pairs,
+        );
     }
-    if !set.in_selectors || set.pairs.is_empty() {
+    if !set.in_selectors {
         return;
     }
-    let mut select = |selector: &mut Value| {
-        for (name, value) in &set.pairs {
-            selector[name] = value.clone().into();
+    let (path, missing) = match kind.as_str() {
+        "ReplicaSet" | "Deployment" | "StatefulSet" | "DaemonSet" => {
+            ("spec/selector/matchLabels", Missing::Create)
         }
+        "Job" | "PodDisruptionBudget" => ("spec/selector/matchLabels", Missing::Skip),
+        "CronJob" => ("spec/jobTemplate/spec/selector/matchLabels", Missing::Skip),
+        "Service" => ("spec/selector", Missing::Create),
+        _ => return,
     };
-    if WITH_SELECTOR.contains(&kind) {
-        let selector = &mut json["spec"]["selector"];
-        fields_of(selector, "matchLabels");
-        select(&mut selector["matchLabels"]);
-    }
-    for (_, path) in OPTIONAL_SELECTORS.iter().filter(|(of, _)| *of == kind) {
-        visit(json, path, &mut select);
-    }
-    if matches!(kind, "Deployment" | "StatefulSet")
-        && let Some(pod) = pod_spec(kind)
-    {
+    add(resource, path, missing, pairs);
+    if kind == "Deployment" || kind == "StatefulSet" {
         for path in POD_SELECTORS {
-            visit(json, &[pod, path].concat(), &mut select);
+            let path = format!("spec/template/spec/{path}/labelSelector/matchLabels");
+            add(resource, &path, Missing::Skip, pairs);
         }
     }
 }
 
-/// Adds them to the metadata of the object's templates.
+/// Adds labels or annotations to the metadata of the object's templates.
 fn add_in_templates(resource: &mut Resource, field: &str, pairs: &Pairs) {
-    let paths: &[&[&str]] = match resource.kind() {
-        "Job" | "ReplicaSet" | "Deployment" | "StatefulSet" | "DaemonSet" => &[&["spec", "template"]],
-        "CronJob" => &[
-            &["spec", "jobTemplate"],
-            &["spec", "jobTemplate", "spec", "template"],
-        ],
+    let paths: &[&str] = match resource.kind() {
+        "Job" | "ReplicaSet" | "Deployment" | "StatefulSet" | "DaemonSet" => &["spec/template"],
+        "CronJob" => &["spec/jobTemplate", "spec/jobTemplate/spec/template"],
         _ => &[],
     };
     for path in paths {
-        visit(&mut resource.manifest.json, path, &mut |template| {
-            add(template, field, pairs);
-        });
+        add(
+            resource,
+            &format!("{path}/metadata/{field}"),
+            Missing::Create,
+            pairs,
+        );
     }
 }
 
-/// Adds labels or annotations to the metadata of an object or template.
-fn add(object: &mut Value, field: &str, pairs: &Pairs) {
-    if pairs.is_empty() {
-        return;
-    }
-    fields_of(object, "metadata");
-    let entries = fields_of(&mut object["metadata"], field);
+fn add(resource: &mut Resource, path: &str, missing: Missing, pairs: &Pairs) {
     for (name, value) in pairs {
-        entries.insert(name.clone(), value.clone().into());
+        visit(&mut resource.document.json, path, missing, &mut |entries| {
+            if let Value::Object(entries) = entries
+                && entries.insert(name.clone(), value.clone().into()).is_none()
+            {
+                resource.shared.add(name, path);
+            }
+        });
     }
 }

@@ -1,30 +1,40 @@
 //! `images` and `replicas`: changes of single values that need no patch.
 
+use super::Unsupported;
 use super::fields::{self, Kustomization};
-use super::{Layer, resource};
-use anyhow::{Result, bail};
+use super::pattern::Pattern;
+use super::resource::{Missing, Resource, mapping, visit};
+use anyhow::{Context as _, Result, bail};
 use serde_json::Value;
 
-/// Kinds with `spec.replicas`. Source: kustomize.
-const WITH_REPLICAS: [&str; 3] = ["ReplicaSet", "Deployment", "StatefulSet"];
+/// Kinds with `spec.replicas`.
+const WITH_REPLICAS: [&str; 4] = ["ReplicaSet", "ReplicationController", "Deployment", "StatefulSet"];
+/// Where the spec of a pod has images.
+const IMAGES: [&str; 3] = [
+    "containers[]/image",
+    "initContainers[]/image",
+    "volumes[]/image/reference",
+];
 
 /// Carries out `replicas`.
-pub(super) fn set_replicas(kustomization: &Kustomization, layer: &mut Layer) -> Result<()> {
+pub(super) fn set_replicas(kustomization: &Kustomization, resources: &mut [Resource]) -> Result<()> {
     for entry in kustomization.list("replicas")? {
-        fields::object(&entry, "replicas", &["name", "count"])?;
+        fields::object(entry, "replicas", &["name", "count"])?;
         let name = fields::text(&entry["name"], "replicas.name")?;
         let Some(count) = entry["count"].as_i64() else {
-            bail!("replicas: {name}: count: expected a whole number");
+            bail!(Unsupported(format!(
+                "replicas: {name}: count: expected a whole number"
+            )));
         };
         let mut is_found = false;
-        for resource in &mut layer.resources {
-            if WITH_REPLICAS.contains(&resource.kind()) && resource.has_name(|own| own == name) {
-                resource::fields(&mut resource.manifest.json, "spec")
-                    .insert("replicas".to_owned(), count.into());
+        for resource in &mut *resources {
+            let has_name = resource.name() == name || resource.history.ids.iter().any(|id| id.name == name);
+            if has_name && WITH_REPLICAS.contains(&resource.kind()) {
+                mapping(&mut resource.document.json["spec"]).insert("replicas".to_owned(), count.into());
                 is_found = true;
             }
         }
-        if !is_found && !layer.has_refused(None, &name) {
+        if !is_found {
             bail!("replicas: no resource with replicas is called {name:?}");
         }
     }
@@ -33,34 +43,44 @@ pub(super) fn set_replicas(kustomization: &Kustomization, layer: &mut Layer) -> 
 
 /// What `images` says about one image.
 struct ImageChange {
-    name: String,
+    name: Pattern,
     new_name: String,
     new_tag: String,
     digest: String,
 }
 
 /// Carries out `images`.
-pub(super) fn set_images(kustomization: &Kustomization, layer: &mut Layer) -> Result<()> {
-    let mut entries = kustomization.list("images")?;
-    entries.extend(kustomization.list("imageTags")?);
-    for entry in entries {
-        fields::object(&entry, "images", &["name", "newName", "newTag", "digest"])?;
+pub(super) fn set_images(kustomization: &Kustomization, resources: &mut [Resource]) -> Result<()> {
+    for entry in kustomization
+        .list("images")?
+        .iter()
+        .chain(kustomization.list("imageTags")?)
+    {
+        fields::object(entry, "images", &["name", "newName", "newTag", "digest"])?;
         let text = |field: &str| fields::text(&entry[field], &format!("images.{field}"));
+        let name = text("name")?;
+        // Kustomize puts the name into a longer expression without parentheses.
+        if name.contains(['|', '$']) {
+            bail!(Unsupported(format!(
+                "images.name: {name}: Bosun knows neither | nor $ here"
+            )));
+        }
         let change = ImageChange {
-            name: text("name")?,
+            name: Pattern::read(&name).context("images.name")?,
             new_name: text("newName")?,
             new_tag: text("newTag")?,
             digest: text("digest")?,
         };
-        for resource in &mut layer.resources {
-            let Some(pod) = resource::pod_spec(resource.kind()) else {
-                continue;
-            };
-            for containers in ["initContainers", "containers"] {
-                let path = [pod, &[containers, "image"]].concat();
-                resource::visit(&mut resource.manifest.json, &path, &mut |image| {
-                    change.apply(image);
-                });
+        for resource in &mut *resources {
+            // Kustomize makes both passes. That shows if the result of the first pass matches again.
+            let json = &mut resource.document.json;
+            change.apply_in_containers(json);
+            for pod in ["spec", "spec/template/spec"] {
+                for path in IMAGES {
+                    visit(json, &format!("{pod}/{path}"), Missing::Skip, &mut |image| {
+                        change.apply(image);
+                    });
+                }
             }
         }
     }
@@ -68,19 +88,49 @@ pub(super) fn set_images(kustomization: &Kustomization, layer: &mut Layer) -> Re
 }
 
 impl ImageChange {
-    fn apply(&self, image: &mut Value) {
-        let Some(changed) = image.as_str().and_then(|image| self.changed(image)) else {
-            return;
-        };
-        *image = changed.into();
+    /// Changes the lists of containers at any depth.
+    fn apply_in_containers(&self, value: &mut Value) {
+        if let Value::Array(items) = value {
+            for item in items {
+                self.apply_in_containers(item);
+            }
+        }
+        for (name, inner) in value.as_object_mut().into_iter().flatten() {
+            self.apply_in_containers(inner);
+            if inner.is_array() && (name == "containers" || name == "initContainers") {
+                visit(inner, "image", Missing::Skip, &mut |image| self.apply(image));
+            }
+        }
     }
 
-    /// `None` for another image.
-    fn changed(&self, image: &str) -> Option<String> {
-        let (name, tag, digest) = parts(image);
-        if name != self.name {
-            return None;
+    fn apply(&self, image: &mut Value) {
+        if let Some(old) = image.as_str().filter(|image| self.matches(image)) {
+            *image = self.changed(old).into();
         }
+    }
+
+    /// Whether the name matches the whole image, or the image without its SHA-256 digest, its tag, or both.
+    fn matches(&self, image: &str) -> bool {
+        let is_tag = |text: &str| {
+            text.chars()
+                .all(|sign| sign.is_ascii_alphanumeric() || "_.{}-".contains(sign))
+        };
+        let without = |text: &str, separator: &str| {
+            let split = text.rsplit_once(separator).filter(|(_, end)| is_tag(end));
+            split.map_or(text, |(start, _)| start).to_owned()
+        };
+        let without_digest = without(image, "@sha256:");
+        let forms = [
+            image,
+            &without(image, ":"),
+            &without_digest,
+            &without(&without_digest, ":"),
+        ];
+        forms.iter().any(|form| self.name.matches(form))
+    }
+
+    fn changed(&self, image: &str) -> String {
+        let (name, tag, digest) = parts(image);
         let name = if self.new_name.is_empty() {
             name
         } else {
@@ -99,48 +149,16 @@ impl ImageChange {
                 format!("{sign}{part}")
             }
         };
-        Some(format!("{name}{}{}", part(":", tag), part("@", digest)))
+        format!("{name}{}{}", part(":", tag), part("@", digest))
     }
 }
 
-/// Name, tag and digest of an image. A colon before the last slash belongs to the port of a registry.
+/// Name, tag and digest of an image. A colon before the first slash belongs to the port of a registry.
 fn parts(image: &str) -> (&str, &str, &str) {
     let (rest, digest) = image.split_once('@').unwrap_or((image, ""));
-    match rest.rsplit_once(':') {
-        Some((name, tag)) if !tag.contains('/') => (name, tag, digest),
-        _ => (rest, "", digest),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn images_are_known_by_their_name() {
-        let change = |new_name: &str, new_tag: &str, digest: &str| ImageChange {
-            name: "a:5000/b".to_owned(),
-            new_name: new_name.to_owned(),
-            new_tag: new_tag.to_owned(),
-            digest: digest.to_owned(),
-        };
-        for (image, change, expected) in [
-            ("a:5000/b", change("", "2", ""), Some("a:5000/b:2")),
-            ("a:5000/b:1@sha256:0", change("", "2", ""), Some("a:5000/b:2")),
-            ("a:5000/b:1@sha256:0", change("c", "", ""), Some("c:1@sha256:0")),
-            (
-                "a:5000/b:1",
-                change("", "", "sha256:1"),
-                Some("a:5000/b@sha256:1"),
-            ),
-            (
-                "a:5000/b",
-                change("", "2", "sha256:1"),
-                Some("a:5000/b:2@sha256:1"),
-            ),
-            ("a:5000/bb:1", change("c", "", ""), None),
-        ] {
-            assert_eq!(change.changed(image).as_deref(), expected, "{image}");
-        }
+    let path_start = rest.find('/').unwrap_or(0);
+    match rest[path_start..].split_once(':') {
+        Some((path, tag)) => (&rest[..path_start + path.len()], tag, digest),
+        None => (rest, "", digest),
     }
 }

@@ -1,255 +1,189 @@
-//! Patches of a Kustomization: strategic merge patches and JSON patches, for objects that are named or chosen.
+//! Reads the patches of a Kustomization and finds their resources. `strategic_merge` and `json_patch` change the documents.
 
-use super::super::server_fields;
-use super::fields::{self, Kustomization, documents};
-use super::resource::Resource;
-use super::{Layer, source};
-use anyhow::{Context as _, Result, anyhow, bail};
-use bosun_core::admission::{Patch, PatchType, patched};
-use bosun_proto::Object;
-use bosun_proto::selector::LabelSelector;
-use bosun_yaml::YamlNode;
+use super::super::source;
+use super::document::{self, Document};
+use super::fields::{self, Kustomization};
+use super::layer::Layer;
+use super::resource::{History, Resource};
+use super::target::Target;
+use super::{Unsupported, json_patch, strategic_merge};
+use anyhow::{Context as _, Result, bail};
 use serde_json::Value;
-use std::collections::BTreeMap;
 
-/// Carries out `patchesStrategicMerge` and `patches`.
-pub(super) fn apply(kustomization: &Kustomization, layer: &mut Layer) -> Result<()> {
-    for entry in fields::texts(
-        &kustomization.value("patchesStrategicMerge"),
-        "patchesStrategicMerge",
-    )? {
-        // A file or, if there is none of that name, the patch itself.
-        let path = kustomization.folder.join(&entry);
-        let documents = if !entry.contains('\n') && source::exists(&path) {
-            documents(&path)?
+/// The fields whose entries have `path` or `patch`, and `target`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Field {
+    Patches,
+    Json6902,
+}
+
+/// Carries out `patchesStrategicMerge`.
+pub(super) fn apply_strategic(kustomization: &Kustomization, layer: &mut Layer) -> Result<()> {
+    for entry in fields::texts(kustomization.value("patchesStrategicMerge"), "entry")? {
+        // An entry is the name of a file, or the patch itself.
+        let patches = if entry.contains(['\n', ':']) && !source::exists(&kustomization.folder.join(&entry)) {
+            document::parse("patch", &entry)?
         } else {
-            inline(&entry)?
+            layer.read(kustomization, &entry)?
         };
-        apply_all(documents, None, layer).context("patchesStrategicMerge")?;
+        for patch in patches {
+            let index = named_resource(kustomization, &patch, layer)?;
+            merge(&with_text_metadata(patch)?, &[index], layer)?;
+        }
     }
-    apply_listed(kustomization, "patches", layer)
+    Ok(())
 }
 
-/// Carries out `patches`, or `patchesJson6902`, which comes later.
-pub(super) fn apply_listed(
-    kustomization: &Kustomization,
-    field: &'static str,
-    layer: &mut Layer,
-) -> Result<()> {
-    for entry in kustomization.list(field)? {
-        fields::object(&entry, field, &["path", "patch", "target", "options"])?;
-        if let Some(options) = entry["options"].as_object()
-            && options.values().any(|option| option != false)
-        {
-            bail!(
-                "{field}: options: Bosun changes neither names nor kinds by patches; use namePrefix or another resource"
+/// Carries out `patches` or `patchesJson6902`.
+pub(super) fn apply_listed(kustomization: &Kustomization, field: Field, layer: &mut Layer) -> Result<()> {
+    let name = match field {
+        Field::Patches => "patches",
+        Field::Json6902 => "patchesJson6902",
+    };
+    for (number, entry) in kustomization.list(name)?.iter().enumerate() {
+        apply_entry(kustomization, field, entry, layer).with_context(|| format!("{name}[{number}]"))?;
+    }
+    Ok(())
+}
+
+fn apply_entry(kustomization: &Kustomization, field: Field, entry: &Value, layer: &mut Layer) -> Result<()> {
+    fields::object(entry, "entry", &["path", "patch", "target", "options"])?;
+    let mut options = entry["options"].as_object().into_iter().flatten();
+    if let Some((option, _)) = options.find(|(_, value)| **value != false) {
+        bail!(Unsupported(format!("options: Bosun does not support {option}")));
+    }
+    let target = Some(&entry["target"]).filter(|target| !target.is_null());
+    let target = target.map(Target::read).transpose()?;
+    let (path, text) = (
+        fields::text(&entry["path"], "path")?,
+        fields::text(&entry["patch"], "patch")?,
+    );
+    let patches = match (path.is_empty(), text.trim().is_empty()) {
+        (false, true) => layer.read(kustomization, &path)?,
+        (true, false) => document::parse("patch", &text)?,
+        _ => bail!("expected either path or patch"),
+    };
+    if target.is_some() && patches.len() > 1 {
+        layer.tolerate(kustomization, "a target for several patches in one entry");
+    }
+    for patch in patches {
+        let is_json_patch = patch.json.is_array();
+        if field == Field::Json6902 && !(is_json_patch && entry["target"]["name"].is_string()) {
+            layer.tolerate(
+                kustomization,
+                "patchesJson6902 without a JSON patch and target.name",
             );
         }
-        let target = match &entry["target"] {
-            Value::Null => None,
-            target => Some(Target::read(target).context(field)?),
+        let Some(target) = &target else {
+            let index = named_resource(kustomization, &patch, layer)?;
+            merge(&patch, &[index], layer)?;
+            continue;
         };
-        let documents = match (entry["path"].as_str(), entry["patch"].as_str()) {
-            (Some(path), None) => documents(&kustomization.folder.join(path))?,
-            (None, Some(text)) => inline(text).context(field)?,
-            _ => bail!("{field}: each has either path or patch"),
-        };
-        apply_all(documents, target.as_ref(), layer).context(field)?;
-    }
-    Ok(())
-}
-
-fn inline(text: &str) -> Result<Vec<YamlNode>> {
-    bosun_yaml::documents(text).map_err(|error| anyhow!("line {}: {}", error.line, error.message))
-}
-
-fn apply_all(documents: Vec<YamlNode>, target: Option<&Target>, layer: &mut Layer) -> Result<()> {
-    for document in documents {
-        let document = document.to_json();
-        match target {
-            Some(target) => change(&document, layer, |resource| target.fits(resource)).map(drop)?,
-            None => apply_to_named(&document, layer)?,
+        let chosen = positions(layer, |resource| target.matches(resource));
+        if is_json_patch {
+            if patch.is_false_json() {
+                layer.tolerate(kustomization, "a JSON patch that begins with [ and is not JSON");
+            }
+            let operations = patch.as_yaml_1_1();
+            for index in chosen {
+                let resource = &mut layer.resources[index];
+                if field == Field::Patches {
+                    resource.remember_id();
+                }
+                let what = resource.to_string();
+                json_patch::apply(resource, &operations).context(what)?;
+            }
+        } else {
+            if patch.kind().is_empty() || patch.metadata_text("name").is_empty() {
+                layer.tolerate(kustomization, "a patch without kind and metadata.name");
+            }
+            merge(&with_text_metadata(patch)?, &chosen, layer)?;
+            layer.check_unique()?;
         }
     }
     Ok(())
 }
 
-/// Applies a patch to the object that it names.
-fn apply_to_named(document: &Value, layer: &mut Layer) -> Result<()> {
-    let (kind, name) = (&document["kind"], &document["metadata"]["name"]);
-    let (Some(kind), Some(name)) = (kind.as_str(), name.as_str()) else {
-        bail!("each needs a target, or kind and metadata.name in the patch");
+fn positions(layer: &Layer, matches: impl Fn(&Resource) -> bool) -> Vec<usize> {
+    let all = 0..layer.resources.len();
+    all.filter(|index| matches(&layer.resources[*index])).collect()
+}
+
+/// The position of the one resource that a patch without a target names.
+fn named_resource(kustomization: &Kustomization, patch: &Document, layer: &mut Layer) -> Result<usize> {
+    let (kind, name) = (patch.kind(), patch.metadata_text("name"));
+    if kind.is_empty() || name.is_empty() {
+        bail!("the patch needs a target, or kind and metadata.name");
+    }
+    if patch.api_version().is_empty() {
+        layer.tolerate(kustomization, "a patch without apiVersion");
+    }
+    match positions(layer, |resource| resource.is_named_by(patch))[..] {
+        [index] => Ok(index),
+        [] => bail!(
+            "no resource is the {kind} {name:?}; a patch needs the apiVersion, name and namespace of its resource, or a target"
+        ),
+        [one, other, ..] => bail!(
+            "the patch for the {kind} {name:?} may mean {} or {}; give it a target",
+            layer.resources[one],
+            layer.resources[other]
+        ),
+    }
+}
+
+/// Kustomize makes the labels and annotations of a patch text, except for an entry of `patches` without a target. So only there can
+/// null remove them.
+fn with_text_metadata(mut patch: Document) -> Result<Document> {
+    for field in ["labels", "annotations"] {
+        patch.spell_out(field)?;
+        if let Some(Value::Object(metadata)) = patch.json.get_mut("metadata") {
+            metadata.retain(|name, pairs| {
+                name != field || pairs.as_object().is_some_and(|pairs| !pairs.is_empty())
+            });
+        }
+    }
+    Ok(patch)
+}
+
+/// Applies a strategic merge patch to the resources at these positions, which are in ascending order.
+fn merge(patch: &Document, positions: &[usize], layer: &mut Layer) -> Result<()> {
+    patch.check_scalars()?;
+    let Value::Object(mut changes) = patch.json.clone() else {
+        bail!("{}: expected an object, or a list of operations", patch.position);
     };
-    let fits = |resource: &Resource| resource.kind() == kind && resource.has_name(|own| own == name);
-    if !change(document, layer, fits)? && !layer.has_refused(Some(kind), name) {
-        bail!("no resource is the {kind} {name:?}");
+    if patch.json["$patch"] == "delete" {
+        for index in positions.iter().rev() {
+            layer.resources.remove(*index);
+        }
+        return Ok(());
+    }
+    let metadata = &patch.json["metadata"];
+    let keeps_metadata = changes.get("metadata").is_none_or(Value::is_object);
+    let merges = |part: &Value| part["$patch"].is_null() || part["$patch"] == "merge";
+    if !(keeps_metadata && merges(&patch.json) && merges(metadata)) {
+        bail!(Unsupported(
+            "Bosun does not replace a whole object or its metadata by a patch".to_owned()
+        ));
+    }
+    // These fields only say to which resource the patch applies.
+    changes.retain(|name, _| name != "apiVersion" && name != "kind");
+    if let Some(Value::Object(metadata)) = changes.get_mut("metadata") {
+        metadata.retain(|name, _| name != "name" && name != "namespace");
+    }
+    let changes = Value::Object(changes);
+    let drops_annotations = metadata
+        .get("annotations")
+        .is_some_and(|pairs| pairs.is_null() || !merges(pairs));
+    for index in positions {
+        let resource = &mut layer.resources[*index];
+        let merged = strategic_merge::apply(&resource.document, &changes);
+        resource.document.json = merged.with_context(|| resource.to_string())?;
+        let checked = resource.shared.check(&mut resource.document.json);
+        checked.with_context(|| resource.to_string())?;
+        if drops_annotations {
+            // Kustomize keeps the history in annotations, and loses it with them.
+            resource.history = History::default();
+        }
     }
     Ok(())
-}
-
-/// Applies a patch to all objects that fit. Returns whether there are any.
-fn change(document: &Value, layer: &mut Layer, fits: impl Fn(&Resource) -> bool) -> Result<bool> {
-    if document["$patch"] == "delete" {
-        let before = layer.resources.len();
-        layer.resources.retain(|resource| !fits(resource));
-        return Ok(layer.resources.len() < before);
-    }
-    let patch_type = if document.is_array() {
-        PatchType::Json
-    } else {
-        PatchType::Strategic
-    };
-    let text = without_identity(document.clone()).to_string();
-    let patch = Patch::new(patch_type, text.as_bytes());
-    let mut is_used = false;
-    for resource in layer.resources.iter_mut().filter(|resource| fits(resource)) {
-        let manifest = &mut resource.manifest;
-        let (stored, _) = Object::from_json(manifest.json.clone())?;
-        let (object, _) =
-            patched(&stored, &patch).map_err(|refusal| anyhow!("{}: {refusal}", manifest.reference()))?;
-        manifest.json = object.to_json();
-        server_fields::remove(&mut manifest.json);
-        is_used = true;
-    }
-    Ok(is_used)
-}
-
-/// The name in a patch says only to what it applies.
-fn without_identity(mut document: Value) -> Value {
-    if let Some(fields) = document.as_object_mut() {
-        fields.remove("apiVersion");
-        fields.remove("kind");
-    }
-    if let Some(metadata) = document.get_mut("metadata").and_then(Value::as_object_mut) {
-        metadata.remove("name");
-        metadata.remove("namespace");
-    }
-    document
-}
-
-/// Chooses objects. What is empty fits everything.
-struct Target {
-    group: Pattern,
-    version: Pattern,
-    kind: Pattern,
-    name: Pattern,
-    namespace: Pattern,
-    labels: LabelSelector,
-    annotations: LabelSelector,
-}
-
-impl Target {
-    fn read(target: &Value) -> Result<Self> {
-        let known = [
-            "group",
-            "version",
-            "kind",
-            "name",
-            "namespace",
-            "labelSelector",
-            "annotationSelector",
-        ];
-        fields::object(target, "target", &known)?;
-        let text = |field: &str| fields::text(&target[field], &format!("target.{field}"));
-        let pattern = |field: &str| Pattern::read(&text(field)?).with_context(|| format!("target.{field}"));
-        Ok(Self {
-            group: pattern("group")?,
-            version: pattern("version")?,
-            kind: pattern("kind")?,
-            name: pattern("name")?,
-            namespace: pattern("namespace")?,
-            labels: text("labelSelector")?.parse()?,
-            annotations: text("annotationSelector")?.parse()?,
-        })
-    }
-
-    fn fits(&self, resource: &Resource) -> bool {
-        let info = resource.manifest.object.kind().info();
-        let pairs = |field: &str| -> BTreeMap<String, String> {
-            let pairs = resource.manifest.json["metadata"][field].as_object();
-            let pairs = pairs.into_iter().flatten();
-            pairs
-                .filter_map(|(name, value)| Some((name.clone(), value.as_str()?.to_owned())))
-                .collect()
-        };
-        self.group.fits(info.group)
-            && self.version.fits(info.version)
-            && self.kind.fits(info.kind)
-            && resource.has_name(|name| self.name.fits(name))
-            && self
-                .namespace
-                .fits(resource.stated_namespace().unwrap_or("default"))
-            && self.labels.matches(&pairs("labels"))
-            && self.annotations.matches(&pairs("annotations"))
-    }
-}
-
-/// A regular expression for a whole name, as far as people write them here: `web`, `web-.*`, `a|b`. Each alternative is the list of
-/// its parts between `.*`.
-struct Pattern(Vec<Vec<String>>);
-
-impl Pattern {
-    fn read(text: &str) -> Result<Self> {
-        let inner = text.trim_start_matches('^').trim_end_matches('$');
-        let inner = inner
-            .strip_prefix('(')
-            .and_then(|inner| inner.strip_suffix(')'))
-            .unwrap_or(inner);
-        let alternatives = inner.split('|').filter(|_| !inner.is_empty());
-        let alternatives: Vec<Vec<String>> = alternatives
-            .map(|one| one.split(".*").map(str::to_owned).collect())
-            .collect();
-        let mut parts = alternatives.iter().flatten();
-        if parts.any(|part| part.contains(|sign: char| "[](){}*+?^$\\".contains(sign))) {
-            bail!("{text}: Bosun knows only names, .* and | here");
-        }
-        Ok(Self(alternatives))
-    }
-
-    fn fits(&self, name: &str) -> bool {
-        self.0.is_empty() || self.0.iter().any(|parts| fits(parts, name))
-    }
-}
-
-/// Whether a name consists of these parts, with anything in between.
-fn fits(parts: &[String], name: &str) -> bool {
-    let [first, between @ .., last] = parts else {
-        return parts.first().is_some_and(|only| only == name);
-    };
-    let Some(mut rest) = name.strip_prefix(first.as_str()) else {
-        return false;
-    };
-    for part in between {
-        let Some((_, after)) = rest.split_once(part.as_str()) else {
-            return false;
-        };
-        rest = after;
-    }
-    rest.ends_with(last.as_str())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn names_are_chosen_by_the_patterns_that_people_write() {
-        for (pattern, name, expected) in [
-            ("", "web", true),
-            ("web", "web", true),
-            ("web", "web-1", false),
-            (".*", "web", true),
-            ("web.*", "web-1", true),
-            ("web.*1", "web", false),
-            ("^(a|w.*b)$", "web", true),
-            ("a|b", "ab", false),
-        ] {
-            assert_eq!(
-                Pattern::read(pattern).unwrap().fits(name),
-                expected,
-                "{pattern} {name}"
-            );
-        }
-        assert!(Pattern::read("web-[0-9]+").is_err());
-    }
 }

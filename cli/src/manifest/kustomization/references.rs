@@ -1,10 +1,13 @@
-//! Objects name each other: when a name changes, so do the references to it. Source of the paths: kustomize.
+//! Objects name each other: when a name changes, so do the references to it. Kustomize does this once, after the top layer, and looks
+//! for the objects that have had the name at any time.
 
-use super::resource::{Resource, pod_spec, visit};
+use super::resource::{CLUSTER_SCOPE, Id, Missing, Resource, visit};
+use anyhow::{Result, bail};
 use serde_json::Value;
 
+const RBAC: &str = "rbac.authorization.k8s.io";
 /// References in the spec of a pod, with the kind of the object that they name.
-const IN_PODS: [(&str, &str); 17] = [
+const IN_PODS: [(&str, &str); 16] = [
     ("ConfigMap", "containers/env/valueFrom/configMapKeyRef/name"),
     ("ConfigMap", "containers/envFrom/configMapRef/name"),
     ("ConfigMap", "initContainers/env/valueFrom/configMapKeyRef/name"),
@@ -21,118 +24,216 @@ const IN_PODS: [(&str, &str); 17] = [
     ("PersistentVolumeClaim", "volumes/persistentVolumeClaim/claimName"),
     ("PriorityClass", "priorityClassName"),
     ("ServiceAccount", "serviceAccountName"),
-    ("ServiceAccount", "serviceAccount"),
 ];
-/// References elsewhere: in which kind, to which kind, and where.
-const ELSEWHERE: [(&str, &str, &str); 5] = [
-    ("ServiceAccount", "Secret", "imagePullSecrets/name"),
+/// References elsewhere: in which kind, to which kind, and where. For the same path, a later row sees the result of the earlier one.
+const ELSEWHERE: [(&str, &str, &str); 21] = [
+    ("ClusterRole", "ConfigMap", "rules/resourceNames"),
+    ("ClusterRole", "Secret", "rules/resourceNames"),
+    ("ClusterRole", "PersistentVolume", "rules/resourceNames"),
+    ("ClusterRoleBinding", "ServiceAccount", "subjects"),
+    ("ClusterRoleBinding", "ClusterRole", "roleRef/name"),
+    ("Node", "ConfigMap", "spec/configSource/configMap"),
+    ("PersistentVolume", "StorageClass", "spec/storageClassName"),
+    ("PersistentVolume", "Secret", "spec/azureFile/secretName"),
     ("PersistentVolumeClaim", "StorageClass", "spec/storageClassName"),
     ("PersistentVolumeClaim", "PersistentVolume", "spec/volumeName"),
-    ("PersistentVolume", "StorageClass", "spec/storageClassName"),
-    (
-        "StatefulSet",
-        "StorageClass",
-        "spec/volumeClaimTemplates/spec/storageClassName",
-    ),
+    ("Role", "ConfigMap", "rules/resourceNames"),
+    ("Role", "Secret", "rules/resourceNames"),
+    ("RoleBinding", "ServiceAccount", "subjects"),
+    ("RoleBinding", "Role", "roleRef/name"),
+    ("RoleBinding", "ClusterRole", "roleRef/name"),
+    ("ServiceAccount", "Secret", "imagePullSecrets/name"),
+    ("StatefulSet", "Service", "spec/serviceName"),
+    ("StorageClass", "Secret", "parameters/secretName"),
+    ("StorageClass", "Secret", "parameters/adminSecretName"),
+    ("StorageClass", "Secret", "parameters/userSecretName"),
+    ("StorageClass", "Secret", "parameters/secretRef"),
 ];
 
-/// What references may lead to.
-struct Target {
-    kind: &'static str,
-    is_namespaced: bool,
-    /// Name and namespace before the layer changed them.
-    before: (String, String),
-    earlier_names: Vec<String>,
-    name: String,
-    /// `None` for the one in which the command works.
-    namespace: Option<String>,
-}
-
-/// Adjusts the references after a layer has changed names and namespaces.
-pub(super) fn update(resources: &mut [Resource]) {
-    let targets: Vec<Target> = resources
+/// Gives each reference the final name of its object.
+pub(super) fn update(resources: &mut [Resource]) -> Result<()> {
+    let snapshot = resources.to_vec();
+    let all: Vec<(Id, &Resource)> = snapshot
         .iter()
-        .map(|resource| Target {
-            kind: resource.kind(),
-            is_namespaced: resource.is_namespaced(),
-            before: resource.before.clone(),
-            earlier_names: resource.earlier_names.clone(),
-            name: resource.name().to_owned(),
-            namespace: resource.stated_namespace().map(str::to_owned),
-        })
+        .map(|resource| (resource.id(), resource))
         .collect();
-    for resource in resources {
-        let (kind, namespace) = (resource.kind(), resource.before.1.clone());
-        let follow = |kind: &str, value: &mut Value| {
-            if let Some(name) = value.as_str()
-                && let Some(target) = resolve(&targets, kind, name, &namespace)
-            {
-                *value = target.name.clone().into();
+    for (resource, referrer) in resources.iter_mut().zip(&snapshot) {
+        let scope = Scope::new(referrer, &all);
+        for (kind, path) in paths(referrer.kind()) {
+            let mut result = Ok(());
+            if path != "roleRef/name" || may_be_role(&referrer.document.json["roleRef"], kind) {
+                visit(&mut resource.document.json, &path, Missing::Skip, &mut |value| {
+                    if result.is_ok() {
+                        result = scope.follow(kind, value);
+                    }
+                });
             }
+            result?;
+        }
+    }
+    Ok(())
+}
+
+/// The paths of the references in objects of a kind, each with the kind that it names.
+fn paths(referrer: &str) -> Vec<(&'static str, String)> {
+    let elsewhere = ELSEWHERE.iter().filter(|(of, ..)| *of == referrer);
+    let mut paths: Vec<_> = elsewhere
+        .map(|(_, kind, path)| (*kind, (*path).to_owned()))
+        .collect();
+    let pod = match referrer {
+        "Pod" => "spec",
+        "Job" | "ReplicaSet" | "Deployment" | "StatefulSet" | "DaemonSet" => "spec/template/spec",
+        "CronJob" => "spec/jobTemplate/spec/template/spec",
+        _ => return paths,
+    };
+    // Kustomize's table has only these two kinds for a ReplicaSet.
+    let is_followed = |kind: &str| referrer != "ReplicaSet" || matches!(kind, "ConfigMap" | "Secret");
+    let in_pods = IN_PODS.iter().filter(|(kind, _)| is_followed(kind));
+    paths.extend(in_pods.map(|(kind, path)| (*kind, format!("{pod}/{path}"))));
+    if referrer == "StatefulSet" {
+        paths.push((
+            "StorageClass",
+            "spec/volumeClaimTemplates/spec/storageClassName".to_owned(),
+        ));
+    }
+    paths
+}
+
+/// Kustomize looks at the kind in a `roleRef` only if the group is there, too.
+fn may_be_role(role_ref: &Value, kind: &str) -> bool {
+    let both = role_ref["apiGroup"].as_str().zip(role_ref["kind"].as_str());
+    both.is_none_or(|(group, stated)| ["", RBAC].contains(&group) && ["", kind].contains(&stated))
+}
+
+/// Whether a resource is of the Kubernetes kind of this name, and not of a custom one.
+fn is_of_kind(resource: &Resource, kind: &str) -> bool {
+    let (group, version) = resource.group_version();
+    resource.kind() == kind
+        && match kind {
+            "Role" | "ClusterRole" => group == RBAC,
+            "StorageClass" => (group, version) == ("storage.k8s.io", "v1"),
+            "PriorityClass" => (group, version) == ("scheduling.k8s.io", "v1"),
+            _ => version == "v1",
+        }
+}
+
+/// The resources that one resource can refer to.
+struct Scope<'r> {
+    referrer: &'r Resource,
+    reachable: Vec<&'r Resource>,
+}
+
+impl<'r> Scope<'r> {
+    fn new(referrer: &'r Resource, all: &[(Id, &'r Resource)]) -> Self {
+        let own = referrer.id().namespace;
+        let subjects = referrer.document.json["subjects"].as_array();
+        let has_subject_in = |namespace: &str| {
+            let mut subjects = subjects.into_iter().flatten();
+            subjects.any(|subject| subject["kind"] == "ServiceAccount" && subject["namespace"] == namespace)
         };
-        let json = &mut resource.manifest.json;
-        if let Some(path) = pod_spec(kind) {
-            visit(json, path, &mut |spec| {
-                for (kind, path) in IN_PODS {
-                    visit(spec, &steps(path), &mut |name| follow(kind, name));
-                }
-            });
+        let reachable = all.iter().filter(|(id, resource)| {
+            own == CLUSTER_SCOPE
+                || id.namespace == CLUSTER_SCOPE
+                || id.namespace == own
+                || has_subject_in(resource.document.metadata_text("namespace"))
+        });
+        Self {
+            referrer,
+            reachable: reachable.map(|(_, resource)| *resource).collect(),
         }
-        for (_, kind, path) in ELSEWHERE.iter().filter(|(of, ..)| *of == kind) {
-            visit(json, &steps(path), &mut |name| follow(kind, name));
-        }
-        visit(json, &["rules"], &mut |rule| {
-            for (plural, kind) in [("configmaps", "ConfigMap"), ("secrets", "Secret")] {
-                let resources = rule["resources"].as_array();
-                if resources.is_some_and(|resources| resources.iter().any(|name| name == plural)) {
-                    visit(rule, &["resourceNames"], &mut |name| follow(kind, name));
+    }
+
+    /// Updates a name, a mapping with name and namespace, or a list of these.
+    fn follow(&self, kind: &str, value: &mut Value) -> Result<()> {
+        match value {
+            Value::Array(items) => items.iter_mut().try_for_each(|item| self.follow(kind, item))?,
+            Value::String(name) => {
+                let found = self.candidates(self.reachable.clone(), kind, name);
+                if let Some(target) = self.only(&found, name, Resource::name)? {
+                    target.name().clone_into(name);
                 }
             }
-        });
-        visit(json, &["roleRef"], &mut |role| {
-            let kind = role["kind"].as_str().unwrap_or_default().to_owned();
-            visit(role, &["name"], &mut |name| follow(&kind, name));
-        });
-        visit(json, &["subjects"], &mut |subject| {
-            follow_subject(&targets, subject);
-        });
+            Value::Object(fields) => {
+                let text = |field: &str| fields.get(field).and_then(Value::as_str);
+                let name = text("name").unwrap_or_default();
+                let found = self.candidates(self.in_namespace(text("namespace")), kind, name);
+                self.only(&found, name, |target| target.document.metadata_text("namespace"))?;
+                if let Some(target) = self.only(&found, name, Resource::name)? {
+                    for field in ["name", "namespace"] {
+                        let text = target.document.metadata_text(field);
+                        if !text.is_empty() {
+                            fields.insert(field.to_owned(), text.into());
+                        }
+                    }
+                }
+            }
+            Value::Null | Value::Bool(_) | Value::Number(_) => {}
+        }
+        Ok(())
     }
-}
 
-/// The object of a kind that is meant by a name in an object of this namespace.
-fn resolve<'t>(targets: &'t [Target], kind: &str, name: &str, namespace: &str) -> Option<&'t Target> {
-    let candidates = || {
-        targets.iter().filter(move |target| {
-            target.kind == kind && (!target.is_namespaced || target.before.1 == namespace)
-        })
-    };
-    if let Some(target) = candidates().find(|target| target.before.0 == name) {
-        return Some(target);
-    }
-    // A layer may call an object of a layer below as that one did. If several had this name, none is meant.
-    let mut earlier =
-        candidates().filter(|target| target.earlier_names.iter().any(|earlier| earlier == name));
-    earlier.next().filter(|_| earlier.next().is_none())
-}
-
-/// The ServiceAccount to which a binding gives a role may be in another namespace than the binding.
-fn follow_subject(targets: &[Target], subject: &mut Value) {
-    if subject["kind"] != "ServiceAccount" {
-        return;
-    }
-    let text = |field: &str| subject[field].as_str().unwrap_or_default();
-    let namespace = match text("namespace") {
-        "" => "default",
-        namespace => namespace,
-    };
-    if let Some(target) = resolve(targets, "ServiceAccount", text("name"), namespace) {
-        subject["name"] = target.name.clone().into();
-        if let Some(namespace) = &target.namespace {
-            subject["namespace"] = namespace.clone().into();
+    /// The resources that began in a namespace or, if there are none of any kind, those that are in it now.
+    fn in_namespace(&self, namespace: Option<&str>) -> Vec<&'r Resource> {
+        let by = |id: fn(&Resource) -> Id| -> Vec<&'r Resource> {
+            let is_in = |resource: &&Resource| namespace.is_none_or(|name| id(resource).namespace == name);
+            self.reachable.iter().copied().filter(is_in).collect()
+        };
+        let original = by(Resource::original_id);
+        if original.is_empty() {
+            by(Resource::id)
+        } else {
+            original
         }
     }
+
+    /// The resources that a name may mean. Among several, Kustomize prefers those with the prefixes and suffixes of the referrer.
+    fn candidates(&self, mut found: Vec<&'r Resource>, kind: &str, name: &str) -> Vec<&'r Resource> {
+        let own = self.referrer.id().namespace;
+        found.retain(|resource| {
+            let is_near = || {
+                let namespace = resource.id().namespace;
+                kind == "ServiceAccount"
+                    || own == CLUSTER_SCOPE
+                    || [CLUSTER_SCOPE, &own].contains(&namespace.as_str())
+            };
+            is_of_kind(resource, kind) && resource.history.ids.iter().any(|id| id.name == name) && is_near()
+        });
+        let ours = &self.referrer.history;
+        for agree in [end_alike, end_alike_or_both_empty] {
+            if found.len() > 1 {
+                found.retain(|Resource { history, .. }| {
+                    agree(&history.prefixes, &ours.prefixes) && agree(&history.suffixes, &ours.suffixes)
+                });
+            }
+        }
+        found
+    }
+
+    /// The first candidate, if all have the same `part`.
+    fn only(
+        &self,
+        found: &[&'r Resource],
+        name: &str,
+        part: fn(&Resource) -> &str,
+    ) -> Result<Option<&'r Resource>> {
+        let Some(first) = found.first() else {
+            return Ok(None);
+        };
+        if let Some(other) = found.iter().find(|other| part(other) != part(first)) {
+            bail!(
+                "{}: the reference to {name:?} may mean {first} or {other}; rename one of them",
+                self.referrer
+            );
+        }
+        Ok(Some(first))
+    }
 }
 
-fn steps(path: &str) -> Vec<&str> {
-    path.split('/').collect()
+/// Whether the shorter list is the end of the longer one.
+fn end_alike(one: &[String], other: &[String]) -> bool {
+    one.ends_with(other) || other.ends_with(one)
+}
+
+fn end_alike_or_both_empty(one: &[String], other: &[String]) -> bool {
+    one.is_empty() == other.is_empty() && end_alike(one, other)
 }

@@ -1,10 +1,10 @@
-//! What becomes of Kustomizations. The expected names and hashes are those of `kubectl kustomize`.
+//! What becomes of Kustomizations as objects, and the messages about them. `recorded_tests.rs` compares the documents with Kustomize.
 
 #![expect(clippy::disallowed_methods, reason = "the tests need files of their own")]
 
 use super::*;
 use crate::failure::render;
-use serde_json::json;
+use serde_json::{Value, json};
 
 const JOB: &str = "apiVersion: batch/v1\nkind: Job\nmetadata: {name: j}\nspec:\n  template:\n    spec:\n      containers:\n      - {name: a, image: \"a:1\", command: [run], envFrom: [{configMapRef: {name: cfg}}]}\n";
 const SET: &str = "apiVersion: apps/v1\nkind: ReplicaSet\nmetadata: {name: web}\nspec:\n  selector: {matchLabels: {app: web}}\n  template:\n    metadata: {labels: {app: web}}\n    spec: {containers: [{name: a, image: \"a:1\"}]}\n";
@@ -29,7 +29,10 @@ fn load_with(kustomization: &str, more: &str) -> Result<Vec<Value>, String> {
         name: "default",
         explicit: false,
     };
-    let manifests = load_kustomization(folder.path(), namespace, Purpose::Apply);
+    let manifests = layer::build_top(folder.path()).and_then(|output| {
+        let manifests = manifests(output.documents, namespace, Purpose::Apply);
+        manifests.checked(Purpose::Apply, || "no object in it".to_owned())
+    });
     let manifests = manifests.map_err(|error| render(&error))?;
     let objects = manifests.objects.into_iter();
     Ok(objects.map(|manifest| manifest.json).collect())
@@ -86,7 +89,7 @@ fn references_follow_names_through_all_layers() {
     );
     assert_eq!(
         names(&objects),
-        "ConfigMap shop/b-cfg-v1-fbcmkbc66h, Job shop/b-j-v1, ReplicaSet shop/b-web-v1"
+        "ConfigMap shop/b-cfg-v1-fbcmkbc66h, ReplicaSet shop/b-web-v1, Job shop/b-j-v1"
     );
     let container = object(&objects, "Job")["spec"]["template"]["spec"]["containers"][0].clone();
     assert_eq!(
@@ -167,6 +170,36 @@ fn a_refused_kind_does_not_keep_the_others_back() {
     assert_eq!(object(&objects, "ReplicaSet")["spec"]["replicas"], 5);
     let told = load_with("resources: [more]\n", service).unwrap_err();
     assert!(told.contains("Service s not applied"), "{told}");
+}
+
+#[test]
+fn a_deleted_object_of_an_absent_kind_is_not_refused() {
+    let service = "apiVersion: v1\nkind: Service\nmetadata: {name: s}\n";
+    let patch =
+        "patches: [{patch: \"{apiVersion: v1, kind: Service, metadata: {name: s}, $patch: delete}\"}]";
+    let told = load_with(&format!("resources: [more]\n{patch}\n"), service).unwrap_err();
+    assert_eq!(told, "no object in it");
+}
+
+#[test]
+fn finished_objects_are_checked_with_their_lines() {
+    let pod = "apiVersion: v1\nkind: Pod\nmetadata: {name: p}\nspec:\n  hostname: a\n  nodeNam: b\n";
+    let told = load_with("resources: [more]\nnamePrefix: a-\n", pod).unwrap_err();
+    assert!(
+        told.contains("more:6: Pod a-p not applied: spec.nodeNam: unknown field"),
+        "{told}"
+    );
+    let patch =
+        "patches: [{target: {kind: Pod}, patch: '- {op: move, from: /spec/nodeNam, path: /spec/nodeName}'}]";
+    let objects = load_with(&format!("resources: [more]\n{patch}\n"), pod).unwrap();
+    assert_eq!(objects[0]["spec"]["nodeName"], "b");
+}
+
+#[test]
+fn cluster_scoped_kinds_of_bosun_get_no_namespace() {
+    let user = "apiVersion: bosun.dev/v1\nkind: User\nmetadata: {name: u}\n";
+    let objects = load_with("resources: [more]\nnamespace: shop\n", user).unwrap();
+    assert_eq!(names(&objects), "User /u");
 }
 
 #[test]

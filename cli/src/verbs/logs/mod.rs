@@ -374,19 +374,9 @@ async fn started(client: &Client, source: &LogOptions) -> Result<(), ApiError> {
             .known()
             .values()
             .filter_map(Pod::from_object)
-            .any(|pod| has_output(pod, &source.container));
+            .any(|pod| kinds::pod::is_past_waiting(pod, &source.container));
         if gone || has_started {
             return Ok(());
         }
     }
-}
-
-/// Whether a container runs or has run, or will never run any more.
-fn has_output(pod: &Pod, container: &str) -> bool {
-    kinds::pod::is_finished(pod)
-        || kinds::pod::container_status(pod, container).is_some_and(|status| {
-            let state = status.state.as_ref();
-            let has_begun = state.is_some_and(|state| state.running.is_some() || state.terminated.is_some());
-            has_begun || status.restart_count > 0
-        })
 }

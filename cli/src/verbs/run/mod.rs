@@ -146,7 +146,7 @@ async fn in_directory(
         insecure_plaintext: false,
         local_users: args.local_users.chosen(),
         webhooks: None,
-        traces: traces::settings(&context.environment),
+        traces: traces::settings(&context.environment, &*context.host.disk),
         containers: Lifetime::WithAgent,
         runtime: args.runtime.clone(),
     };

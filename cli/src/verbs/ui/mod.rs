@@ -33,12 +33,15 @@ const SERVER_TIMEOUT: RetryTimeout = RetryTimeout(Duration::from_secs(2));
 const OPENER: &str = "xdg-open";
 const OPENER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The kinds that have pages.
-const KINDS: [Kind; 6] = [
+const KINDS: [Kind; 9] = [
     Kind::CronJob,
     Kind::Job,
     Kind::Deployment,
+    Kind::StatefulSet,
+    Kind::DaemonSet,
     Kind::ReplicaSet,
     Kind::Pod,
+    Kind::PersistentVolumeClaim,
     Kind::Node,
 ];
 
@@ -177,7 +180,8 @@ async fn print_link(context: &CommandContext, args: &Args) -> Result<()> {
         None if context.login.is_some() => reached,
         None => link.address,
     };
-    if link.certificate_digest.is_empty() || is_loopback(&address) {
+    // A loopback address that the user names is a tunnel or a published port.
+    if link.certificate_digest.is_empty() || (args.address.is_none() && is_loopback(&address)) {
         let advice = "Start it with --listen 0.0.0.0:7600 --advertise HOST:PORT, or say with --address how they reach it.";
         let error = anyhow!("other machines cannot reach this server, which listens at {address}");
         return Err(error.context(Advice(advice.to_owned())));

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::{Context, Result};
+use bosun_chaos::Awakening;
 
 use super::Findings;
-use crate::cluster::Awakening;
 
 /// One copy of a piece of work, from its first sign of life to its last, in seconds since the machine was booted.
 struct Copy {

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use bosun_chaos::Random;
 use bosun_client::Client;
 use bosun_proto::Object;
 use serde_json::json;
@@ -15,7 +16,6 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::cluster::Cluster;
-use crate::random::Random;
 use registers::Registers;
 use watches::Watched;
 use work::Work;

@@ -6,6 +6,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use bosun_chaos::{Random, now_ms};
 use bosun_client::{ApiError, Client, PatchKind, Written};
 use bosun_proto::{Key, Kind, Object, meta_v1};
 use bosun_tests::linearizability::{Answer, Call, History, Value};
@@ -13,7 +14,6 @@ use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
 use super::object;
-use crate::random::Random;
 
 pub(crate) const NAMESPACE: &str = "registers";
 const ANNOTATION: &str = "chaos/value";
@@ -260,9 +260,4 @@ pub(crate) fn value_of(object: &Object) -> Option<Value> {
 pub(crate) fn version_of(object: &Object) -> u64 {
     let text = &object.metadata().resource_version;
     text.parse().expect("the state's versions are numbers")
-}
-
-pub(crate) fn now_ms() -> i64 {
-    let since_epoch = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-    i64::try_from(since_epoch.unwrap_or_default().as_millis()).expect("milliseconds since 1970")
 }

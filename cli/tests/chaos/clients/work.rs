@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::Result;
+use bosun_chaos::Random;
 use bosun_client::{Client, PatchKind, Query};
 use bosun_proto::apps_v1::Deployment;
 use bosun_proto::batch_v1::Job;
@@ -16,8 +17,6 @@ use tokio_util::sync::CancellationToken;
 
 use super::{create, object};
 use crate::cluster::Cluster;
-use crate::processes::NODE_VARIABLE;
-use crate::random::Random;
 
 pub(crate) const NAMESPACE: &str = "work";
 /// A CronJob and how many seconds lie between two of its due times.
@@ -130,7 +129,6 @@ impl Work {
                 "image": "busybox",
                 "command": ["sh", "-c", script],
                 "env": [
-                    field(NODE_VARIABLE, "status.hostIP"),
                     field("POD", "metadata.name"),
                     field("NODE", "spec.nodeName"),
                     field("WORK", "metadata.labels['job-name']"),

@@ -3,7 +3,7 @@
 use bosun_proto::core_v1::Pod;
 use bosun_proto::{Kind, Object, Resource};
 
-use super::{Admitted, check_size, claims, missing_image, pod_security, priority, warnings};
+use super::{Admitted, check_size, claims, job_retry, missing_image, pod_security, priority, warnings};
 use crate::job_dependencies;
 use crate::kinds::{self, metadata};
 use crate::managed_fields;
@@ -50,11 +50,12 @@ pub fn create(snapshot: &Snapshot, mut object: Object, stamp: &mut Stamp<'_>) ->
     priority::check_default(snapshot, &object)?;
     let mut warnings = warnings(snapshot, &object);
     warnings.extend(pod_security::check(snapshot, None, &object)?);
-    Ok(Admitted {
+    let admitted = Admitted {
         writes: vec![Write::Create(object.clone())],
         object,
         warnings,
-    })
+    };
+    job_retry::admit(snapshot, admitted, stamp.now)
 }
 
 /// Clears fields that only the system sets, as Kubernetes does, so that the output of `get -o yaml` can be created
@@ -77,6 +78,15 @@ fn reset_system_fields(object: &mut Object) -> Result<(), Refusal> {
     metadata.self_link.clear();
     managed_fields::keep_stored_unless_sent(&mut metadata.managed_fields, &[]);
     Ok(())
+}
+
+/// The object without a namespace, if its kind has none. Charts and Kustomizations give one to every object. It has to go before the
+/// rights of a request are decided, because a role in that namespace must not count.
+pub fn without_stray_namespace(mut object: Object) -> Object {
+    if !object.kind().info().namespaced && !object.metadata().namespace.is_empty() {
+        object.metadata_mut().namespace.clear();
+    }
+    object
 }
 
 fn place_in_namespace(object: &mut Object) -> Result<(), Refusal> {

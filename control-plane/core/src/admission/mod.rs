@@ -10,6 +10,7 @@ mod create;
 pub mod deletion;
 pub mod disruption;
 mod eviction;
+mod job_retry;
 pub(crate) mod missing_account;
 mod missing_image;
 mod missing_role;
@@ -33,13 +34,13 @@ use bosun_proto::Object;
 use bosun_proto::core_v1::Node;
 
 pub use binding::bind;
-pub use create::create;
+pub use create::{create, without_stray_namespace};
 pub use deletion::{DeleteRequest, Propagation, delete};
 pub use eviction::evict;
 pub use missing_account::account_may_follow;
 pub use patch::{Patch, PatchType, UnknownFields, apply_operations, invalid_patch, patched};
 pub use server_side_apply::{ServerSideApply, server_side_apply};
-pub use tracked::tracked;
+pub use tracked::{tracked, with_undo_tracked};
 pub use update::{finalize, request_key, update, update_status};
 
 use crate::access::rights::default_role_warning;

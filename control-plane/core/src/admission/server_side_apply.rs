@@ -86,6 +86,9 @@ fn addressed(key: &Key, document: &Value) -> Result<Value, Refusal> {
         metadata
             .entry("namespace")
             .or_insert_with(|| key.namespace.as_str().into());
+    } else {
+        // Charts and Kustomizations give one to every object.
+        metadata.remove("namespace");
     }
     Ok(document)
 }

@@ -1,6 +1,7 @@
 //! Admission of changes to existing objects.
 
 use bosun_proto::core_v1::{Namespace, Pod};
+use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Object, Resource};
 
@@ -17,6 +18,7 @@ use crate::state::Snapshot;
 pub fn update(snapshot: &Snapshot, mut object: Object, now: Time) -> Result<Admitted, Refusal> {
     object.cut_times();
     let stored = &stored_for(snapshot, &object)?;
+    let ignored = ignored_deletion(stored.metadata(), object.metadata());
     object = completed(stored, object);
     let is_other = !object.spec_equal(stored);
     if is_other {
@@ -45,6 +47,7 @@ pub fn update(snapshot: &Snapshot, mut object: Object, now: Time) -> Result<Admi
         let known = kinds::warnings(stored);
         warnings.retain(|warning| !known.contains(warning));
     }
+    warnings.extend(ignored);
     warnings.extend(pod_security::check(snapshot, Some(stored), &object)?);
     let writes = writes_of(snapshot, stored, object.clone(), now);
     Ok(Admitted {
@@ -52,6 +55,20 @@ pub fn update(snapshot: &Snapshot, mut object: Object, now: Time) -> Result<Admi
         object,
         warnings,
     })
+}
+
+/// The warning for an update that sets what only a deletion sets.
+fn ignored_deletion(stored: &ObjectMeta, asked: &ObjectMeta) -> Option<String> {
+    let field = match (
+        stored.deletion_timestamp,
+        asked.deletion_timestamp,
+        asked.deletion_grace_period_seconds,
+    ) {
+        (None, Some(_), _) => "deletionTimestamp",
+        (None, None, Some(_)) => "deletionGracePeriodSeconds",
+        _ => return None,
+    };
+    Some(format!("metadata.{field} is ignored: only a deletion sets it"))
 }
 
 /// The object completed with all fields that an update cannot change or may leave out.
@@ -157,7 +174,9 @@ fn keep_system_fields(stored: &Object, object: &mut Object) {
     metadata.deletion_timestamp = is.deletion_timestamp;
     metadata.deletion_grace_period_seconds = is.deletion_grace_period_seconds;
     metadata.generation = is.generation;
-    metadata.generate_name.clone_from(&is.generate_name);
+    if metadata.generate_name.is_empty() {
+        metadata.generate_name.clone_from(&is.generate_name);
+    }
     metadata.self_link.clone_from(&is.self_link);
     managed_fields::keep_stored_unless_sent(&mut metadata.managed_fields, &is.managed_fields);
 }

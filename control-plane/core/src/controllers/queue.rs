@@ -17,6 +17,9 @@ const BACK_OFF_FIRST_MILLIS: i64 = 5;
 /// The longest wait after rejections.
 const BACK_OFF_LAST_MILLIS: i64 = 30_000;
 
+/// No race between writers lasts as long.
+const STUCK_MILLIS: i64 = 10_000;
+
 /// A key that needs a decision by one of the controllers.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Item {
@@ -52,6 +55,8 @@ struct Entry {
     /// The version of its own last write: it must not be decided on an older snapshot.
     not_before_version: u64,
     rejections: u32,
+    /// When the rejections began, or were last called stuck.
+    rejected_since: Option<Time>,
 }
 
 impl Entry {
@@ -114,6 +119,23 @@ impl WorkQueue {
         self.decide_again(item, stale, now);
     }
 
+    /// Whether the state machine has rejected the plans for an item for ten seconds, more than `STALE_AT_ONCE_MAX` times in a row. True
+    /// at most once in ten seconds.
+    pub fn take_stuck(&mut self, item: &Item, now: Time) -> bool {
+        let entry = self
+            .known
+            .get_mut(item)
+            .filter(|entry| entry.rejections > STALE_AT_ONCE_MAX);
+        let Some(since) = entry.and_then(|entry| entry.rejected_since.as_mut()) else {
+            return false;
+        };
+        let is_stuck = now.millis_since(*since) >= STUCK_MILLIS;
+        if is_stuck {
+            *since = now;
+        }
+        is_stuck
+    }
+
     /// The plan for an item in flight could not be proposed. The decision is repeated after the same wait.
     pub fn not_proposed(&mut self, item: &Item, now: Time) {
         self.decide_again(item, false, now);
@@ -121,6 +143,9 @@ impl WorkQueue {
 
     fn decide_again(&mut self, item: &Item, stale: bool, now: Time) {
         self.finish_decision(item, |entry| {
+            if entry.rejections == 0 {
+                entry.rejected_since = Some(now);
+            }
             entry.rejections = entry.rejections.saturating_add(1);
             // A decision that is outdated every time is no longer a race: do not repeat it in a busy loop.
             if stale && entry.rejections <= STALE_AT_ONCE_MAX {
@@ -292,5 +317,16 @@ mod tests {
             assert_eq!(queue.next_due(), Some(at(next)));
         }
         assert_eq!(back_off_millis(u32::MAX), BACK_OFF_LAST_MILLIS);
+    }
+
+    #[test]
+    fn only_many_rejections_over_a_long_time_are_stuck() {
+        let mut queue = WorkQueue::default();
+        let mut reject = |millis| {
+            queue.rejected(&item("a"), &Reason::NotFound, at(millis));
+            queue.take_stuck(&item("a"), at(millis))
+        };
+        assert!(!(0..50).any(&mut reject));
+        assert_eq!([30_000, 30_001, 60_000].map(reject), [true, false, true]);
     }
 }

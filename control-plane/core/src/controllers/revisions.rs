@@ -103,7 +103,10 @@ impl<'a> Revisions<'a> {
         now: Time,
         plan: &mut Plan,
     ) {
-        let limit = limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(0));
+        // A StatefulSet may have a negative limit, which means none.
+        let limit = limit
+            .and_then(|limit| usize::try_from(limit).ok())
+            .unwrap_or(usize::MAX);
         let is_adopted = |revision: &&&Arc<ControllerRevision>| controller_of(revision.metadata()).is_some();
         let idle: Vec<_> = self
             .old

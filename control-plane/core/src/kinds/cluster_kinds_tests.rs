@@ -131,7 +131,7 @@ fn events() {
         r#"
         involvedObject.namespace = "other" => involvedObject.namespace: must be the namespace
         involvedObject.namespace = - => fine
-        type = "Bad" => type: Warning
+        type = "Other" => fine
         count = -1 => count: 0 or more
         "#,
     );

@@ -27,7 +27,6 @@ impl Rules for Event {
                 let message = format!("must be the namespace of the event, which is {namespace:?}");
                 check.invalid("involvedObject.namespace", message);
             }
-            check.one_of_or_absent("type", &self.r#type, &["Normal", "Warning"]);
             check.not_negative("count", self.count);
         })
     }

@@ -6,7 +6,7 @@ use bosun_proto::coordination_v1::Lease;
 use bosun_proto::scalars::Time;
 
 use super::check::Check;
-use super::{Column, Rules, age, names};
+use super::{Column, Rules, age};
 use crate::refusal::FieldError;
 
 impl Rules for Lease {
@@ -22,17 +22,6 @@ impl Rules for Lease {
                     1,
                 );
                 check.not_negative("leaseTransitions", spec.lease_transitions.unwrap_or(0));
-                match &spec.strategy {
-                    Some(strategy) => check.text("strategy", names::qualified_name(strategy)),
-                    None if spec
-                        .preferred_holder
-                        .as_ref()
-                        .is_some_and(|holder| !holder.is_empty()) =>
-                    {
-                        check.required("strategy", "preferredHolder means something only with a strategy");
-                    }
-                    None => {}
-                }
             });
         })
     }

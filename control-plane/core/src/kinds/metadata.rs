@@ -36,7 +36,7 @@ fn check_metadata(check: &mut Check, kind: Kind, metadata: &ObjectMeta) {
     check_labels(check, "labels", &metadata.labels);
     check_annotations(check, &metadata.annotations);
     check.not_negative("generation", metadata.generation);
-    check_finalizers(check, &metadata.finalizers);
+    check_finalizers(check, kind, &metadata.finalizers);
     check_owners(check, &metadata.owner_references);
 }
 
@@ -86,7 +86,6 @@ fn check_namespace(check: &mut Check, kind: Kind, namespace: &str) {
 pub(super) fn check_template_metadata(check: &mut Check, metadata: &ObjectMeta) {
     check_labels(check, "labels", &metadata.labels);
     check_annotations(check, &metadata.annotations);
-    check_finalizers(check, &metadata.finalizers);
 }
 
 /// Keys and values of labels, or of a selector.
@@ -124,10 +123,12 @@ fn check_annotations(check: &mut Check, annotations: &BTreeMap<String, String>) 
     });
 }
 
-fn check_finalizers(check: &mut Check, finalizers: &[String]) {
+fn check_finalizers(check: &mut Check, kind: Kind, finalizers: &[String]) {
+    // Kubernetes has never asked these kinds for a domain.
+    let needs_domain = !matches!(kind, Kind::Event | Kind::Lease | Kind::PodDisruptionBudget);
     check.each("finalizers", finalizers, |check, finalizer| {
         check.text("", names::qualified_name(finalizer));
-        if !finalizer.contains('/') && !BUILT_IN_FINALIZERS.contains(&finalizer.as_str()) {
+        if needs_domain && !finalizer.contains('/') && !BUILT_IN_FINALIZERS.contains(&finalizer.as_str()) {
             let finalizer = names::quoted(finalizer);
             check.invalid(
                 "",

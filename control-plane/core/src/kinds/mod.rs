@@ -25,6 +25,7 @@ pub mod pod_security;
 mod policy_rules;
 mod selector;
 mod suspicious;
+mod tolerated;
 pub mod toleration;
 mod unenforced;
 mod workload;
@@ -185,9 +186,11 @@ pub fn validate_status_update(old: &Object, new: &Object) -> Vec<FieldError> {
     with_message!(new, new => Resource::from_object(old).map_or_else(Vec::new, |old| new.validate_status_update(old)))
 }
 
-/// [`Rules::warnings`] of whatever kind it is.
+/// [`Rules::warnings`] of whatever kind it is, and those about values that Kubernetes would refuse.
 pub fn warnings(object: &Object) -> Vec<String> {
-    with_message!(object, object => object.warnings())
+    let mut warnings = with_message!(object, object => object.warnings());
+    warnings.extend(tolerated::warnings(object));
+    warnings
 }
 
 /// Whether one of [`warnings`] only holds on nodes with the process runtime.

@@ -66,6 +66,18 @@ impl Rules for PersistentVolume {
         spec.volume_mode.get_or_insert_with(|| FILESYSTEM.into());
     }
 
+    /// A manifest names the claim that the volume is for, but not what the binding has added to that.
+    fn keep_omitted(&mut self, stored: &Self) {
+        let spec_now = self.spec.get_or_insert_default();
+        if let (Some(named), Some(bound)) = (&spec_now.claim_ref, &spec(stored).claim_ref)
+            && status(stored).phase == phase::BOUND
+            && (&named.namespace, &named.name) == (&bound.namespace, &bound.name)
+            && named.uid.is_empty()
+        {
+            spec_now.claim_ref.clone_from(&spec(stored).claim_ref);
+        }
+    }
+
     /// The phase is not taken from the client: only a volume that a claim of this cluster has had may lose its data.
     fn prepare_create(&mut self, now: Time) {
         self.status = Some(PersistentVolumeStatus {
@@ -108,6 +120,11 @@ impl Rules for PersistentVolume {
         }
         if !is_usable(source(self)) {
             warnings.push("spec has a source that pods cannot use here: use local, hostPath or nfs".into());
+        }
+        if spec.volume_attributes_class_name.is_some() {
+            warnings.push(
+                "spec.volumeAttributesClassName is ignored: directories have no such attributes".into(),
+            );
         }
         let is_mounted = source(self).is_some_and(|source| source.nfs.is_some());
         if !spec.mount_options.is_empty() && !is_mounted {
@@ -268,7 +285,15 @@ fn check_mark(check: &mut Check, old: &PersistentVolume, new: &PersistentVolume)
 fn check_changes(check: &mut Check, old: &PersistentVolume, new: &PersistentVolume) {
     let (before, after) = (spec(old), spec(new));
     let way_out = "create another volume";
-    if before.persistent_volume_source != after.persistent_volume_source {
+    // Kubernetes exports the type of a hostPath as "" where it is left out.
+    let exported = |spec: &bosun_proto::core_v1::PersistentVolumeSpec| {
+        let mut source = spec.persistent_volume_source.clone().unwrap_or_default();
+        if let Some(host_path) = &mut source.host_path {
+            host_path.r#type.get_or_insert_default();
+        }
+        source
+    };
+    if exported(before) != exported(after) {
         check.forbidden("", format!("the source may not be changed; {way_out}"));
     }
     check.unchanged("volumeMode", &before.volume_mode, &after.volume_mode, way_out);

@@ -50,6 +50,7 @@ impl Rules for PersistentVolumeClaim {
         if spec.storage_class_name.is_none() {
             spec.storage_class_name.clone_from(&stored.storage_class_name);
         }
+        mirror_data_source(spec);
     }
 
     fn prepare_create(&mut self, _now: Time) {
@@ -57,6 +58,7 @@ impl Rules for PersistentVolumeClaim {
             phase: phase::PENDING.into(),
             ..PersistentVolumeClaimStatus::default()
         });
+        mirror_data_source(self.spec.get_or_insert_default());
         add_finalizer(&mut self.metadata_mut().finalizers, PROTECTION);
     }
 
@@ -68,6 +70,7 @@ impl Rules for PersistentVolumeClaim {
     fn validate_update(&self, old: &Self) -> Vec<FieldError> {
         let (before, after) = (spec(old), spec(self));
         let mut allowed = before.clone();
+        mirror_data_source(&mut allowed);
         allowed.resources.clone_from(&after.resources);
         if before.volume_name.is_empty() {
             allowed.volume_name.clone_from(&after.volume_name);
@@ -94,7 +97,12 @@ impl Rules for PersistentVolumeClaim {
         let spec = spec(self);
         let mut warnings = Vec::new();
         if spec.data_source.is_some() || spec.data_source_ref.is_some() {
-            warnings.push("spec.dataSource is ignored: a new volume is empty".into());
+            let field = if spec.data_source.is_some() {
+                "dataSource"
+            } else {
+                "dataSourceRef"
+            };
+            warnings.push(format!("spec.{field} is ignored: a new volume is empty"));
         }
         if spec.volume_mode.as_deref().is_some_and(|mode| mode != FILESYSTEM) {
             warnings.push("spec.volumeMode has to be Filesystem: pods cannot use block devices here".into());
@@ -136,6 +144,19 @@ impl Rules for PersistentVolumeClaim {
             age::since(self.metadata().creation_timestamp, now),
             or_none(spec.volume_mode.as_deref().unwrap_or_default()),
         ]
+    }
+}
+
+/// Fills in the one of the two fields for a source of data that is left out. Source: Kubernetes.
+fn mirror_data_source(spec: &mut PersistentVolumeClaimSpec) {
+    if let (Some(old), None) = (&spec.data_source, &spec.data_source_ref) {
+        let named = (old.api_group.clone(), old.kind.clone(), old.name.clone());
+        let new = spec.data_source_ref.get_or_insert_default();
+        (new.api_group, new.kind, new.name) = named;
+    } else if let (None, Some(new)) = (&spec.data_source, &spec.data_source_ref) {
+        let named = (new.api_group.clone(), new.kind.clone(), new.name.clone());
+        let old = spec.data_source.get_or_insert_default();
+        (old.api_group, old.kind, old.name) = named;
     }
 }
 

@@ -31,7 +31,7 @@ fn what_is_refused() {
         spec.template = - => spec.template: describe the pods
         spec.template.spec = - => spec.template.spec: describe the pods
         spec.template.metadata.annotations = {"":"x"} => spec.template.metadata.annotations: is not a key
-        spec.template.metadata.finalizers = ["mine"] => spec.template.metadata.finalizers[0]: needs a domain
+        spec.template.metadata.finalizers = ["mine"] => fine
         spec.template.spec.restartPolicy = "Never" => spec.template.spec.restartPolicy: Always
         spec.template.spec.activeDeadlineSeconds = 5 => spec.template.spec.activeDeadlineSeconds: leave it out
         spec.template.spec.containers[0].resources.limits = {"memory":"-1"} => spec.template.spec.containers[0].resources.limits[memory]: negative

@@ -1,7 +1,7 @@
 //! ServiceAccounts: columns, and warnings about what pods do not get from their account.
 
 use bosun_proto::Resource;
-use bosun_proto::core_v1::ServiceAccount;
+use bosun_proto::core_v1::{ObjectReference, ServiceAccount};
 use bosun_proto::scalars::Time;
 
 use super::{Column, Rules, age};
@@ -20,6 +20,16 @@ pub(crate) fn of_user(user: &str) -> Option<(&str, &str)> {
 }
 
 impl Rules for ServiceAccount {
+    /// Only the name of a Secret counts. Source: Kubernetes.
+    fn fill_defaults(&mut self) {
+        for secret in &mut self.secrets {
+            *secret = ObjectReference {
+                name: std::mem::take(&mut secret.name),
+                ..ObjectReference::default()
+            };
+        }
+    }
+
     fn warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
         if !self.image_pull_secrets.is_empty() {

@@ -208,8 +208,8 @@ fn leases() {
         r#"
         spec.leaseDurationSeconds = 0 => spec.leaseDurationSeconds: 1 or more
         spec.leaseTransitions = -1 => spec.leaseTransitions: 0 or more
-        spec.preferredHolder = "you" => spec.strategy: strategy
-        spec.strategy = "a b" => spec.strategy: is not a key
+        spec.preferredHolder = "you" => fine
+        spec.strategy = "a b" => fine
         spec.preferredHolder = "you"; spec.strategy = "OldestEmulationVersion" => fine
         spec = - => fine
         "#,

@@ -1,13 +1,14 @@
 //! Warnings about fields that are accepted but not enforced. When a feature is added, only the tables here have to
 //! change.
 //!
-//! Ignoring a field silently is a defect, so every entry becomes a warning that names the field.
+//! Ignoring a field silently is a defect, so every entry becomes a warning that names the field. A value that changes
+//! nothing, such as `seLinuxOptions: {}`, gets none: charts are full of them.
 
 use bosun_proto::apps_v1::StatefulSetSpec;
 use bosun_proto::batch_v1::JobSpec;
 use bosun_proto::core_v1::{
-    Container, EnvVarSource, PodSecurityContext, PodSpec, PodTemplateSpec, Probe, Toleration, Volume,
-    VolumeProjection,
+    AppArmorProfile, Container, EnvVarSource, PodDnsConfig, PodSpec, PodTemplateSpec, SeLinuxOptions,
+    SeccompProfile, Toleration, Volume, VolumeProjection,
 };
 
 use super::suspicious;
@@ -26,8 +27,7 @@ struct Field<T> {
 /// Part of every warning that only holds on nodes with the process runtime.
 pub(super) const PROCESSES: &str = "the process runtime";
 
-const ONLY_USERS: &str =
-    "holds on nodes with the process runtime only for runAsUser, runAsGroup and runAsNonRoot";
+const ONLY_USERS: &str = "holds on nodes with the process runtime only for runAsUser, runAsGroup, runAsNonRoot, fsGroup and supplementalGroups";
 
 const IN_PODS: &[Field<PodSpec>] = &[
     // Once for all containers, because nearly every manifest has images.
@@ -46,20 +46,6 @@ const IN_PODS: &[Field<PodSpec>] = &[
                  emptyDir, hostPath, nfs, configMap, secret, downwardAPI and projected, the last one without certificates",
     },
     Field {
-        path: "volumes.emptyDir.sizeLimit",
-        is_set: |spec| {
-            let mut sources = spec
-                .volumes
-                .iter()
-                .filter_map(|volume| volume.volume_source.as_ref());
-            sources.any(|source| {
-                let empty = source.empty_dir.as_deref();
-                empty.is_some_and(|empty| empty.size_limit.is_some() && empty.medium != "Memory")
-            })
-        },
-        effect: "is ignored where the medium is not Memory: nothing measures what a volume holds on disk",
-    },
-    Field {
         path: "schedulerName",
         is_set: |spec| !["", super::pod::DEFAULT_SCHEDULER].contains(&spec.scheduler_name.as_str()),
         effect: "names no scheduler of this cluster: the pod waits until something else binds it; leave it out for the default",
@@ -68,30 +54,29 @@ const IN_PODS: &[Field<PodSpec>] = &[
         path: "securityContext",
         is_set: |spec| {
             spec.security_context.as_deref().is_some_and(|context| {
-                context.seccomp_profile.is_some()
-                    || context.fs_group.is_some()
-                    || !context.supplemental_groups.is_empty()
+                confines(
+                    context.seccomp_profile.as_ref(),
+                    context.app_armor_profile.as_ref(),
+                )
             })
         },
         effect: ONLY_USERS,
     },
+    // The other fields need no warning. No volume has files whose group or label a policy could change, and Kubernetes
+    // ignores windowsOptions on Linux, too.
     Field {
         path: "securityContext",
         is_set: |spec| {
             spec.security_context.as_deref().is_some_and(|context| {
-                let known = PodSecurityContext {
-                    run_as_user: context.run_as_user,
-                    run_as_group: context.run_as_group,
-                    run_as_non_root: context.run_as_non_root,
-                    seccomp_profile: context.seccomp_profile.clone(),
-                    supplemental_groups: context.supplemental_groups.clone(),
-                    fs_group: context.fs_group,
-                    ..PodSecurityContext::default()
-                };
-                *context != known
+                !context.sysctls.is_empty()
+                    || context.supplemental_groups_policy.as_deref() == Some("Strict")
+                    || changes_label(
+                        context.se_linux_options.as_ref(),
+                        context.app_armor_profile.as_ref(),
+                    )
             })
         },
-        effect: "is ignored but for runAsUser, runAsGroup, runAsNonRoot, seccompProfile, supplementalGroups and fsGroup",
+        effect: "is ignored for seLinuxOptions, appArmorProfile, sysctls and supplementalGroupsPolicy",
     },
     Field {
         path: "securityContext.runAsNonRoot",
@@ -116,7 +101,11 @@ const IN_PODS: &[Field<PodSpec>] = &[
     },
     Field {
         path: "hostnameOverride",
-        is_set: |spec| spec.hostname_override.is_some(),
+        is_set: |spec| {
+            spec.hostname_override
+                .as_ref()
+                .is_some_and(|name| !name.is_empty())
+        },
         effect: "is ignored: use hostname",
     },
     Field {
@@ -130,18 +119,18 @@ const IN_PODS: &[Field<PodSpec>] = &[
         effect: "is ignored: there are no DNS names for pods",
     },
     Field {
-        path: "hostAliases",
-        is_set: |spec| !spec.host_aliases.is_empty(),
-        effect: "is ignored: containers have the hosts file that their node gives them",
-    },
-    Field {
         path: "dnsPolicy",
-        is_set: |spec| ["ClusterFirstWithHostNet", "None"].contains(&spec.dns_policy.as_str()),
+        // The other policies differ only where a cluster has its own name servers.
+        is_set: |spec| spec.dns_policy == "None",
         effect: "is ignored: containers have the name servers that their node gives them",
     },
     Field {
         path: "dnsConfig",
-        is_set: |spec| spec.dns_config.is_some(),
+        is_set: |spec| {
+            spec.dns_config
+                .as_deref()
+                .is_some_and(|config| *config != PodDnsConfig::default())
+        },
         effect: "is ignored: containers have the name servers that their node gives them",
     },
     Field {
@@ -153,7 +142,11 @@ const IN_PODS: &[Field<PodSpec>] = &[
     },
     Field {
         path: "runtimeClassName",
-        is_set: |spec| spec.runtime_class_name.is_some(),
+        is_set: |spec| {
+            spec.runtime_class_name
+                .as_ref()
+                .is_some_and(|name| !name.is_empty())
+        },
         effect: "is ignored: each node has one runtime",
     },
     Field {
@@ -228,39 +221,7 @@ const IN_STATEFUL_SETS: &[Field<StatefulSetSpec>] = &[Field {
     effect: "is ignored: there are no DNS names for pods",
 }];
 
-const CONNECTS_ONLY: &str =
-    "is not HTTPS for the agent, which cannot speak TLS: the probe passes when the port takes connections";
-
 const IN_CONTAINERS: &[Field<Container>] = &[
-    Field {
-        path: "livenessProbe.httpGet.scheme",
-        is_set: |container| speaks_tls(container.liveness_probe.as_deref()),
-        effect: CONNECTS_ONLY,
-    },
-    Field {
-        path: "readinessProbe.httpGet.scheme",
-        is_set: |container| speaks_tls(container.readiness_probe.as_deref()),
-        effect: CONNECTS_ONLY,
-    },
-    Field {
-        path: "startupProbe.httpGet.scheme",
-        is_set: |container| speaks_tls(container.startup_probe.as_deref()),
-        effect: CONNECTS_ONLY,
-    },
-    Field {
-        path: "lifecycle",
-        is_set: |container| {
-            let lifecycle = container.lifecycle.as_deref();
-            let hooks = lifecycle.map(|lifecycle| [&lifecycle.post_start, &lifecycle.pre_stop]);
-            let mut gets = hooks
-                .into_iter()
-                .flatten()
-                .flatten()
-                .filter_map(|hook| hook.http_get.as_ref());
-            gets.any(|get| get.scheme == "HTTPS")
-        },
-        effect: "cannot speak TLS: a hook with an httpGet whose scheme is HTTPS only connects",
-    },
     Field {
         path: "ports.hostPort",
         is_set: |container| {
@@ -275,10 +236,16 @@ const IN_CONTAINERS: &[Field<Container>] = &[
         is_set: |container| {
             container.security_context.as_deref().is_some_and(|context| {
                 context.privileged == Some(true)
-                    || context.capabilities.is_some()
+                    || context
+                        .capabilities
+                        .as_ref()
+                        .is_some_and(|it| !it.add.is_empty() || !it.drop.is_empty())
                     || context.read_only_root_filesystem == Some(true)
                     || context.allow_privilege_escalation == Some(false)
-                    || context.seccomp_profile.is_some()
+                    || confines(
+                        context.seccomp_profile.as_ref(),
+                        context.app_armor_profile.as_ref(),
+                    )
             })
         },
         effect: ONLY_USERS,
@@ -287,16 +254,16 @@ const IN_CONTAINERS: &[Field<Container>] = &[
         path: "securityContext",
         is_set: |container| {
             container.security_context.as_deref().is_some_and(|context| {
-                context.se_linux_options.is_some()
-                    || context.app_armor_profile.is_some()
-                    || context.windows_options.is_some()
-                    || context
-                        .proc_mount
-                        .as_deref()
-                        .is_some_and(|mount| mount != "Default")
+                changes_label(
+                    context.se_linux_options.as_ref(),
+                    context.app_armor_profile.as_ref(),
+                ) || context
+                    .proc_mount
+                    .as_deref()
+                    .is_some_and(|mount| mount != "Default")
             })
         },
-        effect: "is ignored for seLinuxOptions, appArmorProfile, procMount and windowsOptions",
+        effect: "is ignored for seLinuxOptions, appArmorProfile and procMount",
     },
     Field {
         path: "resources.limits",
@@ -316,14 +283,29 @@ const IN_CONTAINERS: &[Field<Container>] = &[
             let resources = container.resources.as_ref();
             resources.is_some_and(|resources| {
                 let mut names = resources.limits.keys();
-                names.any(|name| !["cpu", "memory"].contains(&name.as_str()))
+                names.any(|name| !["cpu", "memory", "ephemeral-storage"].contains(&name.as_str()))
             })
         },
-        effect: "holds only for cpu and memory",
+        effect: "holds only for cpu, memory and ephemeral-storage",
+    },
+    Field {
+        path: "resources.claims",
+        is_set: |container| {
+            container
+                .resources
+                .as_ref()
+                .is_some_and(|resources| !resources.claims.is_empty())
+        },
+        effect: "is ignored: there are no resource claims yet",
     },
     Field {
         path: "resizePolicy",
-        is_set: |container| !container.resize_policy.is_empty(),
+        is_set: |container| {
+            container
+                .resize_policy
+                .iter()
+                .any(|policy| policy.restart_policy == "RestartContainer")
+        },
         effect: "has no effect: the resources of a pod that runs cannot be changed",
     },
     Field {
@@ -346,15 +328,6 @@ const IN_CONTAINERS: &[Field<Container>] = &[
             mounts.any(|mount| !mount.bind_mount_options.is_empty())
         },
         effect: "is ignored: a volume is mounted as it is, or read-only",
-    },
-    Field {
-        path: "volumeMounts.mountPropagation",
-        is_set: |container| {
-            let mut mounts = container.volume_mounts.iter();
-            mounts
-                .any(|mount| !["", "None"].contains(&mount.mount_propagation.as_deref().unwrap_or_default()))
-        },
-        effect: "is ignored: later mounts stay where they are made",
     },
 ];
 
@@ -471,10 +444,16 @@ fn is_known_volume(volume: &Volume) -> bool {
         || source.nfs.is_some()
 }
 
-fn speaks_tls(probe: Option<&Probe>) -> bool {
-    let handler = probe.and_then(|probe| probe.handler.as_ref());
-    let get = handler.and_then(|handler| handler.http_get.as_ref());
-    get.is_some_and(|get| get.scheme == "HTTPS")
+/// Whether a security context asks for a profile, which engines have and host processes lack.
+fn confines(seccomp: Option<&SeccompProfile>, app_armor: Option<&AppArmorProfile>) -> bool {
+    seccomp.is_some_and(|profile| profile.r#type != "Unconfined")
+        || app_armor.is_some_and(|profile| profile.r#type == "RuntimeDefault")
+}
+
+/// Whether a security context asks for another SELinux label or AppArmor profile than the engine's default.
+fn changes_label(se_linux: Option<&SeLinuxOptions>, app_armor: Option<&AppArmorProfile>) -> bool {
+    se_linux.is_some_and(|options| *options != SeLinuxOptions::default())
+        || app_armor.is_some_and(|profile| profile.r#type != "RuntimeDefault")
 }
 
 #[cfg(test)]

@@ -25,20 +25,53 @@ const CASES: &[(&str, &str)] = &[
     ),
     (
         "spec.volumes = [{\"name\":\"v\",\"emptyDir\":{\"sizeLimit\":\"1Gi\"}}]",
-        "spec.volumes.emptyDir.sizeLimit is ignored",
+        "",
     ),
     ("spec.securityContext.runAsUser = 1", ""),
+    ("spec.securityContext.fsGroup = 1", ""),
     (
-        "spec.securityContext.fsGroup = 1",
-        "spec.securityContext holds on nodes with the process runtime only for runAsUser",
-    ),
-    (
-        "spec.securityContext.supplementalGroups = [1]",
+        "spec.securityContext.seccompProfile.type = \"RuntimeDefault\"",
         "spec.securityContext holds on nodes with the process runtime only for runAsUser",
     ),
     (
         "spec.securityContext.sysctls = [{\"name\":\"a\",\"value\":\"b\"}]",
-        "spec.securityContext is ignored but for runAsUser",
+        "spec.securityContext is ignored for seLinuxOptions",
+    ),
+    (
+        r#"spec.securityContext.seLinuxOptions.level = "s0""#,
+        "spec.securityContext is ignored for seLinuxOptions",
+    ),
+    (
+        r#"spec.securityContext = {"seLinuxOptions":{},"fsGroupChangePolicy":"Always","supplementalGroupsPolicy":"Merge"}"#,
+        "",
+    ),
+    (
+        r#"spec.securityContext = {"fsGroupChangePolicy":"OnRootMismatch","supplementalGroups":[1],"sysctls":[]}"#,
+        "",
+    ),
+    (
+        r#"spec.containers[0].securityContext = {"seLinuxOptions":{},"capabilities":{},"windowsOptions":{}}"#,
+        "",
+    ),
+    (
+        r#"spec.containers[0].securityContext.seccompProfile.type = "Unconfined""#,
+        "",
+    ),
+    (r#"spec.hostAliases = [{"ip":"10.0.0.1","hostnames":["a"]}]"#, ""),
+    (
+        r#"spec.containers[0].volumeMounts = [{"name":"v","mountPath":"/v","mountPropagation":"HostToContainer"}]"#,
+        "",
+    ),
+    (r#"spec.dnsPolicy = "ClusterFirstWithHostNet""#, ""),
+    ("spec.dnsConfig = {}", ""),
+    (r#"spec.dnsConfig.searches = ["a"]"#, "spec.dnsConfig is ignored"),
+    (
+        r#"spec.containers[0].resizePolicy = [{"resourceName":"cpu","restartPolicy":"NotRequired"}]"#,
+        "",
+    ),
+    (
+        r#"spec.containers[0].resources.limits = {"ephemeral-storage":"1Gi"}"#,
+        "",
     ),
     (
         "spec.containers[0].securityContext.runAsNonRoot = true",
@@ -81,7 +114,7 @@ const CASES: &[(&str, &str)] = &[
         "spec.containers[0].volumeMounts.bindMountOptions is ignored",
     ),
     (
-        "spec.containers[0].resizePolicy = [{\"resourceName\":\"cpu\",\"restartPolicy\":\"NotRequired\"}]",
+        "spec.containers[0].resizePolicy = [{\"resourceName\":\"cpu\",\"restartPolicy\":\"RestartContainer\"}]",
         "spec.containers[0].resizePolicy has no effect",
     ),
     (
@@ -96,7 +129,7 @@ const CASES: &[(&str, &str)] = &[
     ("spec.containers[0].livenessProbe.exec.command = [\"x\"]", ""),
     (
         "spec.containers[0].readinessProbe.httpGet = {\"port\":1,\"scheme\":\"HTTPS\"}",
-        "spec.containers[0].readinessProbe.httpGet.scheme is not HTTPS",
+        "",
     ),
     (
         "spec.containers[0].terminationMessagePolicy = \"FallbackToLogsOnError\"",
@@ -107,8 +140,8 @@ const CASES: &[(&str, &str)] = &[
         "spec.containers[0].resources.limits holds with the process runtime only where",
     ),
     (
-        "spec.containers[0].resources.limits = {\"ephemeral-storage\":\"1Gi\"}",
-        "spec.containers[0].resources.limits holds only for cpu and memory",
+        "spec.containers[0].resources.limits = {\"a.io/b\":\"1\"}",
+        "spec.containers[0].resources.limits holds only for cpu, memory and",
     ),
     (
         "spec.containers[0].env = [{\"name\":\"A\",\"valueFrom\":{\"secretKeyRef\":{\"name\":\"s\",\"key\":\"k\"}}}]",

@@ -1,7 +1,7 @@
 //! Server-side apply: merges the fields that one manager wants to set into an object.
 
 use bosun_proto::{Object, Time, schema};
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use super::client_side::{BEFORE_FIRST_APPLY, LAST_APPLIED, LastApplied, are_same};
 use super::difference::Difference;
@@ -11,6 +11,7 @@ use super::merge::{merge, prune};
 use super::structure::Structure;
 use super::{FieldManager, document, managed_part, share_of, string_data};
 use crate::admission::UnknownFields;
+use crate::kinds;
 use crate::refusal::{ManagedField, Refusal};
 
 /// The manager that keeps [`LAST_APPLIED`] up to date, if the object has it. Source: Kubernetes.
@@ -30,9 +31,10 @@ pub(crate) fn applied(
     // Whole seconds, as in JSON, so that a client that sends back what it has read changes nothing.
     let now = now.whole_seconds();
     let manifest = applied;
-    let applied = &string_data::as_data(applied.clone(), read)?;
+    let mut applied = string_data::as_data(applied.clone(), read)?;
     let wanted = read(applied.clone())?;
     let structure = Structure::Fields(schema::of_kind(wanted.kind()));
+    structure.remove_null_objects(&mut applied);
     let fields = structure.set_by(&managed_part(applied.clone(), manager));
     let Some(stored) = stored else {
         let mut object = wanted;
@@ -69,7 +71,7 @@ pub(crate) fn applied(
     }
     let is_same = are_same(&share.fields, &last);
 
-    let mut object = merged(structure, stored, applied, manager, &last, &shares)?;
+    let mut object = merged(structure, stored, &applied, manager, &last, &shares)?;
     let mut difference = Difference::between(structure, &before, &document(&object, manager));
     if last_applied.is_some() {
         if is_same && difference.is_empty() {
@@ -142,6 +144,11 @@ fn merged(
         held.add(&share.fields);
     }
     let mut document = stored.to_json();
+    let mut dropped = last.clone();
+    dropped.remove(&held);
+    if !dropped.is_empty() {
+        held.add(&without_manager(structure, &document, last));
+    }
     let mut applied = applied.clone();
     if let Some(fields) = applied.as_object_mut() {
         fields.remove(manager.other_half());
@@ -149,6 +156,45 @@ fn merged(
     merge(structure, &mut document, &applied);
     prune(structure, &mut document, last, &held);
     read(document)
+}
+
+/// The fields of a stored object that neither come from those applied `last` nor are their defaults. Writers without a manager, such as
+/// `bosun patch` and the server, may have set them, so they stay when their neighbours go.
+fn without_manager(structure: Structure, stored: &Value, last: &FieldSet) -> FieldSet {
+    let mut own = structure.extract(stored, last);
+    for field in ["apiVersion", "kind"] {
+        own[field] = stored[field].clone();
+    }
+    let completed = Object::from_json(own).map(|(mut object, _)| {
+        kinds::fill_defaults(&mut object);
+        object.to_json()
+    });
+    let mut others = Difference::between(structure, &completed.unwrap_or_default(), stored).set;
+    // Defaults also change what was applied, such as the spelling of a quantity.
+    others.remove(last);
+    others
+}
+
+/// Gives all fields of the pod template to `bosun apply`, if that has applied the object. After an undo, the next apply then removes what
+/// only the earlier template had.
+pub(crate) fn give_template_to_apply(object: &mut Object) {
+    let bosun = FieldManager::new(BOSUN);
+    let shares = managers::read(&object.metadata().managed_fields);
+    let is_applied = |shares: &Vec<Share>| shares.iter().any(|share| share.is(&bosun, Operation::Apply));
+    let Some(mut shares) = shares.filter(is_applied) else {
+        return;
+    };
+    let template = json!({"spec": {"template": object.to_json()["spec"]["template"]}});
+    let structure = Structure::Fields(schema::of_kind(object.kind()));
+    let fields = Difference::between(structure, &json!({}), &template).set;
+    for share in &mut shares {
+        if share.is(&bosun, Operation::Apply) {
+            share.fields.add(&fields);
+        } else if share.operation == Operation::Update {
+            share.fields.remove(&fields);
+        }
+    }
+    object.metadata_mut().managed_fields = managers::write(shares);
 }
 
 fn refuse_conflicts(shares: &[Share], manager: &FieldManager, set: &FieldSet) -> Result<(), Refusal> {

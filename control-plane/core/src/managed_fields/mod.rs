@@ -17,7 +17,7 @@ use bosun_proto::meta_v1::ManagedFieldsEntry;
 use bosun_proto::{Object, Time, schema};
 use serde_json::{Map, Value};
 
-pub(crate) use apply::applied;
+pub(crate) use apply::{applied, give_template_to_apply};
 pub(crate) use client_side::LAST_APPLIED;
 use difference::Difference;
 use managers::{Operation, Share};

@@ -103,6 +103,38 @@ impl Structure {
         }
     }
 
+    /// Removes the fields that are null in place of an object. The manager no longer wants these, as if it had left them out.
+    pub(super) fn remove_null_objects(self, value: &mut Value) {
+        match (self, value) {
+            (Self::Fields(_), Value::Object(fields)) => fields.retain(|name, value| {
+                let below = self.below(&format!("f:{name}"));
+                below.remove_null_objects(value);
+                !(value.is_null() && matches!(below, Self::Fields(_)))
+            }),
+            (Self::Elements(..), Value::Array(elements)) => {
+                for element in elements {
+                    self.below("").remove_null_objects(element);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// The part of a value that has these fields.
+    pub(super) fn extract(self, value: &Value, fields: &FieldSet) -> Value {
+        let parts = self.parts(value).into_iter().filter_map(|part| {
+            let extracted = part.structure.extract(part.value, fields.below.get(&part.step)?);
+            Some((part.step, extracted))
+        });
+        match self {
+            Self::Whole => value.clone(),
+            Self::Fields(_) | Self::Entries => parts
+                .map(|(step, part)| (step["f:".len()..].to_owned(), part))
+                .collect(),
+            Self::Elements(..) | Self::Values => parts.map(|(_, part)| part).collect(),
+        }
+    }
+
     /// All fields that a document sets.
     pub(super) fn set_by(self, document: &Value) -> FieldSet {
         let mut set = self.fields_of(document);

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_proto::Resource;
+use bosun_proto::core_v1::{ContainerState, ContainerStateWaiting, ContainerStatus};
 use bosun_proto::node::{ContainerUsage, NodeUsage};
 
 use super::{HeardNode, MetricsPieces, MetricsText, PIECE_BYTES};
-use crate::state::Snapshot;
+use crate::state::{Snapshot, Write};
 use crate::testing::Fixture;
 
 /// The samples of one metric, without its description.
@@ -179,8 +180,76 @@ kube_persistentvolumeclaim_status_phase{namespace="default",persistentvolumeclai
 kube_persistentvolumeclaim_status_phase{namespace="default",persistentvolumeclaim="data",phase="Bound"} 1
 kube_persistentvolumeclaim_status_phase{namespace="default",persistentvolumeclaim="data",phase="Pending"} 0
 kube_persistentvolumeclaim_resource_requests_storage_bytes{namespace="default",persistentvolumeclaim="data"} 1073741824
+kube_persistentvolumeclaim_access_mode{namespace="default",persistentvolumeclaim="data",access_mode="ReadWriteOnce"} 1
+kube_persistentvolume_info{persistentvolume="disk",storageclass="own",reclaim_policy="Retain",host_path="/data",host_path_type="",local_path="",local_fs="",nfs_server="",nfs_path=""} 1
 kube_persistentvolume_claim_ref{persistentvolume="disk",name="data",claim_namespace="default"} 1
 kube_persistentvolume_capacity_bytes{persistentvolume="disk"} 2147483648
+"#,
+    );
+}
+
+#[test]
+fn an_init_container_that_crashes_has_its_restarts_and_reason() {
+    let mut fixture = Fixture::with_node();
+    fixture.apply(
+        "{apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {initContainers: [{name: first, image: i, resources: {requests: {cpu: \
+         1}}}], containers: [{name: c, image: i}]}}",
+    );
+    fixture.settle();
+    let stored = fixture.pods().remove(0);
+    let mut crashing = stored.clone();
+    let waiting = ContainerStateWaiting {
+        reason: "CrashLoopBackOff".to_owned(),
+        ..ContainerStateWaiting::default()
+    };
+    let state = ContainerState {
+        waiting: Some(waiting),
+        ..ContainerState::default()
+    };
+    crashing.status.get_or_insert_default().init_container_statuses = vec![ContainerStatus {
+        name: "first".to_owned(),
+        restart_count: 3,
+        state: Some(state),
+        ..ContainerStatus::default()
+    }];
+    let pod = format!(r#"namespace="default",pod="a",uid="{}""#, stored.metadata().uid);
+    fixture
+        .execute(vec![Write::replace(&stored.into(), crashing)])
+        .unwrap();
+    check(
+        &fixture,
+        &format!(
+            r#"
+kube_pod_init_container_info{{{pod},container="first",image_spec="i",image="",image_id="",container_id="",restart_policy=""}} 1
+kube_pod_init_container_status_restarts_total{{{pod},container="first"}} 3
+kube_pod_init_container_status_waiting_reason{{{pod},container="first",reason="CrashLoopBackOff"}} 1
+kube_pod_init_container_resource_requests{{{pod},container="first",node="n1",resource="cpu",unit="core"}} 1.000
+kube_pod_restart_policy{{{pod},type="Always"}} 1
+kube_pod_status_scheduled{{{pod},condition="true"}} 1
+kube_pod_status_scheduled{{{pod},condition="false"}} 0
+kube_pod_status_scheduled{{{pod},condition="unknown"}} 0
+"#
+        ),
+    );
+}
+
+#[test]
+fn budgets_and_configuration_are_listed() {
+    let mut fixture = Fixture::with_node();
+    fixture.apply(
+        "
+{apiVersion: policy/v1, kind: PodDisruptionBudget, metadata: {name: web}, spec: {minAvailable: 2, selector: {matchLabels: {app: web}}}}
+---
+{apiVersion: v1, kind: Secret, metadata: {name: key}, stringData: {a: b}}
+",
+    );
+    fixture.settle();
+    check(
+        &fixture,
+        r#"
+kube_poddisruptionbudget_status_desired_healthy{namespace="default",poddisruptionbudget="web"} 2
+kube_poddisruptionbudget_status_current_healthy{namespace="default",poddisruptionbudget="web"} 0
+kube_secret_type{namespace="default",secret="key",type="Opaque"} 1
 "#,
     );
 }

@@ -1,8 +1,10 @@
 //! What monitoring programs hear about the objects of a cluster, and about what its agents have measured. Names, types and labels are
 //! those of kube-state-metrics, the kubelet and cAdvisor, so that dashboards and alerts for Kubernetes work. Pure.
 
+mod configuration;
 mod containers;
 mod deployments;
+mod disruption_budgets;
 mod measured;
 mod nodes;
 mod pods;
@@ -15,8 +17,12 @@ use std::sync::Arc;
 
 use bosun_proto::apps_v1::{DaemonSet, Deployment, ReplicaSet, StatefulSet};
 use bosun_proto::batch_v1::{CronJob, Job};
-use bosun_proto::core_v1::{Namespace, Node, PersistentVolume, PersistentVolumeClaim, Pod};
+use bosun_proto::core_v1::{
+    ConfigMap, Namespace, Node, PersistentVolume, PersistentVolumeClaim, Pod, Secret,
+};
 use bosun_proto::meta_v1::ObjectMeta;
+use bosun_proto::policy_v1::PodDisruptionBudget;
+use bosun_proto::storage_v1::StorageClass;
 use bosun_proto::{Resource, Time};
 
 pub use measured::HeardNode;
@@ -58,6 +64,10 @@ impl MetricsPieces {
             objects::<CronJob>(snapshot),
             objects::<PersistentVolumeClaim>(snapshot),
             objects::<PersistentVolume>(snapshot),
+            objects::<StorageClass>(snapshot),
+            objects::<PodDisruptionBudget>(snapshot),
+            objects::<ConfigMap>(snapshot),
+            objects::<Secret>(snapshot),
             objects::<Namespace>(snapshot),
             objects::<Node>(snapshot),
         ];

@@ -1,8 +1,9 @@
 //! The metrics of pods.
 
 use bosun_proto::Resource;
-use bosun_proto::core_v1::Pod;
+use bosun_proto::core_v1::{PersistentVolumeClaimVolumeSource, Pod};
 
+use super::containers::{Init, Regular};
 use super::text::push_label;
 use super::{
     Measured, Metric, Samples, add_condition, add_owners, add_time, containers, counter, gauge, true_or_false,
@@ -73,6 +74,41 @@ impl Measured for Pod {
             },
         ),
         gauge(
+            "kube_pod_status_scheduled",
+            "Whether a pod has a node.",
+            |pod: &Self, samples| {
+                if let Some(scheduled) = condition(pod, "PodScheduled") {
+                    add_condition(samples, &[], "condition", &scheduled.status);
+                }
+            },
+        ),
+        gauge(
+            "kube_pod_status_scheduled_time",
+            "When a pod got its node, in seconds since 1970.",
+            |pod: &Self, samples| {
+                let scheduled = condition(pod, "PodScheduled").filter(|scheduled| scheduled.status == "True");
+                add_time(
+                    samples,
+                    scheduled.and_then(|scheduled| scheduled.last_transition_time),
+                );
+            },
+        ),
+        gauge(
+            "kube_pod_restart_policy",
+            "The restartPolicy of a pod.",
+            |pod: &Self, samples| samples.add(&[("type", &spec(pod).restart_policy)], 1),
+        ),
+        gauge(
+            "kube_pod_spec_volumes_persistentvolumeclaims_info",
+            "The PersistentVolumeClaims of a pod.",
+            |pod: &Self, samples| add_claims(pod, samples, |_| 1),
+        ),
+        gauge(
+            "kube_pod_spec_volumes_persistentvolumeclaims_readonly",
+            "Whether a pod may only read a PersistentVolumeClaim.",
+            |pod: &Self, samples| add_claims(pod, samples, |claim| i32::from(claim.read_only)),
+        ),
+        gauge(
             "kube_pod_container_info",
             "What a container is.",
             containers::info,
@@ -80,57 +116,117 @@ impl Measured for Pod {
         gauge(
             "kube_pod_container_status_waiting",
             "Whether a container waits for its start.",
-            containers::waiting,
+            containers::waiting::<Regular>,
         ),
         gauge(
             "kube_pod_container_status_waiting_reason",
             "Why a container waits.",
-            containers::waiting_reason,
+            containers::waiting_reason::<Regular>,
         ),
         gauge(
             "kube_pod_container_status_running",
             "Whether a container runs.",
-            containers::running,
+            containers::running::<Regular>,
         ),
         gauge(
             "kube_pod_container_status_terminated",
             "Whether a container has ended.",
-            containers::terminated,
+            containers::terminated::<Regular>,
         ),
         gauge(
             "kube_pod_container_status_terminated_reason",
             "Why a container has ended.",
-            containers::terminated_reason,
+            containers::terminated_reason::<Regular>,
         ),
         gauge(
             "kube_pod_container_status_last_terminated_reason",
             "Why the run before the current one has ended.",
-            containers::last_terminated_reason,
+            containers::last_terminated_reason::<Regular>,
         ),
         gauge(
             "kube_pod_container_status_last_terminated_exitcode",
             "The exit code of the run before the current one.",
-            containers::last_terminated_exit_code,
+            containers::last_terminated_exit_code::<Regular>,
         ),
         gauge(
             "kube_pod_container_status_ready",
             "Whether a container is ready.",
-            containers::ready,
+            containers::ready::<Regular>,
         ),
         counter(
             "kube_pod_container_status_restarts_total",
             "How often a container was restarted.",
-            containers::restarts,
+            containers::restarts::<Regular>,
         ),
         gauge(
             "kube_pod_container_resource_requests",
             "What a container requests.",
-            containers::requests,
+            containers::requests::<Regular>,
         ),
         gauge(
             "kube_pod_container_resource_limits",
             "What a container may use.",
-            containers::limits,
+            containers::limits::<Regular>,
+        ),
+        gauge(
+            "kube_pod_container_state_started",
+            "When a container was started, in seconds since 1970.",
+            containers::started,
+        ),
+        gauge(
+            "kube_pod_init_container_info",
+            "What an init container is.",
+            containers::init_info,
+        ),
+        gauge(
+            "kube_pod_init_container_status_waiting",
+            "Whether an init container waits for its start.",
+            containers::waiting::<Init>,
+        ),
+        gauge(
+            "kube_pod_init_container_status_waiting_reason",
+            "Why an init container waits.",
+            containers::waiting_reason::<Init>,
+        ),
+        gauge(
+            "kube_pod_init_container_status_running",
+            "Whether an init container runs.",
+            containers::running::<Init>,
+        ),
+        gauge(
+            "kube_pod_init_container_status_terminated",
+            "Whether an init container has ended.",
+            containers::terminated::<Init>,
+        ),
+        gauge(
+            "kube_pod_init_container_status_terminated_reason",
+            "Why an init container has ended.",
+            containers::terminated_reason::<Init>,
+        ),
+        gauge(
+            "kube_pod_init_container_status_last_terminated_reason",
+            "Why the previous run of an init container has ended.",
+            containers::last_terminated_reason::<Init>,
+        ),
+        gauge(
+            "kube_pod_init_container_status_ready",
+            "Whether an init container is ready.",
+            containers::ready::<Init>,
+        ),
+        counter(
+            "kube_pod_init_container_status_restarts_total",
+            "How often an init container was restarted.",
+            containers::restarts::<Init>,
+        ),
+        gauge(
+            "kube_pod_init_container_resource_requests",
+            "What an init container requests.",
+            containers::requests::<Init>,
+        ),
+        gauge(
+            "kube_pod_init_container_resource_limits",
+            "What an init container may use.",
+            containers::limits::<Init>,
         ),
     ];
 
@@ -163,5 +259,18 @@ fn add_phase(pod: &Pod, samples: &mut Samples<'_>) {
     let current = &status(pod).phase;
     for phase in PHASES {
         samples.add(&[("phase", phase)], i32::from(current == phase));
+    }
+}
+
+fn add_claims(pod: &Pod, samples: &mut Samples<'_>, value: fn(&PersistentVolumeClaimVolumeSource) -> i32) {
+    for volume in &spec(pod).volumes {
+        let source = volume.volume_source.as_ref();
+        if let Some(claim) = source.and_then(|source| source.persistent_volume_claim.as_deref()) {
+            let labels = [
+                ("volume", &*volume.name),
+                ("persistentvolumeclaim", &*claim.claim_name),
+            ];
+            samples.add(&labels, value(claim));
+        }
     }
 }

@@ -30,6 +30,15 @@ impl Measured for StatefulSet {
             |set: &Self, samples| samples.add(&[], stateful_set::spec(set).replicas.unwrap_or(1)),
         ),
         gauge(
+            "kube_statefulset_ordinals_start",
+            "The number of the first pod of a StatefulSet, if its spec has one.",
+            |set: &Self, samples| {
+                if let Some(ordinals) = &stateful_set::spec(set).ordinals {
+                    samples.add(&[], ordinals.start);
+                }
+            },
+        ),
+        gauge(
             "kube_statefulset_status_replicas",
             "How many pods a StatefulSet has.",
             |set: &Self, samples| samples.add(&[], stateful_set::status(set).replicas),

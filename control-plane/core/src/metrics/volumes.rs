@@ -1,7 +1,8 @@
-//! The metrics of PersistentVolumeClaims and PersistentVolumes.
+//! The metrics of PersistentVolumeClaims, PersistentVolumes and StorageClasses.
 
 use bosun_proto::Resource;
 use bosun_proto::core_v1::{PersistentVolume, PersistentVolumeClaim};
+use bosun_proto::storage_v1::StorageClass;
 
 use super::text::{Samples, push_label};
 use super::{Measured, Metric, add_time, gauge};
@@ -22,6 +23,15 @@ impl Measured for PersistentVolumeClaim {
                     ("volumename", &*spec.volume_name),
                 ];
                 samples.add(&labels, 1);
+            },
+        ),
+        gauge(
+            "kube_persistentvolumeclaim_access_mode",
+            "The access modes of a PersistentVolumeClaim.",
+            |claim: &Self, samples| {
+                for mode in &persistent_volume_claim::spec(claim).access_modes {
+                    samples.add(&[("access_mode", mode)], 1);
+                }
             },
         ),
         gauge(
@@ -52,6 +62,11 @@ impl Measured for PersistentVolumeClaim {
 
 impl Measured for PersistentVolume {
     const METRICS: &'static [Metric<Self>] = &[
+        gauge(
+            "kube_persistentvolume_info",
+            "The class of a PersistentVolume, and where its data is.",
+            add_volume_info,
+        ),
         gauge(
             "kube_persistentvolume_claim_ref",
             "The claim that a PersistentVolume belongs to.",
@@ -86,6 +101,62 @@ impl Measured for PersistentVolume {
     fn push_labels(&self, labels: &mut String) {
         push_label(labels, "persistentvolume", &self.metadata().name);
     }
+}
+
+impl Measured for StorageClass {
+    const METRICS: &'static [Metric<Self>] = &[
+        gauge(
+            "kube_storageclass_info",
+            "What a StorageClass is.",
+            |class: &Self, samples| {
+                let labels = [
+                    ("provisioner", &*class.provisioner),
+                    (
+                        "reclaim_policy",
+                        class.reclaim_policy.as_deref().unwrap_or_default(),
+                    ),
+                    (
+                        "volume_binding_mode",
+                        class.volume_binding_mode.as_deref().unwrap_or_default(),
+                    ),
+                ];
+                samples.add(&labels, 1);
+            },
+        ),
+        gauge(
+            "kube_storageclass_created",
+            "When a StorageClass was created, in seconds since 1970.",
+            |class: &Self, samples| add_time(samples, class.metadata().creation_timestamp),
+        ),
+    ];
+
+    fn push_labels(&self, labels: &mut String) {
+        push_label(labels, "storageclass", &self.metadata().name);
+    }
+}
+
+/// Has only the labels of the volume types that Bosun mounts. Prometheus treats the others as empty.
+fn add_volume_info(volume: &PersistentVolume, samples: &mut Samples<'_>) {
+    let spec = persistent_volume::spec(volume);
+    let source = spec.persistent_volume_source.as_ref();
+    let host_path = source.and_then(|source| source.host_path.as_ref());
+    let local = source.and_then(|source| source.local.as_ref());
+    let nfs = source.and_then(|source| source.nfs.as_ref());
+    let host_path_type = host_path.and_then(|host_path| host_path.r#type.as_deref());
+    let local_fs = local.and_then(|local| local.fs_type.as_deref());
+    samples.add(
+        &[
+            ("storageclass", &spec.storage_class_name),
+            ("reclaim_policy", &spec.persistent_volume_reclaim_policy),
+            ("host_path", host_path.map_or("", |host_path| &host_path.path)),
+            ("host_path_type", host_path_type.unwrap_or_default()),
+            ("local_path", local.map_or("", |local| &local.path)),
+            ("local_fs", local_fs.unwrap_or_default()),
+            ("nfs_server", nfs.map_or("", |nfs| &nfs.server)),
+            ("nfs_path", nfs.map_or("", |nfs| &nfs.path)),
+        ],
+        1,
+    );
 }
 
 fn add_phase(samples: &mut Samples<'_>, phases: &[&str], current: &str) {

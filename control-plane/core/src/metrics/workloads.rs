@@ -227,6 +227,11 @@ impl Measured for ReplicaSet {
             |set: &Self, samples| samples.add(&[], replica_set::status(set).replicas),
         ),
         gauge(
+            "kube_replicaset_status_fully_labeled_replicas",
+            "How many pods of a ReplicaSet have all labels of its template.",
+            |set: &Self, samples| samples.add(&[], replica_set::status(set).fully_labeled_replicas),
+        ),
+        gauge(
             "kube_replicaset_status_ready_replicas",
             "How many pods of a ReplicaSet are ready.",
             |set: &Self, samples| samples.add(&[], replica_set::status(set).ready_replicas),

@@ -10,6 +10,7 @@ const URL_KEY: &str = "url";
 const AUTHORIZATION_KEY: &str = "authorization";
 
 /// Where to post something, with the credential that the receiver wants.
+#[derive(Clone)]
 pub(super) struct Address {
     pub(super) url: String,
     pub(super) authorization: Option<String>,

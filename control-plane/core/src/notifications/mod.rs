@@ -68,7 +68,7 @@ impl Controller for NotificationController {
         if change.key.kind == Kind::Notification {
             return vec![change.key.clone()];
         }
-        let Some(subject) = ProblemSubject::of(change.object()) else {
+        let Some(subject) = ProblemSubject::of(snapshot, change.object()) else {
             return Vec::new();
         };
         let is_news = match &change.new {

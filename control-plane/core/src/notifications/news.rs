@@ -21,10 +21,11 @@ use crate::state::Snapshot;
 /// well, and so on.
 pub(super) const NOTIFICATION_ANNOTATION: &str = "bosun.dev/notification";
 
-/// The reasons of warnings by which the CronJob controller says that a run does not take place. Events with these reasons that are no
+/// The reasons of warnings by which the CronJob controller says that a run does not take place, or not to its end. Events with these reasons that are no
 /// warnings are about runs that the author of the CronJob did not want, for example because it was suspended. `TooManyMissedTimes` is
 /// about runs that `SkippedSchedule` counts already.
-const MISSED: [&str; 5] = [
+const MISSED: [&str; 6] = [
+    cron_job::REPLACED_REASON,
     "FailedCreate",
     "MissSchedule",
     "SkippedSchedule",
@@ -45,7 +46,7 @@ pub(super) struct News {
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum NewsKind {
-    /// A Job has failed. Or a run was missed, or a rollout hangs; then `job` is empty.
+    /// A Job has failed. Or a run was missed or replaced, or a rollout hangs; then `job` is empty.
     Problem { message: String, job: String },
     /// A Job or a rollout is complete.
     Success,
@@ -68,7 +69,7 @@ pub(super) fn of_change(snapshot: &Snapshot, old: Option<&Object>, new: &Object)
         _ => return None,
     };
     Some(News {
-        subject: ProblemSubject::of(new)?,
+        subject: ProblemSubject::of(snapshot, new)?,
         time,
         kind,
     })

@@ -173,18 +173,66 @@ fn a_later_run_ends_the_problem_of_its_cron_job() {
 
 #[test]
 fn a_retry_that_succeeds_ends_the_problem_of_its_job() {
+    // The retries of the last one have shortened names.
+    for length in [1, 49, 63] {
+        let (mut fixture, first) = (fixture(TEAM), "a".repeat(length));
+        start(&mut fixture, &first);
+        let mut last = first.clone();
+        for number in [1, 2] {
+            end(&mut fixture, &last, 1);
+            assert_eq!(messages(&mut fixture, 1).len(), usize::from(number == 1));
+            let name = job::retry::retry_name(&last, number);
+            fixture.create(job::retry::retry_of(&fixture.get::<Job>(&last), &name).0);
+            fixture.settle();
+            last = name;
+        }
+        end(&mut fixture, &last, 0);
+        let ended = messages(&mut fixture, 1);
+        assert!(
+            ended.len() == 1 && ended[0].starts_with(&format!("Job default/{first} is well again\n")),
+            "{ended:?}"
+        );
+    }
+}
+
+#[test]
+fn a_run_that_is_replaced_is_a_problem_until_a_run_succeeds() {
     let mut fixture = fixture(TEAM);
-    start(&mut fixture, "a");
-    end(&mut fixture, "a", 1);
-    assert_eq!(messages(&mut fixture, 1).len(), 1);
-    let (retry, _) = job::retry::retry_of(&fixture.get::<Job>("a"), "a-retry-1");
-    fixture.create(retry);
-    fixture.settle();
-    end(&mut fixture, "a-retry-1", 0);
-    let ended = messages(&mut fixture, 1);
+    start_hourly(&mut fixture, "concurrencyPolicy: Replace");
+    fixture.advance(3 * 3_600);
+    let replaced = messages(&mut fixture, 1);
     assert!(
-        ended.len() == 1 && ended[0].starts_with("Job default/a is well again\n"),
-        "{ended:?}"
+        replaced.len() == 1
+            && replaced[0].starts_with("CronJob default/hourly has not finished a run\nA run was stopped")
+            && replaced[0].contains("(2 times since"),
+        "{replaced:?}"
+    );
+    end_run(&mut fixture, 0);
+    assert!(messages(&mut fixture, 1)[0].starts_with("CronJob default/hourly is well again\n"));
+    fixture.advance(3_600);
+    assert_eq!(messages(&mut fixture, 1), [""; 0], "the last run had finished");
+}
+
+#[test]
+fn a_problem_that_is_over_before_its_message_is_told_as_a_problem() {
+    let mut fixture = fixture(TEAM);
+    start_hourly(&mut fixture, "suspend: false");
+    fixture.let_time_pass(2 * 3_600 + 1_800);
+    fixture.change_leader();
+    fixture.advance(1);
+    end_run(&mut fixture, 0);
+    fixture.advance(2);
+    let alerts = json_to(&mut fixture, ALERTMANAGER);
+    assert_eq!(
+        alerts[0]["endsAt"],
+        fixture.now().plus_seconds(300).to_string(),
+        "it has to fire"
+    );
+    let missed = messages(&mut fixture, 1);
+    assert!(
+        missed.len() == 1
+            && missed[0].starts_with("CronJob default/hourly missed a run, but works now\nthe start at"),
+        "{missed:?}"
     );
 }
 
@@ -510,6 +558,82 @@ fn each_receiver_gets_the_body_that_it_takes() {
     assert_eq!(webhook["status"], "firing");
     assert_eq!(webhook["text"], text);
     assert_eq!(webhook["alerts"][0]["labels"], alerts[0]["labels"]);
+}
+
+const ALERTMANAGER: &str = "http://alertmanager:9093/api/v2/alerts";
+
+fn json_to(fixture: &mut Fixture, url: &str) -> serde_json::Value {
+    serde_json::from_str(&request_to(fixture, url).body).expect("JSON")
+}
+
+/// A Notification that has not told yet of this many failed Jobs.
+fn after_failures(count: usize) -> Fixture {
+    let mut fixture = fixture(TEAM);
+    for number in 0..count {
+        let name = format!("nightly-export-customers-{number}");
+        start(&mut fixture, &name);
+        end(&mut fixture, &name, 1);
+    }
+    fixture.advance(10);
+    fixture
+}
+
+#[test]
+fn a_text_for_discord_has_at_most_2000_characters() {
+    let mut fixture = after_failures(20);
+    let body = json_to(
+        &mut fixture,
+        "https://discord.com/api/webhooks/1/t/slack?wait=true",
+    );
+    let text = body["text"].as_str().expect("a text");
+    assert!((1_800..=2_000).contains(&text.len()), "{text}");
+    assert!(
+        text.ends_with("more. See: bosun describe notification team -n default"),
+        "{text}"
+    );
+    let key = Key::new(Kind::Notification, "default", "team");
+    let post = post::prepare(&fixture.snapshot(), &key, fixture.now()).expect("it exists");
+    assert_eq!(
+        post.short_request.expect("there is an address").body,
+        r#"{"text":"20 problems\nSee: bosun describe notification team -n default"}"#
+    );
+}
+
+#[test]
+fn alertmanager_hears_of_problems_that_found_no_room() {
+    let mut fixture = after_failures(problems::PROBLEMS_MAX + 7);
+    let alerts = json_to(&mut fixture, ALERTMANAGER);
+    let last = &alerts[problems::PROBLEMS_MAX];
+    assert_eq!(last["annotations"]["summary"], "Further problems: 7");
+}
+
+#[test]
+fn problems_that_find_no_room_while_a_message_is_sent_are_told_later() {
+    let mut fixture = after_failures(problems::PROBLEMS_MAX);
+    let key = Key::new(Kind::Notification, "default", "team");
+    let sent = post::prepare(&fixture.snapshot(), &key, fixture.now()).expect("it exists");
+    start(&mut fixture, "late");
+    end(&mut fixture, "late", 1);
+    fixture.advance(10);
+    let write = post::record_sent(&fixture.snapshot(), &key, &sent.message, fixture.now());
+    record(&mut fixture, write);
+    assert_eq!(
+        messages(&mut fixture, 1),
+        ["Further problems: 1\nSee: bosun describe notification team -n default"]
+    );
+}
+
+#[test]
+fn only_alertmanager_gets_repetitions() {
+    let mut fixture = after_failures(1);
+    post_all(&mut fixture);
+    for (url, is_repeated) in [(ALERTMANAGER, true), ("http://example.org/hook", false)] {
+        request_to(&mut fixture, url);
+        let team = fixture.get::<Notification>("team");
+        let repetition = post::repetition(&fixture.snapshot(), &team, fixture.now());
+        let has_alert = repetition.map(|request| request.body.contains("JobFailed"));
+        assert_eq!(has_alert, is_repeated.then_some(true), "{url}");
+    }
 }
 
 #[test]

@@ -3,15 +3,18 @@
 use bosun_proto::apps_v1::Deployment;
 use bosun_proto::batch_v1::{CronJob, Job};
 use bosun_proto::core_v1::{Event, Node};
+use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::notifications_v1::Problem;
 use bosun_proto::{Kind, Object};
 
 use crate::kinds;
-use crate::kinds::job::retry::first_name;
+use crate::kinds::job::retry::{RETRY_OF_ANNOTATION, first_name};
 use crate::state::Snapshot;
 
 /// The kind of servers in problems. They are no objects.
 pub(super) const SERVER: &str = "Server";
+/// How many retries are followed back to the first Job. Anybody can write annotations that lead in a circle.
+const RETRIES_MAX: usize = 1_000;
 
 /// The object or server that has a problem. A Job that a CronJob controls is a run of it, so its problem is that of the CronJob: a later
 /// run can end it. In the same way, the problem of a retry is that of the first Job.
@@ -24,15 +27,16 @@ pub(super) struct ProblemSubject {
 
 impl ProblemSubject {
     /// Whose problem a change of this object may be; `None` for kinds that have none.
-    pub(super) fn of(object: &Object) -> Option<Self> {
+    pub(super) fn of(snapshot: &Snapshot, object: &Object) -> Option<Self> {
         let metadata = object.metadata();
         let (kind, name) = match object {
             Object::Job(_) => {
                 let owner = kinds::controller_of(metadata);
                 let owner = owner.filter(|owner| owner.kind == Kind::CronJob.info().kind);
-                owner.map_or((Kind::Job, first_name(metadata)), |owner| {
-                    (Kind::CronJob, owner.name.as_str())
-                })
+                match owner {
+                    Some(owner) => (Kind::CronJob, owner.name.as_str()),
+                    None => (Kind::Job, first_name(first_job(snapshot, metadata))),
+                }
             }
             Object::CronJob(_) => (Kind::CronJob, metadata.name.as_str()),
             Object::Deployment(_) => (Kind::Deployment, metadata.name.as_str()),
@@ -69,6 +73,17 @@ impl ProblemSubject {
     pub(super) fn has(&self, problem: &Problem) -> bool {
         problem.kind == self.kind && problem.name == self.name && problem.namespace == self.namespace
     }
+}
+
+/// The earliest Job of a series of retries that still exists. The name of a retry does not tell, because it may be shortened.
+fn first_job<'a>(snapshot: &'a Snapshot, job: &'a ObjectMeta) -> &'a ObjectMeta {
+    let retried = |retry: &&'a ObjectMeta| {
+        let uid = retry.annotations.get(RETRY_OF_ANNOTATION)?;
+        let failed = snapshot.by_uid(uid).filter(|found| found.kind() == Kind::Job)?;
+        Some(failed.metadata()).filter(|failed| failed.namespace == job.namespace)
+    };
+    let series = std::iter::successors(Some(job), retried);
+    series.take(RETRIES_MAX).last().unwrap_or(job)
 }
 
 fn cron_job_of(event: &Event) -> Option<&str> {

@@ -7,15 +7,20 @@ use bosun_proto::scalars::Time;
 use serde_json::{Value, json};
 
 use super::address::Address;
-use super::message::{NotificationMessage, detail, headline};
+use super::message::{NotificationMessage, TEXT_BYTES_MAX, detail, headline, is_over_before_told};
 
+const ALERTMANAGER: &str = "Alertmanager";
 const JSON: &str = "application/json";
 const TEXT: &str = "text/plain; charset=utf-8";
 /// What Alertmanager writes for a time that has not come.
 const NO_TIME: &str = "0001-01-01T00:00:00Z";
-/// Alertmanager ends an alert at this time, unless it hears earlier that all is well again. Without such a time, it would do so after
-/// five minutes.
+/// Alertmanager ends an alert this long after it last heard of it. The leader repeats alerts far more often. But while the cluster is
+/// down, Alertmanager must not announce that its problems are over.
 const ALERT_SECONDS: i64 = 7 * 24 * 3_600;
+/// How long an alert fires that is not repeated. Alertmanager tells nobody of an alert that ends within its `group_wait`.
+const SINGLE_ALERT_SECONDS: i64 = 300;
+/// Discord refuses a text of more than 2,000 characters.
+const DISCORD_BYTES_MAX: usize = 2_000;
 
 /// A request to an address that a user has chosen. Its Debug form has neither the address nor the credential.
 #[derive(Clone, PartialEq, Eq)]
@@ -40,6 +45,13 @@ impl WebhookRequest {
             body: text,
         }
     }
+
+    fn with_json(address: Address, body: &Value) -> Self {
+        Self {
+            content_type: JSON,
+            ..Self::with_text(address, body.to_string())
+        }
+    }
 }
 
 impl fmt::Debug for WebhookRequest {
@@ -59,43 +71,68 @@ pub(super) fn request(
     message: &NotificationMessage,
     now: Time,
 ) -> WebhookRequest {
-    let format = if format.is_empty() {
-        format_of(&address.url)
-    } else {
-        format
-    };
-    let body = match format {
+    let body = match format_of(format, &address.url) {
         "Text" => return WebhookRequest::with_text(address, message.text()),
-        "Slack" => json!({"text": escaped(&message.text())}),
+        "Slack" => json!({"text": message.text_within(text_bytes_max(&address.url), escaped)}),
         "Teams" => teams_card(message),
-        "Alertmanager" => alerts(message, now),
+        ALERTMANAGER => alerts(message, now),
         _ => webhook(message),
     };
-    WebhookRequest {
-        content_type: JSON,
-        ..WebhookRequest::with_text(address, body.to_string())
-    }
+    WebhookRequest::with_json(address, &body)
 }
 
-/// The format that the receiver at a well-known address takes.
-fn format_of(url: &str) -> &'static str {
-    let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
-    let rest = rest.split(['?', '#']).next().unwrap_or_default();
-    let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
-    let host = host.rsplit('@').next().unwrap_or_default();
-    let host = host.split(':').next().unwrap_or_default();
+/// The request that repeats the alerts for these problems. `None` unless the receiver is an Alertmanager, which forgets alerts when it
+/// restarts, and expects its clients to repeat them.
+pub(super) fn repetition<'a>(
+    address: Address,
+    format: &str,
+    problems: impl Iterator<Item = &'a Problem>,
+    now: Time,
+) -> Option<WebhookRequest> {
+    (format_of(format, &address.url) == ALERTMANAGER).then(|| {
+        let alerts = problems.map(|problem| alert(problem, now));
+        WebhookRequest::with_json(address, &alerts.collect())
+    })
+}
+
+/// The format of the spec or, without one, the format that the receiver at a well-known address takes.
+fn format_of<'a>(of_spec: &'a str, url: &str) -> &'a str {
+    let (host, path) = host_and_path(url);
     let teams = [".webhook.office.com", ".logic.azure.com", ".powerplatform.com"];
-    if host == "hooks.slack.com" || path.ends_with("/slack") {
+    if !of_spec.is_empty() {
+        of_spec
+    } else if host == "hooks.slack.com" || is_discord(url) {
         "Slack"
     } else if teams.iter().any(|domain| host.ends_with(domain)) {
         "Teams"
     } else if host.starts_with("ntfy.") {
         "Text"
     } else if path.ends_with("api/v2/alerts") {
-        "Alertmanager"
+        ALERTMANAGER
     } else {
         "Webhook"
     }
+}
+
+fn text_bytes_max(url: &str) -> usize {
+    if is_discord(url) {
+        DISCORD_BYTES_MAX
+    } else {
+        TEXT_BYTES_MAX
+    }
+}
+
+/// Whether this is the address at which Discord takes the format of Slack.
+fn is_discord(url: &str) -> bool {
+    host_and_path(url).1.ends_with("/slack")
+}
+
+fn host_and_path(url: &str) -> (&str, &str) {
+    let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
+    let rest = rest.split(['?', '#']).next().unwrap_or_default();
+    let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
+    let host = host.rsplit('@').next().unwrap_or_default();
+    (host.split(':').next().unwrap_or_default(), path)
 }
 
 /// Slack takes these letters for markup, such as `<!channel>`, which calls everybody.
@@ -153,22 +190,37 @@ fn start(problem: &Problem) -> String {
 
 /// What clients of Alertmanager post to `/api/v2/alerts`.
 fn alerts(message: &NotificationMessage, now: Time) -> Value {
-    let problems = message.problems.iter().map(|problem| {
-        let end = problem.end_time.unwrap_or(now.plus_seconds(ALERT_SECONDS));
+    let described = message.described().iter().map(|problem| alert(problem, now));
+    let count = message.only_counted();
+    let others = (count > 0).then(|| {
         json!({
-            "labels": labels(problem),
-            "annotations": annotations(problem),
-            "startsAt": start(problem),
-            "endsAt": end.to_string(),
+            "labels": {"alertname": "BosunFurtherProblems", "kind": "Notification", "namespace": message.namespace, "name": message.name},
+            "annotations": {"summary": format!("Further problems: {count}"), "description": message.where_to_look()},
+            "startsAt": now.to_string(),
+            "endsAt": now.plus_seconds(SINGLE_ALERT_SECONDS).to_string(),
         })
     });
-    problems.collect()
+    described.chain(others).collect()
+}
+
+fn alert(problem: &Problem, now: Time) -> Value {
+    let end = match problem.end_time {
+        None => now.plus_seconds(ALERT_SECONDS),
+        Some(_) if is_over_before_told(problem) => now.plus_seconds(SINGLE_ALERT_SECONDS),
+        Some(end) => end,
+    };
+    json!({
+        "labels": labels(problem),
+        "annotations": annotations(problem),
+        "startsAt": start(problem),
+        "endsAt": end.to_string(),
+    })
 }
 
 /// What Alertmanager posts to its webhooks, version 4, with the message as a text besides. Mattermost and others show the text.
 fn webhook(message: &NotificationMessage) -> Value {
     let status = |is_over: bool| if is_over { "resolved" } else { "firing" };
-    let alerts = message.problems.iter().map(|problem| {
+    let alerts = message.described().iter().map(|problem| {
         let end = problem.end_time.map(|end| end.to_string());
         json!({
             "status": status(problem.end_time.is_some()),
@@ -180,12 +232,11 @@ fn webhook(message: &NotificationMessage) -> Value {
             "fingerprint": format!("{}/{}/{}", problem.kind, problem.namespace, problem.name),
         })
     });
-    let all_are_over = message.problems.iter().all(|problem| problem.end_time.is_some());
     json!({
         "version": "4",
         "groupKey": format!("{}/{}", message.namespace, message.name),
-        "truncatedAlerts": message.omitted,
-        "status": status(all_are_over),
+        "truncatedAlerts": message.only_counted(),
+        "status": status(message.is_all_over()),
         "receiver": message.name,
         "groupLabels": {},
         "commonLabels": {},

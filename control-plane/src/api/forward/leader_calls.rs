@@ -1,6 +1,6 @@
 //! Which requests need the leader, and how forwarding may treat them.
 
-use bosun_proto::api::{cluster_server, invitations_server, objects_server};
+use bosun_proto::api::{cluster_server, invitations_server, jobs_server, objects_server};
 use bosun_proto::node::node_agents_server;
 use http::Method;
 
@@ -30,7 +30,9 @@ impl LeaderCall {
     pub(super) fn may_stall(self, path: &str) -> bool {
         match self {
             Self::Upload | Self::Stream => true,
-            Self::Subscription => path.ends_with("/Logs") || path.ends_with("/log"),
+            Self::Subscription => ["/Logs", "/log", "/Run", "/Follow"]
+                .iter()
+                .any(|end| path.ends_with(end)),
             Self::Write | Self::Change | Self::Idempotent => false,
         }
     }
@@ -83,12 +85,13 @@ fn grpc_call(path: &str) -> Option<LeaderCall> {
             objects_server::SERVICE_NAME,
             "Create" | "Update" | "UpdateStatus" | "Finalize" | "Patch" | "ServerSideApply" | "Delete"
             | "Evict" | "Bind",
-        ) => Some(LeaderCall::Write),
+        )
+        | (jobs_server::SERVICE_NAME, "Start" | "Cancel") => Some(LeaderCall::Write),
         (cluster_server::SERVICE_NAME, "JoinServer" | "RotateDataKey") => Some(LeaderCall::Change),
         // Sessions with agents are in the leader's memory, and logs are requested through them.
-        (objects_server::SERVICE_NAME, "Logs") | (node_agents_server::SERVICE_NAME, "Session") => {
-            Some(LeaderCall::Subscription)
-        }
+        (objects_server::SERVICE_NAME, "Logs")
+        | (jobs_server::SERVICE_NAME, "Run" | "Follow" | "Wait")
+        | (node_agents_server::SERVICE_NAME, "Session") => Some(LeaderCall::Subscription),
         // A deletion that is repeated deletes nothing more. The two about servers can take the lead from the server
         // that answers. A key that was let in already gets the same answer to its invitation again.
         (objects_server::SERVICE_NAME, "DeleteCollection")

@@ -107,8 +107,9 @@ impl Forwarder {
         let (caller, audited) = (request.caller, request.audited);
         let (mut head, body) = request.request.into_parts();
         let protocol = Protocol::of(head.uri.path());
-        if call == LeaderCall::Write && !head.headers.contains_key(REQUEST_ID) {
-            head.headers.insert(REQUEST_ID, self.new_request_id());
+        // A stream of the Jobs service may begin with a write.
+        if matches!(call, LeaderCall::Write | LeaderCall::Subscription) {
+            (head.headers.entry(REQUEST_ID)).or_insert_with(|| self.new_request_id());
         }
         let was_forwarded = head.headers.contains_key(FORWARDED_BY);
         let mut content = match call {

@@ -353,3 +353,17 @@ async fn a_client_that_goes_away_ends_what_it_asked_of_the_leader() {
     // The other end is dropped with the request there.
     assert!(ended.await.is_err());
 }
+
+#[tokio::test]
+async fn a_refusal_of_the_leader_ends_with_its_headers() {
+    let network = Arc::new(Pipes::default());
+    let here = peer(&network, 1, Some(2), good);
+    let _leader = peer(&network, 2, Some(2), || {
+        async { Status::not_found("none").into_http() }.boxed()
+    });
+    for path in [CREATE, CHANGE, SEND_LOGS, HEARTBEAT, SESSION] {
+        let response = here.ask(path).await;
+        assert!(http_body::Body::is_end_stream(response.body()), "{path}");
+        assert_eq!(read(response).await.1, Code::NotFound);
+    }
+}

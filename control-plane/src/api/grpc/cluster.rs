@@ -92,7 +92,8 @@ impl Cluster for ClusterService {
             id: member.node_id,
             name: member.server.name.clone(),
             address: member.server.address.clone(),
-            voter: member.voter,
+            // People kill a server as soon as they see three voters. Only the leader knows for certain what is committed.
+            voter: member.voter && !(leadership.leader && members.promoting.contains(&member.node_id)),
             leader: leader_id == Some(member.node_id),
             heard_ms_ago: member.heard.filter(|_| leadership.leader).map(milliseconds),
             has_damaged_log: comparison.fault_of(member.node_id) == Some(ServerFault::DamagedLog),

@@ -1,13 +1,12 @@
 //! Converts gRPC messages for the operations, and refusals into statuses.
 
 use bosun_core::refusal::Refusal;
-use bosun_core::state::{NO_REQUEST, RequestId};
 use bosun_proto::{Key, Kind, Object, api};
 use prost::Message;
 use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::{Code, Status};
 
-use crate::headers::{NOT_LED, REQUEST_ID, UNDECIDED};
+use crate::headers::{NOT_LED, UNDECIDED};
 
 /// A refusal as a gRPC status; its details are the encoded Kubernetes Status.
 pub(crate) fn status_of(refusal: Refusal) -> Status {
@@ -86,52 +85,6 @@ pub(super) fn key_of(kind: i32, namespace: &str, name: &str) -> Result<Key, Refu
 /// The object a request carries.
 pub(super) fn object_of(wire: Option<api::Object>) -> Result<Object, Refusal> {
     wire.and_then(Object::from_wire)
+        .map(bosun_core::admission::without_stray_namespace)
         .ok_or_else(|| Refusal::BadRequest("object: required, with exactly one of its kinds set".into()))
-}
-
-/// The id of a write request; [`NO_REQUEST`] when it has none.
-pub(super) fn request_id_of(metadata: &MetadataMap) -> Result<RequestId, Refusal> {
-    let given = metadata.get(REQUEST_ID);
-    read_request_id(given.map(|value| value.to_str().unwrap_or_default()))
-}
-
-/// Parses the id of a request, if it has one.
-pub(crate) fn read_request_id(given: Option<&str>) -> Result<RequestId, Refusal> {
-    let Some(given) = given else {
-        return Ok(NO_REQUEST);
-    };
-    let digits: String = given.chars().filter(|digit| *digit != '-').collect();
-    let id = u128::from_str_radix(&digits, 16).unwrap_or_default();
-    if digits.len() == 32 && id != 0 {
-        return Ok(id.to_be_bytes());
-    }
-    Err(Refusal::BadRequest(format!(
-        "metadata {REQUEST_ID}: must be 32 hexadecimal digits that are not all zero, such as those of a new UUID"
-    )))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn request_ids_are_uuids_or_plain_digits() {
-        let read = |text: &'static str| {
-            let mut metadata = MetadataMap::new();
-            metadata.insert(REQUEST_ID, MetadataValue::from_static(text));
-            request_id_of(&metadata)
-        };
-        assert_eq!(request_id_of(&MetadataMap::new()), Ok(NO_REQUEST));
-        let expected: Result<RequestId, _> = Ok(0x0123_4567_89ab_cdef_0123_4567_89ab_cdef_u128.to_be_bytes());
-        assert_eq!(read("01234567-89ab-cdef-0123-456789abcdef"), expected);
-        assert_eq!(read("0123456789abcdef0123456789ABCDEF"), expected);
-        for wrong in [
-            "",
-            "1",
-            "x123456789abcdef0123456789abcdef",
-            "00000000000000000000000000000000",
-        ] {
-            assert!(read(wrong).is_err(), "{wrong}");
-        }
-    }
 }

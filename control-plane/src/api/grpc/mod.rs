@@ -7,6 +7,6 @@ mod objects;
 mod watch_stream;
 
 pub(crate) use cluster::ClusterService;
-pub(crate) use convert::{read_request_id, status_of};
+pub(crate) use convert::status_of;
 pub(crate) use invitations::InvitationsService;
 pub(crate) use objects::ObjectsService;

@@ -12,7 +12,7 @@ use bosun_proto::{Key, Name, Object, api};
 use futures::{Stream, StreamExt};
 use tonic::{Request, Response, Status, Streaming};
 
-use super::convert::{key_of, kind_of, object_of, request_id_of, status_of};
+use super::convert::{key_of, kind_of, object_of, status_of};
 use super::watch_stream::watch_stream;
 use crate::api::freshness::Freshness;
 use crate::api::list::{self, Page, PageStart, Selection};
@@ -38,7 +38,7 @@ impl Author {
     /// The author and the message of a write.
     fn of<T>(request: Request<T>) -> Result<(Self, T), Status> {
         let (requester, metadata, message) = Requester::of_call(request)?;
-        let request_id = request_id_of(&metadata).map_err(status_of)?;
+        let request_id = requester.request_id(metadata.as_ref()).map_err(status_of)?;
         let author = Self {
             requester,
             request_id,
@@ -284,6 +284,9 @@ impl Objects for ObjectsService {
         let (requester, _, request) = Requester::of_call(request)?;
         let pod = pod_key(&request.namespace, &request.pod);
         let operations = self.permit(requester, "get", &pod, "log").await?;
+        if request.follow && !request.previous {
+            operations.until_started(&request).await.map_err(status_of)?;
+        }
         let chunks = operations.logs(request).await.map_err(status_of)?;
         Ok(Response::new(chunks))
     }

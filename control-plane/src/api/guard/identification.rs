@@ -89,7 +89,12 @@ pub(super) fn original_caller<B>(request: &mut Request<B>, connected: Caller) ->
 /// to this server; the leader has another address, and gets the result of the checks as the header [`CALLER`].
 pub(crate) fn remove_checked_headers(headers: &mut HeaderMap) {
     headers.remove(SEC_FETCH_SITE);
-    for name in [header::HOST, header::ORIGIN, header::AUTHORIZATION] {
+    for name in [
+        header::HOST,
+        header::ORIGIN,
+        header::AUTHORIZATION,
+        header::SEC_WEBSOCKET_PROTOCOL,
+    ] {
         headers.remove(name);
     }
     let of_proxies: Vec<HeaderName> = headers.keys().filter(|name| is_of_proxy(name)).cloned().collect();
@@ -308,7 +313,7 @@ mod tests {
     fn forwarded_requests_keep_only_headers_that_concern_the_request() {
         let mut headers = headers(
             "host: a; origin: http://a; sec-fetch-site: none; authorization: Bearer x; via: 1.1 a; forwarded: for=a; \
-             x-forwarded-for: a; x-forwarded-proto: http; x-real-ip: a; accept: a; te: trailers",
+             x-forwarded-for: a; x-forwarded-proto: http; x-real-ip: a; sec-websocket-protocol: a; accept: a; te: trailers",
         );
         remove_checked_headers(&mut headers);
         let mut kept: Vec<_> = headers.keys().map(HeaderName::as_str).collect();

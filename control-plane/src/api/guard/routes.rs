@@ -5,7 +5,7 @@
 //! and is decided behind this.
 
 use bosun_proto::api::{
-    cluster_server, invitations_server, job_records_server, objects_server, tails_server,
+    cluster_server, invitations_server, job_records_server, jobs_server, objects_server, tails_server,
 };
 use bosun_proto::node::{node_agents_server, relayed_heartbeats_server, relayed_requests_server};
 use bosun_proto::raft::raft_server;
@@ -52,7 +52,10 @@ impl Route {
                 Self::Agents
             }
             (invitations_server::SERVICE_NAME, "Accept") => Self::Invited,
-            (objects_server::SERVICE_NAME | job_records_server::SERVICE_NAME, _)
+            (
+                objects_server::SERVICE_NAME | jobs_server::SERVICE_NAME | job_records_server::SERVICE_NAME,
+                _,
+            )
             | (tails_server::SERVICE_NAME, "Find") => Self::Objects,
             _ => Self::People,
         }

@@ -81,7 +81,7 @@ pub(super) enum BlockReason {
     #[error(
         "refused a request from another machine without a client certificate or a token: this server does not know who sends it; ask for \
          an invitation, which `bosun invite user` prints on the server's machine, and use it with `bosun login`, or let a program send a \
-         token, which `kubectl create token` prints"
+         token, which `bosun invite program` or `kubectl create token` prints"
     )]
     NoCertificate,
     /// A client has proved that it has this key, but the cluster does not know whose it is.

@@ -51,7 +51,10 @@ impl ServedResource {
             singular: info.singular.to_owned(),
             kind: info.kind,
             namespaced: info.namespaced,
-            verbs: VERBS.to_vec(),
+            verbs: VERBS
+                .into_iter()
+                .filter(|verb| (*verb, view.kind()) != ("deletecollection", bosun_proto::Kind::Namespace))
+                .collect(),
             short_names: info.short_names,
             categories: info.categories,
             parts: subresources(view.kind()).collect(),

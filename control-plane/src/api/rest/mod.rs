@@ -97,6 +97,8 @@ pub(crate) struct RestServer {
 /// The same API for one request that was decided.
 #[derive(Clone)]
 struct Rest {
+    /// For a second right that the request turns out to need.
+    api: Api,
     operations: Operations,
     requester: Requester,
     stream_client: StreamClient,
@@ -125,6 +127,7 @@ impl RestServer {
         let access = route.access(&path, (&head.method, &query), selected_name(&fields));
         let operations = self.api.permit(requester.clone(), &access).await?;
         let rest = Rest {
+            api: self.api,
             operations,
             stream_client: StreamClient::new(CallsFor::new(requester.clone(), self.objects_service)),
             requester,
@@ -227,14 +230,15 @@ pub(crate) fn refused(refusal: Refusal) -> Response {
 /// The response to a request that the guard refuses, with code 401 or 403. The message is also sent as a warning, because
 /// kubectl prints no other text when its first request is refused.
 pub(crate) fn blocked(code: StatusCode, message: String) -> Response {
+    // Some clients look for the word in the message before they renew their credentials.
+    let (reason, prefix) = match code {
+        StatusCode::UNAUTHORIZED => ("Unauthorized", "Unauthorized: "),
+        _ => ("Forbidden", ""),
+    };
     let error = RestError::Http {
         code,
-        reason: if code == StatusCode::UNAUTHORIZED {
-            "Unauthorized"
-        } else {
-            "Forbidden"
-        },
-        message: message.clone(),
+        reason,
+        message: format!("{prefix}{message}"),
     };
     let mut response = error.into_response();
     responses::add_warnings(response.headers_mut(), &[message]);
@@ -303,7 +307,9 @@ impl Rest {
                 self.patch(request, &body).await
             }
             (&Method::DELETE, None) if is_named => self.delete(request, &body).await,
-            (&Method::DELETE, None) => self.delete_collection(request, &body).await,
+            (&Method::DELETE, None) if request.target.can_be_emptied() => {
+                self.delete_collection(request, &body).await
+            }
             _ => Err(RestError::method_not_allowed(&request.method)),
         }
     }

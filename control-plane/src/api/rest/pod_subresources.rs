@@ -15,9 +15,9 @@ use tonic::{Code, Status};
 
 use super::query::Query;
 use super::request_body::ParsedBody;
-use super::responses::{RestError, response_of_type, success_response};
+use super::responses::{RestError, add_warnings, response_of_type, success_response};
 use super::view::View;
-use super::write::request_id;
+use super::write::other_name;
 use super::{ObjectRequest, Rest};
 
 impl Rest {
@@ -54,6 +54,7 @@ impl Rest {
     /// Deletes the pod if its disruption budgets allow it.
     pub(super) async fn evict(&self, request: &ObjectRequest, body: &Bytes) -> Result<Response, RestError> {
         let eviction: Eviction = ParsedBody::parse(&request.headers, body)?.message()?;
+        let warning = other_name(request, &eviction.metadata.unwrap_or_default().name);
         let mut options = eviction.delete_options.unwrap_or_default();
         if request.query.dry_run()? && options.dry_run.is_empty() {
             options.dry_run.push("All".into());
@@ -61,9 +62,11 @@ impl Rest {
         let key = request.target.key()?;
         let eviction = DeleteRequest { key, options };
         self.operations
-            .evict(request_id(&request.headers)?, &eviction)
+            .evict(self.requester.request_id(&request.headers)?, &eviction)
             .await?;
-        Ok(success_response(StatusCode::CREATED, None))
+        let mut response = success_response(StatusCode::CREATED, None);
+        add_warnings(response.headers_mut(), warning.as_slice());
+        Ok(response)
     }
 
     /// Assigns the pod to a node.
@@ -82,7 +85,10 @@ impl Rest {
         if target.name.is_empty() {
             target.name = metadata.name;
         }
-        let (id, dry_run) = (request_id(&request.headers)?, request.query.dry_run()?);
+        let (id, dry_run) = (
+            self.requester.request_id(&request.headers)?,
+            request.query.dry_run()?,
+        );
         self.operations
             .bind(id, &target.key()?, &metadata.uid, &node.name, dry_run)
             .await?;

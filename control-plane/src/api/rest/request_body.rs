@@ -11,7 +11,7 @@ use bosun_yaml::YamlError;
 use bytes::Bytes;
 use http::{HeaderMap, StatusCode, header};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
-use prost::Message;
+use prost::{Message, Name};
 use serde_json::Value;
 
 use super::json_reader;
@@ -124,7 +124,6 @@ impl ParsedBody {
             invalid_body("not the binary form of Kubernetes: the first four bytes are wrong")
         })?;
         let Unknown { type_meta, raw, .. } = Unknown::decode(envelope).map_err(invalid_body)?;
-        check_protobuf(&raw, VALUES_MAX).map_err(invalid_body)?;
         let meta = type_meta.unwrap_or_default();
         Ok(Self::Binary {
             api_version: meta.api_version,
@@ -175,12 +174,19 @@ impl ParsedBody {
     }
 
     /// Converts the body into another message of the API. Unknown fields are ignored.
-    pub(super) fn message<T: Message + Default + ReadJson>(self) -> Result<T, RestError> {
+    pub(super) fn message<T: Name + Default + ReadJson>(self) -> Result<T, RestError> {
         match self {
-            Self::Binary { raw, .. } => T::decode(raw).map_err(invalid_body),
+            Self::Binary { raw, .. } => {
+                check_size::<T>(&raw).and_then(|()| T::decode(raw).map_err(invalid_body))
+            }
             Self::Text { value, .. } => T::read(value, &mut Vec::new()).map_err(invalid_body),
         }
     }
+}
+
+/// Refuses an encoded `M` that would take too much memory when it is decoded.
+pub(super) fn check_size<M: Name>(message: &[u8]) -> Result<(), RestError> {
+    check_protobuf::<M>(message, VALUES_MAX).map_err(invalid_body)
 }
 
 /// The body's kind must match the path. Clients that use a typed path may leave it out.

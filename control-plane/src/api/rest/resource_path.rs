@@ -179,6 +179,12 @@ impl ResourcePath {
         self.view.kind()
     }
 
+    /// Whether DELETE works on this collection. A script with an empty variable must not delete all namespaces, or the objects of all
+    /// of them. Source: Kubernetes.
+    pub(super) fn can_be_emptied(&self) -> bool {
+        self.kind() != Kind::Namespace && self.kind().info().namespaced != self.namespace.is_empty()
+    }
+
     /// What roles know it as.
     pub(super) fn target(&self) -> AccessTarget<'_> {
         let (group, _) = self.view.group_version();

@@ -14,8 +14,8 @@ use serde_json::{Value, json};
 
 use super::request_body::{self, ParsedBody, content_type, unsupported_type};
 use super::resource_path::Subresource;
-use super::responses::{RestError, json_response, typed_document};
-use super::write::{request_id, write_options};
+use super::responses::{RestError, add_warnings, json_response, typed_document};
+use super::write::{other_name, write_options};
 use super::{ObjectRequest, Rest};
 use crate::api::freshness::Freshness;
 
@@ -28,6 +28,9 @@ impl Rest {
         let wanted: Scale = match request.method {
             Method::GET => return Ok(json_response(StatusCode::OK, &document(&present))),
             Method::PUT => ParsedBody::parse(&request.headers, body)?.message()?,
+            Method::PATCH if content_type(&request.headers) == "application/apply-patch+yaml" => {
+                return self.apply_scale(request, body).await;
+            }
             Method::PATCH => patched(&present, request, body)?,
             _ => return Err(RestError::method_not_allowed(&request.method)),
         };
@@ -46,18 +49,46 @@ impl Rest {
         let written = self
             .operations
             .patch(
-                request_id(&request.headers)?,
+                self.requester.request_id(&request.headers)?,
                 &key,
                 &Patch::new(PatchType::Merge, patch.as_bytes()),
                 false,
                 &options,
             )
             .await?;
-        Ok(json_response(
-            StatusCode::OK,
-            &document(&scale_of(&written.object)?),
-        ))
+        response(request, &metadata.name, &written.object)
     }
+
+    /// Applies the replicas of a Scale to its object, so that they conflict with those of other managers.
+    async fn apply_scale(&self, request: &ObjectRequest, body: &Bytes) -> Result<Response, RestError> {
+        let ParsedBody::Text { value: scale, .. } = ParsedBody::yaml(body)? else {
+            return Err(Refusal::BadRequest("an apply patch must be YAML or JSON".into()).into());
+        };
+        let (kind, metadata) = (request.target.kind(), &scale["metadata"]);
+        let mut applied = json!({"apiVersion": kind.api_version(), "kind": kind.info().kind, "metadata": {}});
+        for (part, field) in [
+            ("metadata", "uid"),
+            ("metadata", "resourceVersion"),
+            ("spec", "replicas"),
+        ] {
+            if !scale[part][field].is_null() {
+                applied[part][field] = scale[part][field].clone();
+            }
+        }
+        let written = self.apply_document(request, &applied).await?;
+        response(
+            request,
+            metadata["name"].as_str().unwrap_or_default(),
+            &written.object,
+        )
+    }
+}
+
+/// The answer to a write whose body had this name.
+fn response(request: &ObjectRequest, name: &str, written: &Object) -> Result<Response, RestError> {
+    let mut response = json_response(StatusCode::OK, &document(&scale_of(written)?));
+    add_warnings(response.headers_mut(), other_name(request, name).as_slice());
+    Ok(response)
 }
 
 fn document(scale: &Scale) -> Value {

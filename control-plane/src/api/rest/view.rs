@@ -12,7 +12,7 @@ use bytes::Bytes;
 use prost::Message;
 use serde_json::Value;
 
-use super::request_body::{self, invalid_body};
+use super::request_body::{self, check_size, invalid_body};
 use super::responses::{RestError, typed_document};
 
 /// A kind as one group and version shows it.
@@ -120,8 +120,12 @@ impl View {
     /// Decodes the binary form of this view.
     pub(super) fn decode(self, bytes: &[u8]) -> Result<Object, RestError> {
         match self {
-            Self::Stored(kind) => Object::from_kubernetes_bytes(kind, bytes).map_err(invalid_body),
+            Self::Stored(kind) => {
+                bosun_proto::with_message_type!(kind, Stored => check_size::<Stored>(bytes))?;
+                Object::from_kubernetes_bytes(kind, bytes).map_err(invalid_body)
+            }
             Self::NewerEvent => {
+                check_size::<events_v1::Event>(bytes)?;
                 let mut event = events_v1::Event::decode(bytes).map_err(invalid_body)?;
                 event.drop_zero_times();
                 let document = typed_document(self.api_version(), self.kind().info().kind, &event);

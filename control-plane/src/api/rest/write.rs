@@ -1,14 +1,16 @@
 //! Create, replace, patch and delete.
 
 use axum::response::Response;
-use bosun_core::admission::{DeleteRequest, Patch, PatchType, ServerSideApply, UnknownFields};
+use bosun_core::access::rights::AccessRequest;
+use bosun_core::admission::{
+    DeleteRequest, Patch, PatchType, ServerSideApply, UnknownFields, without_stray_namespace,
+};
 use bosun_core::managed_fields::FieldManager;
 use bosun_core::refusal::Refusal;
-use bosun_core::state::RequestId;
 use bosun_proto::meta_v1::{DeleteOptions, StatusDetails};
 use bosun_proto::{Kind, Object};
 use bytes::Bytes;
-use http::{HeaderMap, StatusCode, header};
+use http::{StatusCode, header};
 
 use super::query::Query;
 use super::read::selection;
@@ -17,16 +19,8 @@ use super::resource_path::Subresource;
 use super::responses::{RestError, add_warnings, json_response, success_response};
 use super::view::View;
 use super::{ObjectRequest, Rest};
-use crate::api::grpc::read_request_id;
 use crate::api::list::PageStart;
 use crate::api::object_operations::{WriteOptions, Written};
-use crate::headers::REQUEST_ID;
-
-/// The id of the write. A repetition with the same id changes nothing.
-pub(super) fn request_id(headers: &HeaderMap) -> Result<RequestId, Refusal> {
-    let given = headers.get(REQUEST_ID);
-    read_request_id(given.map(|value| value.to_str().unwrap_or_default()))
-}
 
 /// Handles unknown and duplicate fields as the client wants: returns them as warnings, ignores them, or refuses the
 /// request.
@@ -74,9 +68,13 @@ pub(super) fn write_options(request: &ObjectRequest) -> Result<WriteOptions, Ref
 /// The object in the body, checked against the path, and warnings about its fields.
 fn object_in_body(request: &ObjectRequest, body: &Bytes) -> Result<(Object, Vec<String>), RestError> {
     let target = &request.target;
-    let (mut object, complaints) = ParsedBody::parse(&request.headers, body)?.object(target.view)?;
-    let warnings = check_unknown_fields(&request.query, complaints)?;
+    let (object, complaints) = ParsedBody::parse(&request.headers, body)?.object(target.view)?;
+    let mut object = without_stray_namespace(object);
+    let mut warnings = check_unknown_fields(&request.query, complaints)?;
     let metadata = object.metadata_mut();
+    if metadata.name.is_empty() {
+        warnings.extend(other_name(request, ""));
+    }
     for (what, found, wanted) in [
         ("namespace", &mut metadata.namespace, &target.namespace),
         ("name", &mut metadata.name, &target.name),
@@ -92,6 +90,30 @@ fn object_in_body(request: &ObjectRequest, body: &Bytes) -> Result<(Object, Vec<
     Ok((object, warnings))
 }
 
+/// The warning for a body that does not have the name of its path.
+pub(super) fn other_name(request: &ObjectRequest, name: &str) -> Option<String> {
+    let wanted = &request.target.name;
+    (name != wanted).then(|| format!("metadata.name: Kubernetes would refuse this: set it to \"{wanted}\", as in the path, which counts"))
+}
+
+/// The kinds that a PUT creates if the object is missing. Source: Kubernetes.
+const CREATED_BY_PUT: [Kind; 6] = [
+    Kind::ClusterRole,
+    Kind::ClusterRoleBinding,
+    Kind::Event,
+    Kind::Lease,
+    Kind::Role,
+    Kind::RoleBinding,
+];
+/// The kinds whose objects are in the answer to their deletion. Source: Kubernetes.
+const RETURNED_WHEN_GONE: [Kind; 5] = [
+    Kind::PersistentVolume,
+    Kind::PersistentVolumeClaim,
+    Kind::Pod,
+    Kind::ServiceAccount,
+    Kind::StorageClass,
+];
+
 impl Rest {
     /// Creates an object.
     pub(super) async fn create(&self, request: &ObjectRequest, body: &Bytes) -> Result<Response, RestError> {
@@ -100,7 +122,7 @@ impl Rest {
         let options = write_options(request)?;
         let written = self
             .operations
-            .create(request_id(&request.headers)?, object, &options)
+            .create(self.requester.request_id(&request.headers)?, object, &options)
             .await?;
         self.object_response(request, StatusCode::CREATED, written, warnings)
     }
@@ -109,11 +131,24 @@ impl Rest {
     pub(super) async fn update(&self, request: &ObjectRequest, body: &Bytes) -> Result<Response, RestError> {
         let (object, warnings) = object_in_body(request, body)?;
         let options = write_options(request)?;
-        let id = request_id(&request.headers)?;
+        let id = self.requester.request_id(&request.headers)?;
         let written = match request.target.subresource {
             Some(Subresource::Status) => self.operations.update_status(id, object, &options).await?,
             Some(Subresource::Finalize) => self.operations.finalize(id, object, options.dry_run).await?,
-            _ => self.operations.update(id, object, &options).await?,
+            _ => match self.operations.update(id, object.clone(), &options).await {
+                // With a version, the client means the object that it has read, such as a Lease that was deleted since.
+                Err(Refusal::NotFound(key))
+                    if CREATED_BY_PUT.contains(&key.kind)
+                        && object.metadata().resource_version.is_empty() =>
+                {
+                    request.target.view.check_new(&object)?;
+                    let wanted = AccessRequest::on_object("create", &key);
+                    let operations = self.api.permit(self.requester.clone(), &wanted).await?;
+                    let written = operations.create(id, object, &options).await?;
+                    return self.object_response(request, StatusCode::CREATED, written, warnings);
+                }
+                updated => updated?,
+            },
         };
         self.object_response(request, StatusCode::OK, written, warnings)
     }
@@ -138,7 +173,7 @@ impl Rest {
         };
         let key = request.target.key()?;
         let of_status = request.target.subresource == Some(Subresource::Status);
-        let id = request_id(&request.headers)?;
+        let id = self.requester.request_id(&request.headers)?;
         let options = write_options(request)?;
         let written = self
             .operations
@@ -149,10 +184,6 @@ impl Rest {
 
     /// Server-side apply to an object or its status.
     async fn apply(&self, request: &ObjectRequest, body: &Bytes) -> Result<Response, RestError> {
-        if request.query.text("fieldManager").is_empty() {
-            let message = "fieldManager: is required for apply patches: it says whose the fields are";
-            return Err(Refusal::BadRequest(message.into()).into());
-        }
         let ParsedBody::Text {
             value: document,
             duplicates,
@@ -160,26 +191,41 @@ impl Rest {
         else {
             return Err(Refusal::BadRequest("an apply patch must be YAML or JSON".into()).into());
         };
-        let mut manager = manager(request)?;
-        if let Some(part) = request.target.subresource {
-            manager = manager.at(part.name());
-        }
         let warnings = check_unknown_fields(&request.query, duplicates)?;
-        let apply = ServerSideApply {
-            key: &request.target.key()?,
-            document: &request.target.view.stored(document),
-            manager: &manager,
-            force: request.query.flag("force"),
-        };
-        let id = request_id(&request.headers)?;
-        let dry_run = request.query.dry_run()?;
-        let written = self.operations.server_side_apply(id, &apply, dry_run).await?;
+        let written = self
+            .apply_document(request, &request.target.view.stored(document))
+            .await?;
         let code = if written.created {
             StatusCode::CREATED
         } else {
             StatusCode::OK
         };
         self.object_response(request, code, written, warnings)
+    }
+
+    /// Applies the fields of a document in the name of the request's manager.
+    pub(super) async fn apply_document(
+        &self,
+        request: &ObjectRequest,
+        document: &serde_json::Value,
+    ) -> Result<Written, Refusal> {
+        if request.query.text("fieldManager").is_empty() {
+            let message = "fieldManager: is required for apply patches: it says whose the fields are";
+            return Err(Refusal::BadRequest(message.into()));
+        }
+        let mut manager = manager(request)?;
+        if let Some(part) = request.target.subresource {
+            manager = manager.at(part.name());
+        }
+        let apply = ServerSideApply {
+            key: &request.target.key()?,
+            document,
+            manager: &manager,
+            force: request.query.flag("force"),
+        };
+        let id = self.requester.request_id(&request.headers)?;
+        let dry_run = request.query.dry_run()?;
+        self.operations.server_side_apply(id, &apply, dry_run).await
     }
 
     fn object_response(
@@ -203,11 +249,10 @@ impl Rest {
         let deletion = DeleteRequest { key, options };
         let written = self
             .operations
-            .delete(request_id(&request.headers)?, &deletion)
+            .delete(self.requester.request_id(&request.headers)?, &deletion)
             .await?;
-        // Clients that wait for the end of the deletion look for the uid in the object or in the details. Source:
-        // Kubernetes returns pods, and objects that still exist, in full.
-        if !written.gone || request.target.kind() == Kind::Pod {
+        // Clients that wait for the end of the deletion look for the uid in the object or in the details.
+        if !written.gone || RETURNED_WHEN_GONE.contains(&request.target.kind()) {
             return self.object_response(request, StatusCode::OK, written, Vec::new());
         }
         let mut response = success_response(

@@ -5,7 +5,7 @@ import {h, render} from './dom.js';
 import {count, now} from './format.js';
 import {apiPath, KINDS, pageOf} from './parts.js';
 import {lastRetry, retryOf, runNow} from './retry.js';
-import {goingBack, revisionOf} from './revisions.js';
+import {goingBack} from './revisions.js';
 import {may} from './rights.js';
 import {jobState} from './state.js';
 
@@ -20,6 +20,9 @@ export function buttonsFor(kind, object, context = {}) {
   const mayPatch = may('patch', kind, namespace);
   const change = (text, done, body) => () =>
     attempt(`${metadata.name} ${done}`, () => patch(apiPath(kind, metadata), {spec: body}), text);
+  const restart = button(mayPatch, 'Restart', change('restart', 'gets new pods, step by step', restarted(now())));
+  // With the strategy OnDelete, a new template replaces no pod.
+  const restartSet = spec?.updateStrategy?.type !== 'OnDelete' && restart;
   const found = {
     cronjob: () =>
       [runButton(object),
@@ -40,11 +43,13 @@ export function buttonsFor(kind, object, context = {}) {
             )),
   ],
     deployment: () =>
-      [spec.paused ? button(mayPatch, 'Resume', change('resume', 'gets what has waited', {paused: false})) :
-                     button(mayPatch, 'Restart', change('restart', 'gets new pods, step by step', restarted(now()))),
+      [spec.paused ? button(mayPatch, 'Resume', change('resume', 'gets what has waited', {paused: false})) : restart,
        scaleButton(kind, object),
   ],
     replicaset: () => [scaleButton(kind, object)],
+    statefulset: () => [restartSet, scaleButton(kind, object)],
+    daemonset: () => [restartSet],
+    persistentvolumeclaim: () => [],
     pod: () => [],
     node: () =>
       [spec?.unschedulable ?
@@ -52,6 +57,7 @@ export function buttonsFor(kind, object, context = {}) {
          button(
            mayPatch, 'Cordon', change('cordon', 'takes no new pods. Those that run there stay', {unschedulable: true})
          ),
+       context.drainButton,
   ],
   }[kind]();
   return h(
@@ -69,14 +75,14 @@ const scaleButton = (kind, object) =>
 const restarted = (at) =>
   ({template: {metadata: {annotations: {'kubectl.kubernetes.io/restartedAt': new Date(at).toISOString()}}}});
 
-/** For an earlier revision of a Deployment. While that is paused, nothing would happen. */
-export function goBackButton(deployment, replicaSet) {
-  const {namespace, name} = deployment.metadata;
-  const undo = () => operate(apiPath('deployment', {namespace, name}), goingBack(deployment, replicaSet));
+/** For an earlier revision of a workload. While a Deployment is paused, nothing would happen. */
+export function goBackButton(kind, workload, revision) {
+  const {namespace, name} = workload.metadata;
+  const undo = () => operate(apiPath(kind, {namespace, name}), goingBack(workload, revision));
   return button(
-    !deployment.spec.paused && may('patch', 'deployment', namespace),
+    !workload.spec.paused && may('patch', kind, namespace),
     'Go back',
-    () => attempt(`${name} goes back to revision ${revisionOf(replicaSet)}`, undo, 'go back')
+    () => attempt(`${name} goes back to revision ${revision.number}`, undo, 'go back')
   );
 }
 
@@ -112,7 +118,11 @@ const CONSEQUENCES = {
   job: 'Its pods are ended and deleted. The servers keep the end of their output.',
   deployment: 'All its pods are ended, and its revisions are deleted.',
   replicaset: 'All its pods are ended.',
-  pod: 'It is ended. If it belongs to a ReplicaSet or to a Job that runs, a new pod takes its place.',
+  statefulset: 'All its pods are ended. Its claims stay, unless its persistentVolumeClaimRetentionPolicy says Delete.',
+  daemonset: 'Its pods on all nodes are ended.',
+  persistentvolumeclaim:
+    'Its data is deleted as soon as no pod uses it, unless its volume has the reclaim policy Retain.',
+  pod: 'It is ended. If it has a controller that still needs it, a new pod takes its place.',
   node: 'The cluster forgets this machine, and its agent has to be invited again.',
 };
 
@@ -124,7 +134,7 @@ function askToDelete(kind, {metadata}) {
     if (location.hash === page && page === pageOf(kind, metadata)) history.back();
   };
   ask(
-    `Delete ${KINDS[kind].word} ${metadata.name}?`,
+    `Delete ${KINDS[kind].word} ${metadata.name}${metadata.namespace ? ` in ${metadata.namespace}` : ''}?`,
     CONSEQUENCES[kind],
     'Delete',
     () => attempt(`${metadata.name} is deleted`, deleted, 'delete')
@@ -147,7 +157,8 @@ function askForSize(kind, {metadata, spec}) {
 }
 
 /** Asks before something is done. Escape closes the dialog, and the browser gives the focus back. */
-function ask(title, text, yes, act) {
+export function ask(title, text, yes, act) {
+  const isDestructive = yes === 'Delete' || yes === 'Drain';
   const dialog = document.body.appendChild(document.createElement('dialog'));
   const submit = (event) => {
     event.preventDefault();
@@ -160,12 +171,12 @@ function ask(title, text, yes, act) {
     h('form',
       {onsubmit: submit},
       h('h2', {}, title),
-      h('div', {}, text),
+      h('div', {class: 'text'}, text),
       h('div',
         {class: 'buttons'},
-        h('button', {type: 'submit', class: yes === 'Delete' ? 'danger' : 'main'}, yes),
+        h('button', {type: 'submit', class: isDestructive ? 'danger' : 'main'}, yes),
         // Nobody deletes something by pressing Enter once too often.
-        h('button', {type: 'button', autofocus: yes === 'Delete', onclick: () => dialog.close()}, 'Cancel')))
+        h('button', {type: 'button', autofocus: isDestructive, onclick: () => dialog.close()}, 'Cancel')))
   );
   dialog.onclose = () => dialog.remove();
   dialog.showModal();
@@ -184,7 +195,8 @@ async function attempt(done, act, what, link) {
   }
 }
 
-function tell(notice) {
+/** Shows a notice with a `level`, a `text`, and perhaps a `link`. */
+export function tell(notice) {
   notices.push(notice);
   if (notice.level === 'good') setTimeout(() => dismiss(notice), SUCCESS_SHOWN);
   showNotices();

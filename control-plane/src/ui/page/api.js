@@ -84,6 +84,18 @@ export function stream(path, signal) {
   return page?.nextHopProtocol === 'h2' || token() ? byFetch(path, signal) : byWebSocket(path, signal);
 }
 
+/**
+ * Opens a WebSocket with this subprotocol. Pages cannot give one the header `Authorization`, so the token goes into a
+ * second subprotocol, as with Kubernetes.
+ */
+export function openSocket(path, protocol) {
+  const encoded = token() && btoa(token()).replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', '');
+  const protocols = encoded ? [protocol, `base64url.bearer.authorization.k8s.io.${encoded}`] : [protocol];
+  return Object.assign(new WebSocket(socketAddress(path), protocols), {binaryType: 'arraybuffer'});
+}
+
+const socketAddress = (path) => new URL(path, location.href).href.replace(/^http/, 'ws');
+
 async function* byFetch(path, signal) {
   yield* textOf(await answer(path, {signal}));
 }
@@ -98,7 +110,7 @@ async function* textOf({body}) {
 }
 
 async function* byWebSocket(path, signal) {
-  const socket = new WebSocket(new URL(path, location.href).href.replace(/^http/, 'ws'));
+  const socket = new WebSocket(socketAddress(path));
   socket.binaryType = 'arraybuffer';
   const decoder = new TextDecoder();
   let pieces = [];

@@ -4,6 +4,7 @@ import {ago, count, DAY, MINUTE, moment, now, time} from './format.js';
 import {RETRY_OF} from './retry.js';
 import {isRevision} from './revisions.js';
 import {
+  cronJobState,
   deploymentState,
   hang,
   jobFailure,
@@ -132,7 +133,7 @@ function troubledJob(job, jobs, pods) {
     if (owner(job)?.kind === 'CronJob' || now() - end > DAY || isRetried(job, jobs)) return [];
     return [{...base, level, at: end, text: `failed: ${jobFailure(job, own)}`, output: outputOf(job, own)}];
   }
-  const stuck = level === 'busy' ? own.filter((pod) => podState(pod).level === 'warn') : [];
+  const stuck = level === 'busy' ? own.filter((pod) => pod.status?.phase === 'Pending' && isTroubled(pod)) : [];
   if (!stuck.length) return [];
   const at = Math.min(...stuck.map((pod) => time(pod.metadata.creationTimestamp)));
   return [{
@@ -186,21 +187,26 @@ function troubledPod(pod) {
   return [{level, kind: 'pod', object: pod, at, text: [word, detail].filter(Boolean).join(': '), output: telling(pod)}];
 }
 
-/** How the last runs of all CronJobs ended, in words. One that has not run yet has neither succeeded nor failed. */
-export function lastRuns(cronJobs, jobs) {
-  const schedules = cronJobs.map((cronJob) => schedule(cronJob, ownedBy(cronJob.metadata.uid, jobs)));
-  const ends = schedules.flatMap(({last}) => (last ? [jobState(last).level] : []));
-  const number = (level) => ends.filter((end) => end === level).length;
-  const hasRun = ({status}, index) => Boolean(status?.lastScheduleTime) || schedules[index].runs.length > 0;
-  const others = [
-    [number('bad'), 'failed'],
-    [schedules.filter(({running}) => running.length).length, 'running'],
-    [cronJobs.filter(({spec}) => spec.suspend).length, 'suspended'],
-    [cronJobs.length - cronJobs.filter(hasRun).length, 'not run yet']
-  ];
-  return [
-    ends.length ? `${number('good')} of ${count(ends.length, 'CronJob')} succeeded last time` :
-                  count(cronJobs.length, 'CronJob'),
-    ...others.filter(([amount]) => amount).map(([amount, word]) => `${amount} ${word}`)
-  ].join(', ');
+/** How the CronJobs stand, in words. Each counts once, by the state in its row, so the numbers add up. */
+export function lastRuns(cronJobs, jobs, pods) {
+  const words = cronJobs.map((cronJob) => {
+    const found = schedule(cronJob, ownedBy(cronJob.metadata.uid, jobs));
+    const {level} = cronJobState(cronJob, found, pods);
+    if (level !== 'quiet') return RESULTS[level];
+    if (cronJob.spec.suspend) return RESULTS.suspended;
+    return found.runs.length || cronJob.status?.lastScheduleTime ? RESULTS.unknown : RESULTS.none;
+  });
+  const parts = Object.values(RESULTS).map((word) => [words.filter((other) => other === word).length, word]);
+  return `${count(cronJobs.length, 'CronJob')}: ${
+    parts.filter(([amount]) => amount).map((part) => part.join(' ')).join(', ')}`;
 }
+
+const RESULTS = {
+  good: 'succeeded last time',
+  bad: 'failed',
+  busy: 'running',
+  warn: 'cannot start',
+  suspended: 'suspended',
+  none: 'not run yet',
+  unknown: 'without a result',
+};

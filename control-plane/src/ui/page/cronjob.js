@@ -1,19 +1,57 @@
-// A CronJob: when it runs, and how its runs went.
+// CronJobs: when they run, and how their runs went.
 
 import {buttonsFor, retryButton} from './actions.js';
 import {h} from './dom.js';
 import {eventsOf} from './events.js';
 import {until} from './format.js';
-import {jobsTable} from './jobs.js';
+import {jobsTable, pendingPods} from './jobs.js';
 import {live} from './live.js';
+import {containersOf} from './manifest.js';
+import {selectedNamespace} from './namespace.js';
 import {one} from './one.js';
-import {apiPath, facts, note, section, sign, when, whenAgo} from './parts.js';
+import {
+  apiPath,
+  facts,
+  linkTo,
+  NAMESPACE_COLUMN,
+  note,
+  searchable,
+  section,
+  sign,
+  table,
+  when,
+  whenAgo
+} from './parts.js';
 import {allRuns} from './runs.js';
-import {cronJobState, jobFailure, jobState, ownedBy, schedule} from './state.js';
-import {RANGES, runsOf} from './timeline.js';
+import {cronJobState, jobFailure, jobState, jobTimes, ownedBy, schedule} from './state.js';
+import {rangeChoice, runsOf} from './timeline.js';
 
 /** How many runs are listed. */
 const RUNS_SHOWN = 100;
+
+const choice = rangeChoice('week');
+
+export function cronJobsPage() {
+  const namespace = selectedNamespace();
+  const cronJobs = live(apiPath('cronjob', {namespace}));
+  const {jobs} = allRuns(namespace, cronJobs.items, live(apiPath('job', {namespace})).items);
+  const pods = pendingPods(namespace);
+  const runs = (cronJob) => schedule(cronJob, ownedBy(cronJob.metadata.uid, jobs));
+  const state = (cronJob) => cronJobState(cronJob, runs(cronJob), pods);
+  const columns = [
+    {title: 'CronJob', cell: ({metadata}) => linkTo('cronjob', metadata)},
+    !namespace && NAMESPACE_COLUMN,
+    {title: 'State', cell: (cronJob) => sign(state(cronJob))},
+    {title: 'Schedule', cell: ({spec}) => [h('code', {}, spec.schedule), spec.timeZone && ` ${spec.timeZone}`]},
+    {title: 'Last run', cell: (cronJob) => runs(cronJob).runs.slice(-1).map((job) => when(jobTimes(job).due))},
+    {title: 'Next run', cell: (cronJob) => when(runs(cronJob).next)},
+  ].filter(Boolean);
+  const texts = (cronJob) => [cronJob.metadata.name, cronJob.metadata.namespace, state(cronJob).word];
+  return [
+    h('h1', {}, 'CronJobs'),
+    searchable('CronJobs', cronJobs, 'There are no CronJobs here.', texts, (items) => table(columns, items)),
+  ];
+}
 
 export const cronJobPage = (namespace, name) => one('cronjob', {namespace, name}, (cronJob) => {
   const {metadata, spec, status = {}} = cronJob;
@@ -21,7 +59,8 @@ export const cronJobPage = (namespace, name) => one('cronjob', {namespace, name}
   const pods = live(apiPath('pod', {namespace}), {fieldSelector: 'status.phase=Failed'});
   const {jobs: all, since} = allRuns(namespace, [cronJob], jobs.items, name);
   const found = schedule(cronJob, ownedBy(metadata.uid, all));
-  const state = cronJobState(cronJob, found);
+  const pending = pendingPods(namespace);
+  const state = cronJobState(cronJob, found, pending);
   const {last, next, runs} = found;
   const hasFailed = last && jobState(last).level === 'bad';
   return [
@@ -29,6 +68,7 @@ export const cronJobPage = (namespace, name) => one('cronjob', {namespace, name}
     h('p',
       {class: 'state'},
       sign(state),
+      state.level === 'warn' && ` ${state.detail}`,
       hasFailed &&
         [` ${jobFailure(last, ownedBy(last.metadata.uid, pods.items))} `, !last.record && retryButton(last, jobs.items)]
     ),
@@ -44,11 +84,12 @@ export const cronJobPage = (namespace, name) => one('cronjob', {namespace, name}
           'the next one runs beside it'
       ],
     ]),
-    section('This week', null, runsOf(cronJob, found, since, RANGES.week)),
+    section('Timeline', choice.buttons(), runsOf(cronJob, found, pending, since, choice.range())),
+    containersOf(spec.jobTemplate.spec.template),
     section(
       'Runs',
       null,
-      runs.length ? jobsTable([...runs].reverse().slice(0, RUNS_SHOWN), false) :
+      runs.length ? jobsTable([...runs].reverse().slice(0, RUNS_SHOWN), pending, false) :
                     note(jobs.isLoaded ? 'No run is kept.' : 'Loading…')
     ),
     eventsOf(metadata),

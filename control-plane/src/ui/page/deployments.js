@@ -3,13 +3,14 @@
 import {buttonsFor, goBackButton} from './actions.js';
 import {h} from './dom.js';
 import {eventsOf} from './events.js';
-import {time} from './format.js';
+import {revisionsTable} from './history.js';
 import {live} from './live.js';
+import {containersOf} from './manifest.js';
 import {selectedNamespace} from './namespace.js';
 import {one} from './one.js';
-import {apiPath, facts, linkTo, rowsOf, section, sign, table, when, whenAgo} from './parts.js';
+import {apiPath, facts, linkTo, NAMESPACE_COLUMN, rowsOf, section, sign, table, whenAgo} from './parts.js';
 import {podsTable} from './pods.js';
-import {CAUSE, revisionOf, revisionsOf} from './revisions.js';
+import {deploymentRevisions} from './revisions.js';
 import {deploymentState, podsOfDeployment} from './state.js';
 
 const images = ({spec}) => spec.template.spec.containers.map(({image}) => image).join(', ');
@@ -18,7 +19,7 @@ export function deploymentsTable(deployments, replicaSets, pods, showsNamespace)
   return table(
     [
       {title: 'Deployment', cell: ({metadata}) => linkTo('deployment', metadata)},
-      showsNamespace && {title: 'Namespace', class: 'minor', cell: ({metadata}) => metadata.namespace},
+      showsNamespace && NAMESPACE_COLUMN,
       {
         title: 'State',
         cell: (deployment) => sign(deploymentState(deployment, podsOfDeployment(deployment, replicaSets, pods)))
@@ -55,22 +56,18 @@ export const deploymentPage = (namespace, name) => one('deployment', {namespace,
     facts([
       ['Namespace', namespace],
       ['Created', whenAgo(Date.parse(deployment.metadata.creationTimestamp))],
-      ['Images', images(deployment)],
     ]),
     section('Pods', null, podsTable(own, {})),
-    section('Revisions', null, revisionsTable(deployment, revisionsOf(deployment, replicaSets.items))),
+    containersOf(deployment.spec.template),
+    section(
+      'Revisions',
+      null,
+      revisionsTable(
+        deploymentRevisions(deployment, replicaSets.items),
+        ({metadata, number}) => linkTo('replicaset', metadata, number),
+        (revision) => goBackButton('deployment', deployment, revision)
+      )
+    ),
     eventsOf(deployment.metadata),
   ];
 });
-
-const revisionsTable = (deployment, revisions) => table(
-  [
-    {title: 'Revision', cell: (replicaSet) => linkTo('replicaset', replicaSet.metadata, revisionOf(replicaSet))},
-    {title: 'Created', cell: ({metadata}) => when(time(metadata.creationTimestamp))},
-    {title: 'Pods', class: 'number', cell: ({status}) => status?.replicas || ''},
-    {title: 'Images', class: 'text', cell: images},
-    {title: 'Reason', class: 'text', cell: ({metadata}) => metadata.annotations?.[CAUSE]},
-    {title: '', cell: (replicaSet) => replicaSet !== revisions[0] && goBackButton(deployment, replicaSet)},
-  ],
-  revisions
-);

@@ -110,13 +110,20 @@ export function quantity(text) {
   return Number(number || 0) * (FACTORS[unit] ?? 1);
 }
 
-/** A part of an amount of bytes, in the same unit: `11 of 32 GiB`. */
-export function bytesOf(part, total) {
-  const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
-  const unit = Math.min(units.length - 1, Math.floor(Math.log2(Math.max(1, total)) / 10));
-  const short = (amount) => Number((amount / 2 ** (10 * unit)).toPrecision(2));
-  return `${short(part)} of ${short(total)} ${units[unit]}`;
+const BYTE_UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
+const unitOf = (amount) => Math.min(BYTE_UNITS.length - 1, Math.floor(Math.log2(Math.max(1, amount)) / 10));
+
+/** A number of bytes in a unit, with two digits, or all before the point. */
+function inUnit(amount, unit) {
+  const scaled = amount / 2 ** (10 * unit);
+  return scaled < 100 ? Number(scaled.toPrecision(2)) : Math.round(scaled);
 }
+
+/** An amount of bytes: `128 MiB`. */
+export const bytes = (amount) => `${inUnit(amount, unitOf(amount))} ${BYTE_UNITS[unitOf(amount)]}`;
+
+/** A part of an amount of bytes, in the same unit: `11 of 32 GiB`. */
+export const bytesOf = (part, total) => `${inUnit(part, unitOf(total))} of ${bytes(total)}`;
 
 /** Processors: `0.25`, `3.5`. */
 export const cores = (amount) => (amount < 10 ? amount.toFixed(amount < 1 ? 2 : 1) : String(Math.round(amount)));

@@ -6,9 +6,10 @@ import {eventsOf} from './events.js';
 import {count, time} from './format.js';
 import {live, redraw} from './live.js';
 import {logView} from './log.js';
+import {containersOf} from './manifest.js';
 import {selectedNamespace} from './namespace.js';
 import {one} from './one.js';
-import {apiPath, facts, linkTo, note, searchable, section, sign, table, when} from './parts.js';
+import {apiPath, facts, linkTo, NAMESPACE_COLUMN, note, searchable, section, sign, table, when} from './parts.js';
 import {outputOf, podDuration} from './pods.js';
 import {lastRetry} from './retry.js';
 import {jobOf, recordOf} from './runs.js';
@@ -23,12 +24,16 @@ const SQUARES_MAX = 1000;
 const index = (pod) => Number(pod.metadata.annotations?.[INDEX] ?? 0);
 const created = (pod) => time(pod.metadata.creationTimestamp);
 
-export function jobsTable(jobs, showsNamespace) {
+/** The pods that tell why a Job does not start. */
+export const pendingPods = (namespace) =>
+  live(apiPath('pod', {namespace}), {fieldSelector: 'status.phase=Pending'}).items;
+
+export function jobsTable(jobs, pods, showsNamespace) {
   return table(
     [
       {title: 'Job', cell: ({metadata}) => linkTo('job', metadata)},
-      showsNamespace && {title: 'Namespace', class: 'minor', cell: ({metadata}) => metadata.namespace},
-      {title: 'State', cell: (job) => sign(jobState(job))},
+      showsNamespace && NAMESPACE_COLUMN,
+      {title: 'State', cell: (job) => sign(jobState(job, pods))},
       jobs.some(({spec}) => spec.completions > 1) && {
         title: 'Succeeded',
         class: 'number',
@@ -48,10 +53,13 @@ const newestFirst = ({items, isLoaded, omitted, error}) =>
 export function jobsPage() {
   const namespace = selectedNamespace();
   const jobs = live(apiPath('job', {namespace}));
-  const texts = (job) => [job.metadata.name, job.metadata.namespace, jobState(job).word];
+  const pods = pendingPods(namespace);
+  const texts = (job) => [job.metadata.name, job.metadata.namespace, jobState(job, pods).word];
   return [
     h('h1', {}, 'Jobs'),
-    searchable('jobs', newestFirst(jobs), 'There are no Jobs here.', texts, (items) => jobsTable(items, !namespace))
+    searchable(
+      'jobs', newestFirst(jobs), 'There are no Jobs here.', texts, (items) => jobsTable(items, pods, !namespace)
+    )
   ];
 }
 
@@ -66,7 +74,7 @@ export const jobPage = (namespace, name) => one(
     const jobs = live(apiPath('job', {namespace}));
     const own =
       [...ownedBy(job.metadata.uid, pods.items)].sort((a, b) => index(a) - index(b) || created(a) - created(b));
-    const state = jobState(job);
+    const state = jobState(job, own);
     const by = owner(job);
     const shown = own.find(({metadata}) => metadata.uid === chosen.get(job.metadata.uid)) ?? mostTelling(own);
     if (shown) chosen.set(job.metadata.uid, shown.metadata.uid);
@@ -78,7 +86,10 @@ export const jobPage = (namespace, name) => one(
       facts([
         ['Namespace', namespace],
         [by?.kind, by && linkTo('cronjob', {namespace, name: by.name})],
-        ['Retried by', retry !== job && [linkTo('job', retry.metadata), ' ', sign(jobState(retry))]],
+        [
+          'Retried by',
+          retry !== job && [linkTo('job', retry.metadata), ' ', sign(jobState(retry, pendingPods(namespace)))]
+        ],
         ['Due', when(due)],
         ['Started', when(start)],
         ['Ended', when(end)],
@@ -94,6 +105,7 @@ export const jobPage = (namespace, name) => one(
         own.length ? attempts(job, own, shown) : note(pods.isLoaded ? 'There is no pod.' : 'Loading…')
       ),
       shown && outputOf(shown, `Output of ${shown.metadata.name}`),
+      containersOf(job.spec.template),
       eventsOf(job.metadata),
     ];
   },
@@ -172,9 +184,11 @@ function progress({spec, status = {}}, pods) {
   const {completions = 1} = spec;
   if (completions < 2) return null;
   const failed = runs(status.failedIndexes).reduce((sum, [first, last]) => sum + last - first + 1, 0);
+  const pending = pods.filter((pod) => pod.status?.phase === 'Pending').length;
   const text = [
     `${status.succeeded ?? 0} of ${completions} succeeded`,
-    status.active > 0 && `${status.active} running`,
+    status.active > pending && `${status.active - pending} running`,
+    pending > 0 && `${pending} pending`,
     failed > 0 && `${failed} failed (${status.failedIndexes})`
   ];
   const isDrawn = spec.completionMode === 'Indexed' && completions <= SQUARES_MAX;

@@ -1,7 +1,8 @@
 // Starts the page: lets the person in, chooses what to show by the address, and draws it when something has changed.
 
 import {forgetSession, hasSession, post, signIn, signOut} from './api.js';
-import {cronJobPage} from './cronjob.js';
+import {claimPage, claimsPage} from './claims.js';
+import {cronJobPage, cronJobsPage} from './cronjob.js';
 import {deploymentPage, deploymentsPage} from './deployments.js';
 import {h, render} from './dom.js';
 import {jobPage, jobsPage} from './jobs.js';
@@ -12,16 +13,20 @@ import {overview} from './overview.js';
 import {note} from './parts.js';
 import {podPage, podsPage} from './pods.js';
 import {replicaSetPage, replicaSetsPage} from './replicasets.js';
+import {setPage, setsPage} from './sets.js';
 
 /** The pages: what leads to them, and what draws a list or a single object. */
 const PAGES = {
   '': {text: 'Overview', list: overview},
+  cronjobs: {text: 'CronJobs', list: cronJobsPage, one: cronJobPage},
   jobs: {text: 'Jobs', list: jobsPage, one: jobPage},
   deployments: {text: 'Deployments', list: deploymentsPage, one: deploymentPage},
+  statefulsets: {text: 'StatefulSets', list: setsPage('statefulset'), one: setPage('statefulset')},
+  daemonsets: {text: 'DaemonSets', list: setsPage('daemonset'), one: setPage('daemonset')},
   replicasets: {text: 'ReplicaSets', list: replicaSetsPage, one: replicaSetPage},
   pods: {text: 'Pods', list: podsPage, one: podPage},
+  persistentvolumeclaims: {text: 'Claims', list: claimsPage, one: claimPage},
   nodes: {text: 'Nodes', list: nodesPage, one: nodePage},
-  cronjobs: {one: cronJobPage},
 };
 /** The end of the address in a single-use link. */
 const LINK = /^#link=([0-9a-f]+)$/;

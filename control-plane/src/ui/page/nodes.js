@@ -2,26 +2,26 @@
 
 import {buttonsFor} from './actions.js';
 import {h} from './dom.js';
+import {drainButton, drainProgress} from './drain.js';
 import {ago, bytesOf, cores, quantity} from './format.js';
 import {live, polled} from './live.js';
 import {one} from './one.js';
 import {apiPath, facts, linkTo, meter, rowsOf, section, sign, table, when} from './parts.js';
 import {podsTable} from './pods.js';
+import {METRICS_INTERVAL, requested} from './resources.js';
 import {nodeSince, nodeState} from './state.js';
 
 const METRICS = '/apis/metrics.k8s.io/v1beta1/nodes';
-/** Agents measure every 15 s. */
-const METRICS_INTERVAL = 10;
 
 function usages() {
   const {value} = polled(METRICS, METRICS_INTERVAL);
-  return new Map(value?.items.map(({metadata, usage}) => [metadata.name, usage]));
+  const amounts = ({cpu, memory}) => ({cpu: quantity(cpu), memory: quantity(memory)});
+  return new Map(value?.items.map(({metadata, usage}) => [metadata.name, amounts(usage)]));
 }
 
-function load(node, usage) {
+/** Meters that compare amounts with what a node has for pods. */
+function load(node, {cpu: cpuUsed, memory: memoryUsed} = {}) {
   const {cpu, memory} = node.status?.allocatable ?? {};
-  const [cpuUsed, memoryUsed] =
-    [usage?.cpu, usage?.memory].map((text) => (text === undefined ? undefined : quantity(text)));
   return {
     cpu: meter(cpuUsed, quantity(cpu), `${cores(cpuUsed ?? 0)} of ${cores(quantity(cpu))}`),
     memory: meter(memoryUsed, quantity(memory), bytesOf(memoryUsed ?? 0, quantity(memory))),
@@ -51,18 +51,22 @@ export const nodePage = (name) => one('node', {name}, (node) => {
   const pods = live(apiPath('pod', {}), {fieldSelector: `spec.nodeName=${name},status.phase!=Succeeded`});
   const {nodeInfo = {}, addresses = [], allocatable = {}} = node.status ?? {};
   const {cpu, memory} = load(node, usages().get(name));
+  const requests = load(node, {cpu: requested(pods.items, 'cpu'), memory: requested(pods.items, 'memory')});
   const state = nodeState(node);
   return [
-    h('div', {class: 'head'}, h('h1', {}, name), buttonsFor('node', node)),
+    h('div', {class: 'head'}, h('h1', {}, name), buttonsFor('node', node, {drainButton: drainButton(name)})),
     h('p',
       {class: 'state'},
       sign(state),
       state.detail && ` ${state.detail}`,
       ' ',
       h('small', {}, 'since ', when(nodeSince(node)), `, ${ago(nodeSince(node))}`)),
+    drainProgress(name),
     facts([
-      ['Processors', cpu],
-      ['Memory', memory],
+      ['Processors used', cpu],
+      ['Processors requested', pods.isLoaded && requests.cpu],
+      ['Memory used', memory],
+      ['Memory requested', pods.isLoaded && requests.memory],
       ['Pods', `${pods.items.filter(({status}) => status?.phase !== 'Failed').length} of ${allocatable.pods ?? '?'}`],
       [
         'Address',
@@ -76,6 +80,10 @@ export const nodePage = (name) => one('node', {name}, (node) => {
         node.spec?.taints?.map(({key, value, effect}) => `${key}${value ? `=${value}` : ''}:${effect}`).join(', ')
       ],
     ]),
-    section('Pods', null, rowsOf(pods, 'No pod is here.', (items) => podsTable(items, {showsNode: false}))),
+    section(
+      'Pods',
+      null,
+      rowsOf(pods, 'No pod is here.', (items) => podsTable(items, {showsNode: false, showsNamespace: true}))
+    ),
   ];
 });

@@ -6,7 +6,7 @@ import {attention, isSilent, lastRuns} from './attention.js';
 import {deploymentsTable} from './deployments.js';
 import {h} from './dom.js';
 import {count} from './format.js';
-import {live, polled, redraw} from './live.js';
+import {live, polled} from './live.js';
 import {lastLines} from './log.js';
 import {selectedNamespace} from './namespace.js';
 import {nodesTable} from './nodes.js';
@@ -14,8 +14,9 @@ import {apiPath, KINDS, linkTo, note, pageOf, refusal, rowsOf, section, sign, wh
 import {replicaSetsTable} from './replicasets.js';
 import {isRevision} from './revisions.js';
 import {allRuns} from './runs.js';
+import {setsTable} from './sets.js';
 import {nodeState} from './state.js';
-import {RANGES, timeline} from './timeline.js';
+import {rangeChoice, timeline} from './timeline.js';
 
 /** How many things show the output that explains them. */
 const EXPLAINED_MAX = 5;
@@ -23,7 +24,7 @@ const LINES_SHOWN = 4;
 /** How many nodes the overview lists; those in trouble are listed above in any case. */
 const NODES_SHOWN = 12;
 
-let range = 'day';
+const choice = rangeChoice('day');
 
 export function overview() {
   const namespace = selectedNamespace();
@@ -32,6 +33,8 @@ export function overview() {
     cronJobs: list('cronjob'),
     jobs: list('job'),
     deployments: list('deployment'),
+    statefulSets: list('statefulset'),
+    daemonSets: list('daemonset'),
     replicaSets: list('replicaset'),
     pods: list('pod', {fieldSelector: 'status.phase!=Succeeded'}),
     nodes: live(apiPath('node', {})),
@@ -56,11 +59,11 @@ export function overview() {
       h('ul', {class: 'attention'}, found.map((entry, index) => attentionEntry(entry, index, items.jobs))),
     section(
       'CronJobs',
-      rangeButtons(),
+      choice.buttons(),
       rowsOf(
         lists.cronJobs,
         'There are no CronJobs here. Apply one with: bosun apply -f FILE',
-        (cronJobs) => timeline(cronJobs, runs, RANGES[range], !namespace)
+        (cronJobs) => timeline(cronJobs, runs, items.pods, choice.range(), !namespace)
       )
     ),
     h('div',
@@ -78,6 +81,10 @@ export function overview() {
         ),
       items.deployments.length > 0 &&
         section('Deployments', null, deploymentsTable(items.deployments, items.replicaSets, items.pods, !namespace)),
+      items.statefulSets.length > 0 &&
+        section('StatefulSets', null, setsTable('statefulset', items.statefulSets, items.pods, !namespace)),
+      items.daemonSets.length > 0 &&
+        section('DaemonSets', null, setsTable('daemonset', items.daemonSets, items.pods, !namespace)),
       lone.length > 0 && section('ReplicaSets', null, replicaSetsTable(lone, items.pods, !namespace)),
       servers.value &&
         section(
@@ -91,11 +98,11 @@ export function overview() {
 }
 
 /** One line about everything that is as it should be, too. */
-function summary({cronJobs, jobs, nodes}, servers) {
+function summary({cronJobs, jobs, pods, nodes}, servers) {
   const ready = nodes.filter((node) => nodeState(node).level !== 'bad').length;
   const answering = servers?.servers.filter((server) => !isSilent(server)).length;
   return h('p', {class: 'summary'}, [
-    cronJobs.length > 0 && lastRuns(cronJobs, jobs),
+    cronJobs.length > 0 && lastRuns(cronJobs, jobs, pods),
     nodes.length > 0 && `${ready} of ${count(nodes.length, 'node')} ready`,
     servers?.hasLeader && `${answering} of ${count(servers.servers.length, 'server')} answering`,
   ].filter(Boolean).join(' · '));
@@ -113,7 +120,7 @@ function attentionEntry({level, kind, object, text, more, at, job, isRetried, ou
         {},
         KINDS[kind] ? linkTo(kind, metadata) : h('b', {}, metadata.name),
         ' ',
-        h('small', {}, KINDS[kind]?.word ?? kind),
+        h('small', {}, KINDS[kind]?.word ?? kind, metadata.namespace && ` in ${metadata.namespace}`),
         ' ',
         text),
       more && h('p', {class: 'more'}, more)),
@@ -143,23 +150,6 @@ function lastOutput(source) {
     }
   });
 }
-
-const rangeButtons = () =>
-  h('div',
-    {class: 'choice', role: 'group', 'aria-label': 'Time'},
-    Object.entries(RANGES).map(
-      ([name, {text}]) =>
-        h('button',
-          {
-            type: 'button',
-            'aria-pressed': String(name === range),
-            onclick: () => {
-              range = name;
-              redraw();
-            },
-          },
-          text)
-    ));
 
 const byName = (servers) => [...servers].sort((a, b) => a.name.localeCompare(b.name, 'en', {numeric: true}));
 

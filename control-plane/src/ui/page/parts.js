@@ -30,11 +30,18 @@ export const KINDS = {
   job: {path: 'jobs', api: '/apis/batch/v1', group: 'batch', word: 'Job'},
   deployment: {path: 'deployments', api: '/apis/apps/v1', group: 'apps', word: 'Deployment'},
   replicaset: {path: 'replicasets', api: '/apis/apps/v1', group: 'apps', word: 'ReplicaSet'},
+  statefulset: {path: 'statefulsets', api: '/apis/apps/v1', group: 'apps', word: 'StatefulSet'},
+  daemonset: {path: 'daemonsets', api: '/apis/apps/v1', group: 'apps', word: 'DaemonSet'},
+  persistentvolumeclaim: {path: 'persistentvolumeclaims', api: '/api/v1', group: '', word: 'PersistentVolumeClaim'},
   pod: {path: 'pods', api: '/api/v1', group: '', word: 'Pod'},
   node: {path: 'nodes', api: '/api/v1', group: '', word: 'Node'},
 };
 
-/** The path of an object in the API. */
+/**
+ * The path of an object in the API, or of a collection.
+ * @param {string} kind
+ * @param {{namespace?: string, name?: string}} object
+ */
 export function apiPath(kind, {namespace, name}) {
   const {api, path} = KINDS[kind];
   const place = namespace ? `/namespaces/${encodeURIComponent(namespace)}` : '';
@@ -80,6 +87,12 @@ export function table(columns, rows, key = ({metadata}) => metadata.uid) {
         )))
   );
 }
+
+/** For lists of all namespaces. Phones show it too: without it, objects of one name cannot be told apart. */
+export const NAMESPACE_COLUMN = {
+  title: 'Namespace',
+  cell: ({metadata}) => metadata.namespace
+};
 
 /** The rows of a live list, or why there are none. */
 export function rowsOf(list, empty, show) {

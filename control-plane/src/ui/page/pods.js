@@ -1,22 +1,49 @@
 // Pods: where and how they run, and what they write.
 
 import {buttonsFor} from './actions.js';
+import {claimsSection} from './claims.js';
 import {h} from './dom.js';
 import {eventsOf} from './events.js';
 import {now, span, time} from './format.js';
 import {live, redraw} from './live.js';
 import {logView} from './log.js';
+import {containerTable, PROGRAM_COLUMNS} from './manifest.js';
 import {selectedNamespace} from './namespace.js';
 import {one} from './one.js';
-import {apiPath, facts, KINDS, linkTo, searchable, section, sign, table, when, whenAgo} from './parts.js';
-import {containers, endOf, failureOf, isTrouble, owner, podState, restarts, telling} from './state.js';
+import {
+  apiPath,
+  facts,
+  KINDS,
+  linkTo,
+  NAMESPACE_COLUMN,
+  searchable,
+  section,
+  sign,
+  table,
+  when,
+  whenAgo
+} from './parts.js';
+import {usageFacts} from './resources.js';
+import {terminalOf} from './shell.js';
+import {
+  claimNames,
+  containers,
+  endOf,
+  failureOf,
+  hasEnded,
+  isTrouble,
+  owner,
+  podState,
+  restarts,
+  telling
+} from './state.js';
 
 const started = (pod) => time(pod.status?.startTime ?? pod.metadata.creationTimestamp);
 
 /** When the last container of a finished pod has ended. */
 const ended = (pod) => {
   const ends = containers(pod).map(({state}) => time(state?.terminated?.finishedAt));
-  return /Succeeded|Failed/.test(pod.status?.phase) ? Math.max(...ends.filter(Boolean), started(pod)) : undefined;
+  return hasEnded(pod) ? Math.max(...ends.filter(Boolean), started(pod)) : undefined;
 };
 
 export const podDuration = (pod) => span((ended(pod) ?? now()) - started(pod));
@@ -25,7 +52,7 @@ export function podsTable(pods, {showsNode = true, showsNamespace = false}) {
   return table(
     [
       {title: 'Pod', cell: ({metadata}) => linkTo('pod', metadata)},
-      showsNamespace && {title: 'Namespace', class: 'minor', cell: ({metadata}) => metadata.namespace},
+      showsNamespace && NAMESPACE_COLUMN,
       {title: 'State', cell: (pod) => sign(podState(pod))},
       {title: 'Detail', class: 'text', cell: (pod) => podState(pod).detail},
       showsNode &&
@@ -51,6 +78,7 @@ export function podsPage() {
 
 export const podPage = (namespace, name) => one('pod', {namespace, name}, (pod) => {
   const state = podState(pod);
+  const claims = claimNames(pod);
   const by = owner(pod);
   const kind = Object.keys(KINDS).find((known) => KINDS[known].word === by?.kind);
   return [
@@ -63,15 +91,17 @@ export const podPage = (namespace, name) => one('pod', {namespace, name}, (pod) 
       ['Started', when(started(pod))],
       ['Time', podDuration(pod)],
       ['Address', pod.status?.podIP],
+      ...usageFacts(pod),
     ]),
     section('Containers', null, containersTable(pod)),
     outputOf(pod),
+    terminalOf(pod),
+    claims.length > 0 && claimsSection(namespace, ({metadata}) => claims.includes(metadata.name)),
     eventsOf(pod.metadata),
   ];
 });
 
 function containersTable(pod) {
-  const specs = [...(pod.spec.initContainers ?? []), ...pod.spec.containers];
   const statusOf = ({name}) => containers(pod).find((status) => status.name === name);
   const state = (container) => {
     const {running, terminated, waiting} = statusOf(container)?.state ?? {};
@@ -79,20 +109,14 @@ function containersTable(pod) {
     if (terminated) return sign({level: terminated.exitCode ? 'bad' : 'good', word: endOf(terminated)});
     return sign({level: isTrouble(waiting) ? 'bad' : 'quiet', word: waiting?.reason ?? 'Waiting'});
   };
-  return table(
+  return containerTable(
     [
       {title: 'Container', cell: ({name}) => name},
       {title: 'State', cell: state},
       {title: 'Restarts', class: 'number', cell: (container) => statusOf(container)?.restartCount || ''},
-      {title: 'Image', class: 'text', cell: ({image}) => image},
-      {
-        title: 'Command',
-        class: 'text',
-        cell: ({command = [], args = []}) => h('code', {}, [...command, ...args].join(' '))
-      },
+      ...PROGRAM_COLUMNS,
     ],
-    specs,
-    ({name}) => name
+    pod.spec
   );
 }
 

@@ -3,12 +3,14 @@
 import {buttonsFor} from './actions.js';
 import {h} from './dom.js';
 import {eventsOf} from './events.js';
+import {changesOf} from './history.js';
 import {live} from './live.js';
+import {containersOf} from './manifest.js';
 import {selectedNamespace} from './namespace.js';
 import {one} from './one.js';
-import {apiPath, facts, linkTo, rowsOf, section, sign, table, whenAgo} from './parts.js';
+import {apiPath, facts, linkTo, NAMESPACE_COLUMN, rowsOf, section, sign, table, whenAgo} from './parts.js';
 import {podsTable} from './pods.js';
-import {isRevision} from './revisions.js';
+import {deploymentRevisions, isRevision} from './revisions.js';
 import {ownedBy, owner, replicaSetState, restarts} from './state.js';
 
 export function replicaSetsTable(replicaSets, pods, showsNamespace) {
@@ -16,7 +18,7 @@ export function replicaSetsTable(replicaSets, pods, showsNamespace) {
   return table(
     [
       {title: 'ReplicaSet', cell: ({metadata}) => linkTo('replicaset', metadata)},
-      showsNamespace && {title: 'Namespace', class: 'minor', cell: ({metadata}) => metadata.namespace},
+      showsNamespace && NAMESPACE_COLUMN,
       {title: 'State', cell: (replicaSet) => sign(state(replicaSet))},
       {
         title: 'Restarts',
@@ -49,9 +51,18 @@ export const replicaSetPage = (namespace, name) => one('replicaset', {namespace,
       ['Namespace', namespace],
       ['Deployment', isRevision(replicaSet) && linkTo('deployment', {namespace, name: owner(replicaSet).name})],
       ['Created', whenAgo(Date.parse(replicaSet.metadata.creationTimestamp))],
-      ['Images', replicaSet.spec.template.spec.containers.map(({image}) => image).join(', ')],
     ]),
     section('Pods', null, podsTable(own, {})),
+    isRevision(replicaSet) && changesSection(replicaSet),
+    containersOf(replicaSet.spec.template),
     eventsOf(replicaSet.metadata),
   ];
 });
+
+/** What the revision has changed that a ReplicaSet keeps for its Deployment. */
+function changesSection(replicaSet) {
+  const {namespace, uid} = replicaSet.metadata;
+  const revisions = deploymentRevisions({metadata: owner(replicaSet)}, live(apiPath('replicaset', {namespace})).items);
+  const revision = revisions.find(({metadata}) => metadata.uid === uid);
+  return revision && section(`Changes in revision ${revision.number}`, null, changesOf(revision, revisions));
+}

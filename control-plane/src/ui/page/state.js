@@ -28,8 +28,8 @@ export function ownedBy(uid, objects) {
 
 const state = (level, word, detail = '') => ({level, word, detail});
 
-/** The state of a Job. */
-export function jobState(job) {
+/** The state of a Job. Only `pods`, which may include those of others, tell why a Job does not start. */
+export function jobState(job, pods = []) {
   const failed = condition(job, 'Failed');
   const waits = condition(job, 'bosun.dev/Waiting');
   if (job.record?.result === 'Deleted') return state('quiet', 'Deleted', 'while it ran');
@@ -38,9 +38,25 @@ export function jobState(job) {
   if (job.metadata.deletionTimestamp) return state('quiet', 'Being deleted');
   if (condition(job, 'Suspended')) return state('quiet', 'Suspended');
   if (waits) return state('quiet', 'Waiting', waits.message);
-  if (!job.status?.ready) return state('busy', 'Starting');
-  return state('busy', 'Running');
+  if (job.status?.ready) return state('busy', 'Running');
+  const active = ownedBy(job.metadata.uid, pods).filter((pod) => !hasEnded(pod));
+  const obstacles = active.map(obstacleOf).filter(Boolean);
+  // The caller may know only the pods that are pending.
+  const isStuck = obstacles.length > 0 && obstacles.length >= Math.max(active.length, job.status?.active ?? 0);
+  return isStuck ? obstacles[0] : state('busy', 'Starting');
 }
+
+/** What keeps a pending pod from starting, as a state; undefined if it only needs time. */
+function obstacleOf(pod) {
+  if (pod.status?.phase !== 'Pending') return undefined;
+  const scheduled = pod.status.conditions?.find(({type}) => type === 'PodScheduled');
+  if (scheduled?.status === 'False') return state('warn', 'Unschedulable', scheduled.message);
+  const {level, word, detail} = podState(pod);
+  return level === 'bad' ? state('warn', 'Cannot start', [word, detail].filter(Boolean).join(': ')) : undefined;
+}
+
+/** Whether a pod has ended for good, and takes nothing from its node any more. */
+export const hasEnded = ({status}) => status?.phase === 'Succeeded' || status?.phase === 'Failed';
 
 /** When a Job was due or created, when it started, and when it ended. */
 export function jobTimes(job) {
@@ -147,9 +163,10 @@ function troubleOf(pods) {
 }
 
 /** The state of a ReplicaSet. `pods` are its own. */
-export function replicaSetState({spec, status}, pods) {
-  const wanted = spec.replicas ?? 1;
-  const ready = status?.readyReplicas ?? 0;
+export const replicaSetState = ({spec, status}, pods) =>
+  readiness(status?.readyReplicas ?? 0, spec.replicas ?? 1, pods);
+
+function readiness(ready, wanted, pods) {
   const text = `${ready} of ${wanted} ready`;
   if (wanted === 0) return state('quiet', 'Scaled to 0');
   if (ready >= wanted) return state('good', text);
@@ -178,6 +195,47 @@ export function deploymentState(deployment, pods) {
   if (spec.paused) return state('quiet', 'Paused', text);
   const trouble = troubleOf(pods);
   return trouble ? state('warn', 'Rolling out', trouble) : state('busy', 'Rolling out', text);
+}
+
+/** The state of a StatefulSet. `pods` are its own. */
+export function statefulSetState(set, pods) {
+  const {replicas = 0, readyReplicas = 0, updatedReplicas = 0} = set.status ?? {};
+  return setState(
+    set, {wanted: set.spec.replicas ?? 1, present: replicas, ready: readyReplicas, updated: updatedReplicas}, pods
+  );
+}
+
+/** The state of a DaemonSet. `pods` are its own. */
+export function daemonSetState(set, pods) {
+  const {desiredNumberScheduled: wanted = 0, currentNumberScheduled: present = 0} = set.status ?? {};
+  const {numberReady: ready = 0, updatedNumberScheduled: updated = 0} = set.status ?? {};
+  return wanted ? setState(set, {wanted, present, ready, updated}, pods) : state('quiet', 'No node matches');
+}
+
+function setState({spec: {updateStrategy}}, {wanted, present, ready, updated}, pods) {
+  const old = present - updated;
+  // With these strategies, old pods stay on purpose.
+  const kept = updateStrategy?.type === 'OnDelete' ? old : updateStrategy?.rollingUpdate?.partition ?? 0;
+  if (wanted > 0 && old > kept) {
+    const trouble = troubleOf(pods);
+    return state(trouble ? 'warn' : 'busy', 'Rolling out', trouble ?? `${updated} of ${count(wanted, 'pod')} new`);
+  }
+  const found = readiness(ready, wanted, pods);
+  return old > 0 && !found.detail ? {...found, detail: `${count(old, 'pod')} of an earlier revision`} : found;
+}
+
+/** The names of the claims that a pod mounts. */
+export const claimNames = ({spec}) =>
+  spec.volumes?.flatMap((volume) => volume.persistentVolumeClaim?.claimName ?? []) ?? [];
+
+/** The state of a PersistentVolumeClaim. `pods` are those that use it. */
+export function claimState({metadata, status}, pods) {
+  if (metadata.deletionTimestamp) return state('quiet', 'Being deleted', 'as soon as no pod uses it');
+  if (status?.phase === 'Lost') return state('bad', 'Lost', 'its volume is gone');
+  if (status?.phase === 'Bound') return state('good', 'Bound');
+  if (!pods.length) return state('quiet', 'Pending', 'has no volume yet, and no pod uses it');
+  const trouble = troubleOf(pods);
+  return state(trouble ? 'warn' : 'busy', 'Pending', trouble);
 }
 
 const PRESSURES = {
@@ -212,8 +270,10 @@ export function schedule(cronJob, jobs) {
   };
 }
 
-/** The state of a CronJob: how its last run has ended, unless it does not run any more. */
-export function cronJobState(cronJob, {last, running}) {
+/** The state of a CronJob: how its last run has ended, unless it does not run any more. `pods` are as for a Job. */
+export function cronJobState(cronJob, {last, running}, pods = []) {
+  const states = running.map((job) => jobState(job, pods));
+  if (states.length && states.every(({level}) => level === 'warn')) return states[0];
   if (running.length) return state('busy', running.length > 1 ? count(running.length, 'run') : 'Running');
   if (cronJob.spec.suspend) return state('quiet', 'Suspended');
   return last ? jobState(last) : state('quiet', 'No run yet');

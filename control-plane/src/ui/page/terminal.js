@@ -31,7 +31,7 @@ export function readLine(line, style) {
 }
 
 /** The class names after a sequence such as `1;31`. */
-function restyled(style, codes) {
+export function restyled(style, codes) {
   let names = new Set(style.split(' ').filter(Boolean));
   const setColour = (colour) => {
     names = new Set([...names].filter((name) => !COLOURS.includes(name)));
@@ -48,6 +48,15 @@ function restyled(style, codes) {
       names.add('dim');
     else if (code === 4)
       names.add('underline');
+    else if (code === 7)
+      names.add('inverse');
+    else if (code === 27)
+      names.delete('inverse');
+    // Programs mark a selection by a background. All colours but black become one shade, on which all text can be read.
+    else if ((code >= 41 && code <= 47) || (code >= 100 && code <= 107))
+      names.add('shaded');
+    else if (code === 40 || code === 49)
+      names.delete('shaded');
     else if (code === 22)
       ['bold', 'dim'].forEach((name) => names.delete(name));
     else if (code === 24)

@@ -2,36 +2,59 @@
 
 import {upcoming} from './cron.js';
 import {h} from './dom.js';
-import {clock, date, DAY, fullTime, HOUR, midnight, moment, now, span, time, until, weekday} from './format.js';
+import {clock, date, DAY, fullTime, HOUR, midnight, MINUTE, moment, now, span, time, until, weekday} from './format.js';
+import {redraw} from './live.js';
 import {linkTo, pageOf, sign, when} from './parts.js';
 import {cronJobState, jobDuration, jobState, jobTimes, ownedBy, schedule} from './state.js';
 
-/** The time ranges of a timeline, in milliseconds: how far it reaches before and after now, and the step between its lines. */
-export const RANGES = {
+/**
+ * The time ranges of a timeline, in milliseconds: how far it reaches before and after now, and the step between its
+ * lines.
+ */
+const RANGES = {
+  hour: {text: 'Hour', before: 45 * MINUTE, after: 15 * MINUTE, step: 10 * MINUTE},
   day: {text: 'Day', before: 18 * HOUR, after: 6 * HOUR, step: 3 * HOUR},
   week: {text: 'Week', before: 6 * DAY, after: DAY, step: DAY},
 };
+
+/** Which range a timeline shows, and the buttons that choose another. `name` is that of the first range. */
+export function rangeChoice(name) {
+  let chosen = RANGES[name];
+  const button = (range) => {
+    const onclick = () => {
+      chosen = range;
+      redraw();
+    };
+    return h('button', {type: 'button', 'aria-pressed': String(range === chosen), onclick}, range.text);
+  };
+  return {
+    range: () => chosen,
+    buttons: () => h('div', {class: 'choice', role: 'group', 'aria-label': 'Time'}, Object.values(RANGES).map(button)),
+  };
+}
 
 /** How many rings fit beside each other. */
 const RINGS_MAX = 70;
 
 /** A row for each CronJob. `jobs` are all runs that are known, and `since` is the time after which none is missing. */
-export function timeline(cronJobs, {jobs, since}, {before, after, step}, showsNamespace) {
+export function timeline(cronJobs, {jobs, since}, pods, {before, after, step}, showsNamespace) {
   const range = {start: now() - before, end: now() + after, step, since};
   return h(
     'div',
     {class: 'timeline', role: 'list', 'aria-label': 'CronJobs'},
     axis(range, h('div', {class: 'minor'}, 'Last run'), h('div', {class: 'minor'}, 'Next run')),
     cronJobs.map(
-      (cronJob) => row(cronJob, schedule(cronJob, ownedBy(cronJob.metadata.uid, jobs)), range, showsNamespace)
+      (cronJob) => row(cronJob, schedule(cronJob, ownedBy(cronJob.metadata.uid, jobs)), pods, range, showsNamespace)
     )
   );
 }
 
 /** The runs of one CronJob on an axis of their own. */
-export function runsOf(cronJob, found, since, {before, after, step}) {
+export function runsOf(cronJob, found, pods, since, {before, after, step}) {
   const range = {start: now() - before, end: now() + after, step, since};
-  return h('div', {class: 'timeline single'}, axis(range), h('div', {class: 'row'}, track(cronJob, found, range)));
+  return h(
+    'div', {class: 'timeline single'}, axis(range), h('div', {class: 'row'}, track(cronJob, found, pods, range))
+  );
 }
 
 const place = (at, {start, end}) => `${((100 * (at - start)) / (end - start)).toFixed(3)}%`;
@@ -41,17 +64,17 @@ function axis(range, ...headings) {
   const marks = [];
   const first = midnight(range.start);
   for (let at = first; at < range.end; at += range.step) {
-    // A label needs room before the end of the axis, and so does the label of the present time.
+    // A label needs room before the end of the axis.
     if (at <= range.start || range.end - at < range.step / 3) continue;
-    if (range.step < DAY && Math.abs(at - now()) < range.step / 3) continue;
     const isMidnight = at === midnight(at + HOUR) || range.step >= DAY;
-    const isNear = range.step < DAY && Math.abs(at - now()) < (range.end - range.start) / 8;
+    // Only the style sheet knows the width of the axis. It hides a label that is too near to that of the present time.
+    const style = {'--at': place(at, range), '--from-now': Math.abs(at - now()) / (range.end - range.start)};
     marks.push(
       h('span',
-        {key: at, class: `${isMidnight ? 'day' : ''} ${isNear ? 'near' : ''}`, style: {'--at': place(at, range)}},
+        {key: at, class: isMidnight ? 'label day' : 'label', style},
         range.step >= DAY ? [weekday(at), range.end - at >= DAY && h('span', {class: 'date'}, ` ${date(at)}`)] :
-          isMidnight ? weekday(at) :
-                       clock(at))
+          isMidnight      ? weekday(at) :
+                            clock(at))
     );
   }
   const present =
@@ -64,10 +87,10 @@ function axis(range, ...headings) {
   );
 }
 
-function row(cronJob, found, range, showsNamespace) {
+function row(cronJob, found, pods, range, showsNamespace) {
   const {metadata, spec} = cronJob;
   const {last, running, next} = found;
-  const state = cronJobState(cronJob, found);
+  const state = cronJobState(cronJob, found, pods);
   const latest = running.at(-1) ?? (spec.suspend ? undefined : last);
   return h(
     'div',
@@ -76,13 +99,13 @@ function row(cronJob, found, range, showsNamespace) {
       {class: 'title'},
       linkTo('cronjob', metadata),
       h('small', {}, [showsNamespace && metadata.namespace, spec.schedule].filter(Boolean).join(' · '))),
-    track(cronJob, found, range),
+    track(cronJob, found, pods, range),
     h('div', {class: 'last'}, sign(state), latest && h('small', {}, jobDuration(latest))),
     h('div', {class: 'next'}, next !== undefined && [when(next), h('small', {}, until(next))])
   );
 }
 
-function track(cronJob, {runs, next}, range) {
+function track(cronJob, {runs, next}, pods, range) {
   const {spec, metadata} = cronJob;
   const zone = spec.timeZone;
   const jitters = metadata.annotations?.['bosun.dev/jitter'] !== undefined;
@@ -103,7 +126,7 @@ function track(cronJob, {runs, next}, range) {
       title: 'Earlier runs are not shown'
     }),
     h('span', {key: 'now', class: 'now', style: {'--at': place(now(), range)}}),
-    runs.filter((job) => (jobTimes(job).end ?? now()) > range.start).map((job) => run(job, range)),
+    runs.filter((job) => (jobTimes(job).end ?? now()) > range.start).map((job) => run(job, pods, range)),
     next !== undefined && comingRuns(coming, range)
   );
 }
@@ -136,9 +159,9 @@ function keptSince({metadata, spec}, runs) {
 /**
  * A run as a bar from its start to its end. Those that went well are no stops for the keyboard: there may be hundreds.
  */
-function run(job, range) {
+function run(job, pods, range) {
   const {due, start = due, end = now()} = jobTimes(job);
-  const {level, word} = jobState(job);
+  const {level, word} = jobState(job, pods);
   const text = `${word}, ${moment(start)}, ${span(end - start)}`;
   const from = Math.max(start, range.start);
   return h('a', {

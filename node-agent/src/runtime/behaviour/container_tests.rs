@@ -12,7 +12,7 @@ use super::registry::Registry;
 use super::{PATIENCE, Rig, engines, id, logs};
 use crate::runtime::{
     Cleanup, ContainerSpec, HostPathKind, Limits, LogRequest, Mount, MountSource, Preparation, PrepareError,
-    PullPolicy, Runtime, StopSignal, TerminationMessage, User,
+    Propagation, PullPolicy, Runtime, StopSignal, TerminationMessage, User,
 };
 
 pub(super) async fn exit_codes_are_reported(rig: &mut Rig) {
@@ -219,6 +219,7 @@ pub(super) async fn volumes_are_shared_and_may_be_read_only(rig: &mut Rig) {
         source,
         sub_path: sub_path.to_owned(),
         read_only,
+        propagation: Propagation::Private,
     };
     let own = |memory| MountSource::Volume {
         name: format!("own-{memory}"),
@@ -281,6 +282,7 @@ fn part_of_memory() -> Mount {
         },
         sub_path: "part".to_owned(),
         read_only: false,
+        propagation: Propagation::Private,
     }
 }
 

@@ -8,6 +8,7 @@ mod container_tests;
 pub(crate) mod engines;
 mod network_tests;
 mod pause_tests;
+mod propagation_tests;
 mod registry;
 mod restricted_disk;
 mod security_tests;
@@ -15,6 +16,7 @@ mod stall_tests;
 mod stream_tests;
 mod survival_tests;
 mod ticks;
+mod usage_tests;
 
 use std::ffi::OsString;
 use std::panic::AssertUnwindSafe;
@@ -273,7 +275,8 @@ macro_rules! behaviour {
         behaviour!(@of process_with_cgroup_v1, $(pause_tests::$pausing),*);
         behaviour!(@of process_without_cgroups, $(pause_tests::$pausing),*);
         // It runs in another network and could not reach the registry, which other checks need.
-        behaviour!(@of containerd_with_networks, network_tests::containers_of_a_pod_share_a_network);
+        behaviour!(@of containerd_with_networks, network_tests::containers_of_a_pod_share_a_network,
+            network_tests::host_aliases_are_added_to_the_hosts_file);
     };
     (@of $kind:ident, $($module:ident::$check:ident),*) => {
         mod $kind {
@@ -321,6 +324,13 @@ behaviour![
     container_tests::a_container_cannot_fork_without_end,
     container_tests::environment_directory_user_and_host_name_are_set,
     security_tests::security_options_are_applied,
+    security_tests::the_group_of_the_volumes_may_read_them,
+    propagation_tests::the_root_of_the_node_can_be_mounted,
+    propagation_tests::later_mounts_of_the_node_reach_a_container,
+    propagation_tests::mounts_of_a_container_reach_its_pod_and_keep_their_files,
+    usage_tests::memory_that_forked_processes_share_counts_once,
+    usage_tests::what_a_container_writes_outside_its_volumes_is_measured,
+    network_tests::host_aliases_are_added_to_the_hosts_file,
     container_tests::volumes_are_shared_and_may_be_read_only,
     container_tests::termination_messages_are_reported,
     container_tests::nothing_is_left_of_a_pod_that_is_removed,

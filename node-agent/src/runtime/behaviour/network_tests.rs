@@ -1,7 +1,7 @@
 //! The containers of a pod share its network and its memory.
 
-use super::{Rig, engines};
-use crate::runtime::{ContainerSpec, PortMapping, Runtime as _, SandboxSpec};
+use super::{Rig, engines, logs};
+use crate::runtime::{ContainerSpec, HostAlias, PortMapping, Runtime as _, SandboxSpec};
 
 /// A script that succeeds as soon as a server at this address says hello.
 fn ask(address: &str, port: u16) -> String {
@@ -76,5 +76,38 @@ pub(super) async fn containers_of_a_pod_share_memory(rig: &mut Rig) {
             rig.started().await;
             assert_eq!(rig.ended().await.exit_code, 0, "{container} in {pod}");
         }
+    }
+}
+
+pub(super) async fn host_aliases_are_added_to_the_hosts_file(rig: &mut Rig) {
+    let alias = |address: &str, names: &[&str]| HostAlias {
+        address: address.to_owned(),
+        names: names.iter().map(ToString::to_string).collect(),
+    };
+    let aliases = vec![
+        alias("192.0.2.1", &["one.test", "two.test"]),
+        alias("2001:db8::1", &["six.test"]),
+    ];
+    let script = "for name in localhost one.test two.test six.test; do grep -w $name /etc/hosts | awk '{print $1; exit}'; done";
+    for (pod, host_network) in [("own", false), ("node", true)] {
+        let spec = ContainerSpec {
+            host_network,
+            host_aliases: aliases.clone(),
+            ..rig.shell(pod, script)
+        };
+        let sandbox = SandboxSpec {
+            host_network,
+            host_aliases: aliases.clone(),
+            ..SandboxSpec::default()
+        };
+        rig.prepare_in(&spec.id, sandbox).await;
+        rig.runtime().start(spec);
+        rig.started().await;
+        rig.ended().await;
+        assert_eq!(
+            rig.output(logs(pod)).await,
+            "127.0.0.1\n192.0.2.1\n192.0.2.1\n2001:db8::1\n",
+            "{pod}"
+        );
     }
 }

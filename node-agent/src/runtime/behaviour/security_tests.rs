@@ -1,9 +1,11 @@
-//! The security options of containers with an image.
+//! The security options of containers.
 
 use bosun_host_testing::skipped;
 
 use super::{Rig, logs};
-use crate::runtime::{Runtime, RuntimeEvent, SandboxSpec, Seccomp, SecurityOptions};
+use crate::runtime::{
+    Mount, MountSource, Propagation, Runtime, RuntimeEvent, SandboxSpec, Seccomp, SecurityOptions, User,
+};
 
 /// Prints the capabilities, whether more can be gained, whether system calls are filtered, and the groups.
 const STATUS: &str = "sed -n 's/^\\(CapBnd\\|NoNewPrivs\\|Seccomp\\):[^0-9a-f]*//p' /proc/self/status; id -G";
@@ -56,4 +58,46 @@ pub(super) async fn security_options_are_applied(rig: &mut Rig) {
         return skipped(format!("privileged containers: {}", ended.message));
     }
     assert_eq!(rig.ended().await.exit_code, 0);
+}
+
+pub(super) async fn the_group_of_the_volumes_may_read_them(rig: &mut Rig) {
+    let mut spec = rig.shell("p", "umask 027; echo word >/tmp/bosun-test-a/file; id -G");
+    spec.security.groups = vec![7, 8];
+    spec.mounts = vec![Mount {
+        path: "/tmp/bosun-test-a".to_owned(),
+        source: MountSource::Volume {
+            name: "a".to_owned(),
+            memory: false,
+            size_limit: None,
+            group: Some(7),
+        },
+        sub_path: String::new(),
+        read_only: false,
+        propagation: Propagation::Private,
+    }];
+    rig.run(&spec).await;
+    assert_eq!(rig.output(logs("p")).await, "0 7 8\n");
+    spec.user = Some(User {
+        uid: Some(1234),
+        gid: Some(5),
+    });
+    spec.command = ["sleep", "1000"].map(Into::into).to_vec();
+    // A host process with limits changes its user in another way.
+    for (name, memory) in [("free", None), ("limited", Some(100 << 20))] {
+        spec.id.container = name.into();
+        spec.limits.memory = memory;
+        rig.start(&spec).await;
+        rig.started().await;
+        let script =
+            "cat /tmp/bosun-test-a/file; id -G; awk '/^(Uid|CapEff)/ {print $2 $3 $4}' /proc/self/status";
+        let expected = "word\n5 7 8\n123412341234\n0000000000000000\n".to_owned();
+        assert_eq!(
+            rig.exec(&spec.id, &["sh", "-c", script]).await,
+            Ok((expected, 0)),
+            "{name}"
+        );
+    }
+    // Nothing of this stays with the thread that has started them.
+    rig.run(&rig.shell("other", "id -u; id -G | grep -cw 7")).await;
+    assert_eq!(rig.output(logs("other")).await, "0\n0\n");
 }

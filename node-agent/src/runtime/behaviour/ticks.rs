@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 use super::{PATIENCE, Rig};
-use crate::runtime::{ContainerSpec, HostPathKind, Mount, MountSource};
+use crate::runtime::{ContainerSpec, HostPathKind, Mount, MountSource, Propagation};
 
 /// A file that grows while a process runs.
 pub(super) struct Ticks(PathBuf);
@@ -37,6 +37,7 @@ impl Ticks {
             },
             sub_path: String::new(),
             read_only: false,
+            propagation: Propagation::Private,
         };
         ContainerSpec {
             fenced: true,

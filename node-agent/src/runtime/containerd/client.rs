@@ -1,7 +1,7 @@
 //! Calls containerd by gRPC on its local socket, over one connection that reconnects by itself.
 //!
 //! The messages are generated from the parts of the CRI definition that are needed
-//! (`proto/proto/runtime/v1/cri.proto`). The crate k8s-cri (0.11) could only replace that file of 440 lines: it has no
+//! (`proto/internal/runtime/v1/cri.proto`). The crate k8s-cri (0.11) could only replace that file of 440 lines: it has no
 //! client beyond the generated one. It generates both versions of the whole definition, 3500 lines, and needs protoc on
 //! each machine that builds Bosun.
 

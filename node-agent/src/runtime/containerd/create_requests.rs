@@ -7,14 +7,14 @@ use bosun_proto::cri::security_profile::ProfileType;
 use bosun_proto::cri::{
     Capability, ContainerConfig, ContainerMetadata, CreateContainerRequest, ImageSpec, Int64Value, KeyValue,
     LinuxContainerConfig, LinuxContainerResources, LinuxContainerSecurityContext, LinuxPodSandboxConfig,
-    LinuxSandboxSecurityContext, Mount, NamespaceMode, NamespaceOption, PodSandbox, PodSandboxConfig,
-    PodSandboxMetadata, SecurityProfile,
+    LinuxSandboxSecurityContext, Mount, MountPropagation, NamespaceMode, NamespaceOption, PodSandbox,
+    PodSandboxConfig, PodSandboxMetadata, SecurityProfile,
 };
 
 use crate::linux::cgroups::{CPU_PERIOD, cpu_quota, cpu_shares};
 use crate::runtime::engine::{BindMount, ContainerFacts, EngineError, command_text, variable_text};
 use crate::runtime::logs;
-use crate::runtime::{ContainerSpec, Seccomp, SecurityOptions};
+use crate::runtime::{ContainerSpec, Propagation, Seccomp, SecurityOptions};
 
 /// Labels that identify the agent's containers.
 pub(super) const OWNER: &str = "bosun.dev/owner";
@@ -140,11 +140,6 @@ pub(super) fn container(
             value: variable_text(key, value)?,
         });
     }
-    let mount = |mount: &BindMount| Mount {
-        container_path: mount.target.clone(),
-        host_path: mount.source.clone(),
-        readonly: mount.read_only,
-    };
     let config = ContainerConfig {
         metadata: Some(ContainerMetadata {
             name: id.container.to_string(),
@@ -176,6 +171,20 @@ pub(super) fn container(
             logs_root,
         )),
     })
+}
+
+fn mount(mount: &BindMount) -> Mount {
+    let propagation = match mount.propagation {
+        Propagation::Private => MountPropagation::PropagationPrivate,
+        Propagation::HostToContainer => MountPropagation::PropagationHostToContainer,
+        Propagation::Bidirectional => MountPropagation::PropagationBidirectional,
+    };
+    Mount {
+        container_path: mount.target.clone(),
+        host_path: mount.source.clone(),
+        readonly: mount.read_only,
+        propagation: propagation.into(),
+    }
 }
 
 fn linux(spec: &ContainerSpec, shared_with_node: SharedWithNode) -> LinuxContainerConfig {

@@ -18,17 +18,15 @@ mod settings;
 mod stream_connection;
 mod streams;
 
-use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bosun_host::{Host, OpenMode, WallTime};
 use bosun_proto::cri::{
-    self, ContainerState, ContainerStatusRequest, ContainerStatusResponse, ListContainersRequest,
-    PodSandboxState, RemoveContainerRequest, ReopenContainerLogRequest, StartContainerRequest,
-    StopContainerRequest, VersionRequest,
+    self, ContainerState, ContainerStatsRequest, ContainerStatusRequest, ContainerStatusResponse,
+    ListContainersRequest, PodSandboxState, RemoveContainerRequest, ReopenContainerLogRequest,
+    StartContainerRequest, StopContainerRequest, VersionRequest,
 };
-use rustix::fs::{Mode, chmod};
 use tonic::Code;
 
 use self::client::{CALL_MAX, ContainerdClient, WORK_MAX, refused};
@@ -43,17 +41,15 @@ use super::engine::{
     BindMount, ContainerFacts, Detail, Engine, EngineError, EngineInventory, FoundImage, Images,
     InspectedState, Sandboxes, StillRuns,
 };
+use super::hosts_file::{self, HOSTS};
 use super::logs::{self, FILE_BYTES_MAX, Follow, rotated_path, run_path};
 use super::{
-    API_HOST, ContainerId, ContainerSpec, Credential, Exec, LogRequest, LogStream, Preparation,
+    API_HOST, ContainerId, ContainerSpec, Credential, Exec, LogRequest, LogStream, Preparation, Propagation,
     StreamRequest, address_for_pod,
 };
 
 /// The usual socket.
 pub(crate) const SOCKET: &str = "/run/containerd/containerd.sock";
-
-/// The file with host names that containers read first.
-const HOSTS: &str = "/etc/hosts";
 
 /// One containerd.
 pub(crate) struct Containerd {
@@ -83,28 +79,27 @@ impl Containerd {
         }
     }
 
-    /// The file with host names of a pod that has its own network.
+    /// The file with host names of a pod that has its own network or aliases.
     fn hosts_path(&self, pod_uid: &str) -> PathBuf {
         logs::pod_directory(&self.logs_root, pod_uid).join("hosts")
     }
 
-    /// `agent` is the address by which the pod reaches the agent, if its programs use the API.
-    fn write_hosts(
-        &self,
-        preparation: &Preparation,
-        address: &str,
-        agent: Option<IpAddr>,
-    ) -> std::io::Result<()> {
-        let disk = &*self.host.disk;
-        let path = self.hosts_path(&preparation.id.pod_uid);
-        disk.create_directory(&logs::pod_directory(&self.logs_root, &preparation.id.pod_uid))?;
-        let file = disk.open(&path, OpenMode::WriteOrCreate)?;
-        // Written in place, so that running containers see a new address.
-        file.set_length(0)?;
-        let mut text = hosts(address, &preparation.sandbox.hostname);
-        text.extend(agent.map(|agent| format!("{agent}\t{API_HOST}\n")));
-        file.write_at(0, text.as_bytes())?;
-        Ok(chmod(&path, Mode::from_raw_mode(0o644))?)
+    /// Writes that file, unless the node's own will do. `address` is the pod's, if it has its own network.
+    async fn write_hosts(&self, preparation: &Preparation, address: Option<&str>) -> std::io::Result<()> {
+        let (disk, sandbox) = (&*self.host.disk, &preparation.sandbox);
+        let text = match address {
+            Some(address) if sandbox.uses_api => {
+                let agent = address_for_pod(&*self.host.network, address).await;
+                let agent = agent.map(|agent| format!("{agent}\t{API_HOST}\n"));
+                hosts(address, &sandbox.hostname) + &agent.unwrap_or_default()
+            }
+            Some(address) => hosts(address, &sandbox.hostname),
+            None if sandbox.host_aliases.is_empty() => return Ok(()),
+            None => hosts_file::of_node(disk),
+        };
+        let pod_uid = &preparation.id.pod_uid;
+        disk.create_directory(&logs::pod_directory(&self.logs_root, pod_uid))?;
+        hosts_file::write(disk, &self.hosts_path(pod_uid), text, &sandbox.host_aliases)
     }
 
     /// The status of a container; `None` if it no longer exists. `verbose` adds its first process.
@@ -208,7 +203,7 @@ impl Engine for Containerd {
         })?;
         let mut mounts = mounts.to_vec();
         let hosts = self.hosts_path(&id.pod_uid);
-        if !sandbox.labels.contains_key(HOST_NETWORK)
+        if (!sandbox.labels.contains_key(HOST_NETWORK) || !spec.host_aliases.is_empty())
             && mounts.iter().all(|mount| mount.target != HOSTS)
             && self.host.disk.open(&hosts, OpenMode::Read).is_ok()
         {
@@ -216,6 +211,7 @@ impl Engine for Containerd {
                 source: hosts.display().to_string(),
                 target: HOSTS.to_owned(),
                 read_only: false,
+                propagation: Propagation::Private,
             });
         }
         let parent = Settings::fetch(&self.client).await?.cgroup_parent;
@@ -241,6 +237,21 @@ impl Engine for Containerd {
             }
             Err(silent @ EngineError::NoAnswer(_)) => Err(silent),
         }
+    }
+
+    /// containerd measures the layers by itself from time to time, and answers with its latest figure.
+    async fn disk_usage(&self, handle: &str, id: &ContainerId) -> Option<u64> {
+        let request = ContainerStatsRequest {
+            container_id: handle.to_owned(),
+        };
+        let mut runtime = self.client.runtime();
+        let found = self
+            .client
+            .call(CALL_MAX, runtime.container_stats(request))
+            .await
+            .ok();
+        let layer = found.and_then(|found| found.stats?.writable_layer?.used_bytes);
+        Some(layer.map_or(0, |bytes| bytes.value) + logs::run_bytes(&*self.host.disk, &self.logs_root, id))
     }
 
     async fn start(&self, handle: &str) -> Result<(), EngineError> {
@@ -381,17 +392,10 @@ impl Sandboxes for Containerd {
             network_record: &self.network_record,
         };
         let address = sandbox::create(&self.client, &files, owner, preparation).await?;
-        if let Some(address) = &address {
-            let agent = if preparation.sandbox.uses_api {
-                address_for_pod(&*self.host.network, address).await
-            } else {
-                None
-            };
-            let written = self.write_hosts(preparation, address, agent);
-            written.map_err(|error| {
-                EngineError::Refused(format!("{HOSTS} of the pod cannot be written: {error}"))
-            })?;
-        }
+        let written = self.write_hosts(preparation, address.as_deref()).await;
+        written.map_err(|error| {
+            EngineError::Refused(format!("{HOSTS} of the pod cannot be written: {error}"))
+        })?;
         Ok(address)
     }
 

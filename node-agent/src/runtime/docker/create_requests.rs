@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::text;
 use crate::linux::cgroups::{CPU_PERIOD, SLICE, cpu_quota, cpu_shares};
 use crate::runtime::engine::{BindMount, ContainerFacts, EngineError, command_text, variable_text};
-use crate::runtime::{ContainerId, ContainerSpec, Seccomp, SecurityOptions, User};
+use crate::runtime::{ContainerId, ContainerSpec, HostAlias, Propagation, Seccomp, SecurityOptions, User};
 
 /// Labels that identify the agent's containers. No name contains a character with a special meaning in a JSON
 /// pointer.
@@ -116,18 +116,12 @@ fn host_config(
     } else {
         format!("container:{}", sandbox_name(owner, &spec.id.pod_uid))
     };
-    let mounts: Vec<Value> = mounts
-        .iter()
-        .map(|mount| {
-            json!({
-                "Type": "bind",
-                "Source": mount.source,
-                "Target": mount.target,
-                "ReadOnly": mount.read_only,
-                "BindOptions": { "Propagation": "rprivate" },
-            })
-        })
-        .collect();
+    // Other containers have the hosts file of their sandbox, and Docker refuses additions to that.
+    let aliases = if spec.host_network {
+        spec.host_aliases.as_slice()
+    } else {
+        &[]
+    };
     let quota = spec.limits.cpu_milli.map(cpu_quota);
     json!({
         "NetworkMode": network,
@@ -139,7 +133,8 @@ fn host_config(
         "GroupAdd": spec.security.groups.iter().map(ToString::to_string).collect::<Vec<_>>(),
         "IpcMode": ipc_mode(owner, &spec.id, sandbox),
         "PidMode": if spec.host_pid { "host" } else { "" },
-        "Mounts": mounts,
+        "Mounts": mounts.iter().map(bind_mount).collect::<Vec<_>>(),
+        "ExtraHosts": extra_hosts(aliases),
         "Memory": spec.limits.memory.unwrap_or(0),
         // Memory and swap together, so that none of it is swap.
         "MemorySwap": spec.limits.memory.unwrap_or(0),
@@ -153,6 +148,31 @@ fn host_config(
             "Config": { "max-size": LOG_SIZE_MAX, "max-file": LOG_FILES },
         },
     })
+}
+
+fn bind_mount(mount: &BindMount) -> Value {
+    let options = match mount.propagation {
+        // Docker then takes rprivate, or rslave if the source contains its own directory or is in it. It refuses a request
+        // for rprivate there.
+        Propagation::Private => Value::Null,
+        Propagation::HostToContainer => json!({ "Propagation": "rslave" }),
+        Propagation::Bidirectional => json!({ "Propagation": "rshared" }),
+    };
+    json!({
+        "Type": "bind",
+        "Source": mount.source,
+        "Target": mount.target,
+        "ReadOnly": mount.read_only,
+        "BindOptions": options,
+    })
+}
+
+/// Additions to /etc/hosts, each as `NAME:ADDRESS`.
+pub(super) fn extra_hosts(aliases: &[HostAlias]) -> Vec<String> {
+    aliases
+        .iter()
+        .flat_map(|alias| alias.names.iter().map(|name| format!("{name}:{}", alias.address)))
+        .collect()
 }
 
 fn security_options(options: &SecurityOptions) -> Vec<&'static str> {

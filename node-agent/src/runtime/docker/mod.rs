@@ -169,6 +169,16 @@ impl Engine for Docker {
         handle.ok_or_else(|| EngineError::Refused("Docker returned no ID for the container".to_owned()))
     }
 
+    /// Only the writable layer. Docker does not say how long the output is, and keeps at most 20 MB of it.
+    async fn disk_usage(&self, handle: &str, _: &ContainerId) -> Option<u64> {
+        let found = self
+            .client
+            .get(&format!("/containers/{handle}/json?size=1"))
+            .await
+            .ok()?;
+        found.success().ok()?.get("SizeRw")?.as_u64()
+    }
+
     async fn start(&self, handle: &str) -> Result<(), EngineError> {
         let path = format!("/containers/{handle}/start");
         self.client.post(&path, None).await?.success().map(drop)

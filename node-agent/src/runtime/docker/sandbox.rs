@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 use tokio::time::sleep;
 
 use super::client::{DockerResponse, url_encoded};
-use super::create_requests::{OWNER, POD, SHAREABLE, sandbox_name};
+use super::create_requests::{OWNER, POD, SHAREABLE, extra_hosts, sandbox_name};
 use super::{Docker, REMOVAL_PAUSE, REMOVALS_MAX, pause, text};
 use crate::runtime::engine::EngineError;
 use crate::runtime::{API_HOST, PortMapping, Preparation, SandboxSpec};
@@ -93,12 +93,12 @@ fn description(owner: &str, pod_uid: &str, sandbox: &SandboxSpec) -> Value {
     } else {
         ("default", sandbox.hostname.as_str())
     };
-    // Docker knows by which address its containers reach the node.
-    let hosts = if sandbox.uses_api && !sandbox.host_network {
-        vec![format!("{API_HOST}:host-gateway")]
-    } else {
-        Vec::new()
-    };
+    let mut hosts = Vec::new();
+    if !sandbox.host_network {
+        // Docker knows by which address its containers reach the node.
+        hosts.extend(sandbox.uses_api.then(|| format!("{API_HOST}:host-gateway")));
+        hosts.extend(extra_hosts(&sandbox.host_aliases));
+    }
     json!({
         "Image": pause::IMAGE,
         "Hostname": hostname,

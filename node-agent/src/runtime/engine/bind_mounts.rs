@@ -1,5 +1,6 @@
 //! The volumes of a container as paths of the node, which is what engines need. The engine mounts them.
 
+use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 
 use bosun_host::Disk;
@@ -7,8 +8,9 @@ use rustix::fs::{FileType, fstat, readlink, rmdir, unlink};
 use rustix::mount::{UnmountFlags, mount_bind_recursive, unmount};
 
 use crate::linux::mounts::{create_target, path_of};
-use crate::runtime::ContainerSpec;
+use crate::linux::propagation::is_private;
 use crate::runtime::volumes::{VolumeMount, Volumes, open_source};
+use crate::runtime::{ContainerSpec, Propagation};
 
 /// A bind mount from the node into a container.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,6 +21,8 @@ pub(in crate::runtime) struct BindMount {
     pub(in crate::runtime) target: String,
     /// The container cannot change it.
     pub(in crate::runtime) read_only: bool,
+    /// Where later mounts below it become visible.
+    pub(in crate::runtime) propagation: Propagation,
 }
 
 /// The bind mounts of a container. Creates missing volumes. If a container mounts only part of a volume, that part
@@ -36,28 +40,36 @@ pub(super) fn bind_mounts(
     let mut mounts = Vec::with_capacity(wanted.len());
     for (index, mount) in wanted.iter().enumerate() {
         let part = parts.join(format!("{}.{}.{index}", spec.id.container, spec.id.run));
-        let source = source(mount, &part).map_err(|problem| named(mount, problem))?;
+        let opened = open_source(mount).map_err(|problem| named(mount, problem))?;
+        let source = source(mount, &opened, &part).map_err(|problem| named(mount, problem))?;
+        // An engine would refuse the container, as on nodes without systemd. Most that ask for it, such as exporters of
+        // metrics, work with the mounts that exist at their start.
+        let receives_nothing = mount.propagation == Propagation::HostToContainer && is_private(&opened);
         mounts.push(BindMount {
             source,
             target: mount.target.clone(),
             read_only: mount.read_only,
+            propagation: if receives_nothing {
+                Propagation::Private
+            } else {
+                mount.propagation
+            },
         });
     }
     Ok(mounts)
 }
 
-fn source(mount: &VolumeMount, part: &Path) -> Result<String, String> {
-    let opened = open_source(mount)?;
+fn source(mount: &VolumeMount, opened: &OwnedFd, part: &Path) -> Result<String, String> {
     if mount.sub_path.is_empty() {
-        let path = readlink(path_of(&opened), Vec::new()).map_err(|error| error.to_string())?;
+        let path = readlink(path_of(opened), Vec::new()).map_err(|error| error.to_string())?;
         return path
             .into_string()
             .map_err(|error| format!("its path {:?} is not valid UTF-8", error.into_cstring()));
     }
     let is_directory =
-        fstat(&opened).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode) == FileType::Directory);
+        fstat(opened).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode) == FileType::Directory);
     create_target(part, is_directory)
-        .and_then(|()| mount_bind_recursive(path_of(&opened), part))
+        .and_then(|()| mount_bind_recursive(path_of(opened), part))
         .map_err(|error| format!("its subPath cannot be mounted: {error}; run the agent as root"))?;
     let no_text = || format!("its path {} is not valid UTF-8", part.display());
     part.to_str().map(str::to_owned).ok_or_else(no_text)

@@ -75,6 +75,11 @@ pub(in crate::runtime) trait Engine: Sandboxes + Images + Send + Sync + 'static 
         runs: StillRuns,
     ) -> impl Future<Output = Result<LogStream, String>> + Send;
 
+    /// The disk space that a container uses outside its volumes, in bytes. `None` if the engine does not say it now.
+    ///
+    /// Only the engine knows where the writable layer is.
+    fn disk_usage(&self, handle: &str, id: &ContainerId) -> impl Future<Output = Option<u64>> + Send;
+
     /// Rotates the output of a running container if it has grown long, where the engine does not do that itself.
     ///
     /// Otherwise a container that runs for long would fill the disk.

@@ -281,6 +281,11 @@ impl<E: Engine> Runtime for EngineRuntime<E> {
         measure(&self.shared.host, pids.into_iter().flatten().collect()).await
     }
 
+    async fn disk_usage(&self, id: &ContainerId) -> Option<u64> {
+        let (handle, _) = self.shared.running(id).ok()?;
+        self.shared.engine.disk_usage(&handle, id).await
+    }
+
     async fn problem(&self) -> Option<String> {
         let answered = self.shared.engine.version().await;
         answered.err().map(EngineError::into_message)

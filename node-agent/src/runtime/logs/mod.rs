@@ -12,7 +12,7 @@ mod log_tests;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use bosun_host::WallTime;
+use bosun_host::{Disk, OpenMode, WallTime};
 use bytes::Bytes;
 use tokio::sync::mpsc;
 
@@ -93,6 +93,13 @@ pub(super) fn rotated_path(path: &Path) -> PathBuf {
     let mut rotated = path.as_os_str().to_owned();
     rotated.push(".1");
     rotated.into()
+}
+
+/// The length of both log files of a run together, in bytes.
+pub(super) fn run_bytes(disk: &dyn Disk, root: &Path, id: &ContainerId) -> u64 {
+    let path = run_path(root, id);
+    let length = |path: &PathBuf| disk.open(path, OpenMode::Read).ok()?.length().ok();
+    [rotated_path(&path), path].iter().filter_map(length).sum()
 }
 
 /// The number of the run in a name that [`file_name`] made for this container.

@@ -2,6 +2,7 @@
 //! allows. It inherits both as namespaces from the thread that starts it, which then returns to those of the node. So no
 //! code has to run between fork and exec, and nothing has to be cleaned up: a namespace ends with its last process.
 
+use std::os::fd::OwnedFd;
 use std::sync::Arc;
 
 use bosun_host::Host;
@@ -16,9 +17,10 @@ use crate::linux::init_process::{InitProcess, InitProgram, MAIN_PID};
 use crate::linux::mounts::{OpenedMount, mount_all};
 use crate::linux::namespaces::{OwnNamespaces, enter_mounts_of, enter_new, on_own_thread};
 use crate::linux::pid_namespace::PidNamespace;
+use crate::linux::propagation::detached_peer;
 use crate::linux::user::{ids_of, may_run_as};
-use crate::runtime::ContainerSpec;
 use crate::runtime::volumes::{VolumeMount, Volumes, is_there_already, open_source};
+use crate::runtime::{ContainerSpec, Propagation};
 
 /// What this machine allows.
 pub(super) struct Isolation {
@@ -159,7 +161,9 @@ impl Isolation {
             });
         }
         let places = if has_mounts {
-            volumes.prepare(&*host.disk, spec)?
+            let mut mounts = volumes.prepare(&*host.disk, spec)?;
+            mounts.extend(volumes.prepare_hosts(&*host.disk, spec)?);
+            mounts
         } else if init_process.is_some() {
             Vec::new()
         } else {
@@ -173,9 +177,15 @@ impl Isolation {
         match &self.obstacle {
             None => {
                 let has_message = spec.termination_message.path.is_some();
-                Ok(has_message || !spec.mounts.iter().all(is_there_already))
+                // The container's own view of a path of the node only receives mounts.
+                let shares = spec
+                    .mounts
+                    .iter()
+                    .any(|mount| mount.propagation == Propagation::Bidirectional);
+                let has_aliases = !spec.host_aliases.is_empty();
+                Ok(has_message || shares || has_aliases || !spec.mounts.iter().all(is_there_already))
             }
-            // Containers work without the file for their termination message.
+            // Containers work without the file for their termination message. The agent reports the missing aliases.
             Some(_) if spec.mounts.iter().all(is_there_already) => Ok(false),
             Some(obstacle) => Err(format!(
                 "volumes cannot be mounted on this node: {obstacle}; run the agent with CAP_SYS_ADMIN or where user namespaces are \
@@ -201,8 +211,9 @@ impl View {
                 let processes = init
                     .as_ref()
                     .map_or(UnshareFlags::empty(), |_| UnshareFlags::NEWPID);
+                let peers = mounts.iter().map(peer).collect::<Result<_, _>>()?;
                 enter_new(UnshareFlags::NEWNS | processes)?;
-                mount_into(&mounts)?;
+                mount_into(&mounts, peers)?;
                 let made = init.map(PidNamespace::new).transpose();
                 made.map(|made| made.map(Arc::new))
                     .map_err(|error| format!("the init process of the container cannot be started: {error}"))
@@ -243,19 +254,34 @@ fn try_pid_namespace(host: &Host) -> Result<Arc<InitProgram>, String> {
     entered.map(|()| init)
 }
 
+/// For a mount that propagates both ways: a peer of its source. Must be called in the mount namespace of the node, because all
+/// mounts in a new one are slaves.
+fn peer(mount: &VolumeMount) -> Result<Option<OwnedFd>, String> {
+    if mount.propagation != Propagation::Bidirectional {
+        return Ok(None);
+    }
+    let peer =
+        open_source(mount).and_then(|source| detached_peer(&source).map_err(|error| error.to_string()));
+    peer.map(Some)
+        .map_err(|problem| format!("volumeMount {:?}: {problem}", mount.target))
+}
+
 /// Mounts the volumes of a container for this thread, which has its own mount namespace. Opens all of them before the
-/// first mount, since a mount may cover others. They must be opened in that namespace.
-fn mount_into(mounts: &[VolumeMount]) -> Result<(), String> {
-    let open = |mount: &VolumeMount| {
-        let source = open_source(mount);
+/// first mount, since a mount may cover others. They must be opened in that namespace. `peers` has the [`peer`] of each.
+fn mount_into(mounts: &[VolumeMount], peers: Vec<Option<OwnedFd>>) -> Result<(), String> {
+    let open = |(mount, peer): (&VolumeMount, Option<OwnedFd>)| {
+        let is_detached = peer.is_some();
+        let source = peer.map_or_else(|| open_source(mount), Ok);
         Ok::<_, String>(OpenedMount {
             source: source.map_err(|problem| format!("{:?}: {problem}", mount.target))?,
+            is_detached,
             target: mount.target.clone(),
             read_only: mount.read_only,
         })
     };
     let opened = mounts
         .iter()
+        .zip(peers)
         .map(open)
         .collect::<Result<Vec<OpenedMount>, String>>();
     opened

@@ -22,7 +22,7 @@ use crate::linux::cgroups::ControlGroup;
 use crate::linux::leftovers::{ProcessMark, SessionMark};
 use crate::linux::pid_namespace::PidNamespace;
 use crate::linux::proc::{ProcessStat, process_stat, ticks_since_boot};
-use crate::linux::user::{User, group_of, ids_of, may_change_user};
+use crate::linux::user::{User, group_of, ids_of, may_change_user, with_groups};
 use crate::runtime::ContainerSpec;
 
 /// The PATH of containers that set none.
@@ -118,7 +118,10 @@ pub(super) fn spawn(
         })?
     };
     let mut command = command(spec, program, group).map_err(|error| explain(name, directory, &error))?;
-    if let (Some(user), None) = (user_to_set(spec), group) {
+    // With a control group, the command changes the user itself.
+    let user = user_to_set(spec).filter(|_| group.is_none());
+    let groups = groups_to_set(spec);
+    if let (Some(user), []) = (user, groups) {
         if let Some(uid) = user.uid {
             command.uid(uid);
         }
@@ -143,9 +146,12 @@ pub(super) fn spawn(
     }
     streams.connect(&mut command);
     let before = ticks_since_boot(clock);
-    let mut child = command
-        .spawn()
-        .map_err(|error| explain(name, directory, &error))?;
+    let spawned = if groups.is_empty() {
+        command.spawn()
+    } else {
+        with_groups(user, groups, || command.spawn())
+    };
+    let mut child = spawned.map_err(|error| explain(name, directory, &error))?;
     // If no tick has passed since, the process started in that tick. This saves reading /proc in nine of ten starts,
     // which costs a tenth of starting `true`.
     let start_ticks = Some(before).filter(|before| *before == ticks_since_boot(clock));
@@ -211,10 +217,15 @@ fn command(spec: &ContainerSpec, program: OsString, group: Option<&ControlGroup>
         // Only the agent's user may join the groups, so the process changes its user afterwards.
         (Some(group), Some(user)) => {
             let (uid, gid) = ids_of(user);
+            let groups = if groups_to_set(spec).is_empty() {
+                "--clear-groups"
+            } else {
+                "--keep-groups"
+            };
             let mut changing = vec![
                 format!("--reuid={uid}").into(),
                 format!("--regid={gid}").into(),
-                "--clear-groups".into(),
+                groups.into(),
                 "--".into(),
                 program,
             ];
@@ -234,6 +245,16 @@ fn command(spec: &ContainerSpec, program: OsString, group: Option<&ControlGroup>
 /// try: root would call setgroups(2) first, and fail.
 fn user_to_set(spec: &ContainerSpec) -> Option<User> {
     spec.user.filter(|_| may_change_user())
+}
+
+/// The supplementary groups. An agent that may not change its user may not change those either.
+fn groups_to_set(spec: &ContainerSpec) -> &[u32] {
+    let groups = spec.security.groups.as_slice();
+    if !groups.is_empty() && may_change_user() {
+        groups
+    } else {
+        &[]
+    }
 }
 
 fn home(spec: &ContainerSpec) -> &'static str {

@@ -331,6 +331,15 @@ impl Runtime for ProcessRuntime {
         measure(&self.shared.host, pids).await
     }
 
+    /// Only its output: what a host process writes outside its volumes cannot be told from other files of the node.
+    fn disk_usage(&self, id: &ContainerId) -> impl Future<Output = Option<u64>> + Send {
+        std::future::ready(Some(logs::run_bytes(
+            &*self.shared.host.disk,
+            &self.shared.logs_root,
+            id,
+        )))
+    }
+
     async fn stop_all(&self) {
         let shared = &self.shared;
         let send = |container: &ProcessContainer, signal| container.signal(&*shared.host.disk, signal);

@@ -8,8 +8,8 @@ use bosun_host::Host;
 use super::testing::{Rig, can_mount, id, rig, shell};
 use crate::runtime::volumes::Volumes;
 use crate::runtime::{
-    Cleanup, ContainerSpec, ExecOutput, ExecRequest, HostPathKind, Mount, MountSource, Runtime, StopSignal,
-    StreamRequest, TerminationMessage, User,
+    Cleanup, ContainerSpec, ExecOutput, ExecRequest, HostPathKind, Mount, MountSource, Propagation, Runtime,
+    StopSignal, StreamRequest, TerminationMessage, User,
 };
 
 pub(super) fn volume(name: &str, path: &str) -> Mount {
@@ -23,6 +23,7 @@ pub(super) fn volume(name: &str, path: &str) -> Mount {
         },
         sub_path: String::new(),
         read_only: false,
+        propagation: Propagation::Private,
     }
 }
 

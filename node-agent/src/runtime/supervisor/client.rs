@@ -10,7 +10,8 @@ use bosun_host::Host;
 use bosun_proto::supervisor::from_agent::Request;
 use bosun_proto::supervisor::hello::Purpose;
 use bosun_proto::supervisor::{
-    AttachQuery, FreeImages, HealthQuery, ResumeContainer, Retain, SignalContainer, StopAll, UsageQuery,
+    AttachQuery, DiskQuery, FreeImages, HealthQuery, ResumeContainer, Retain, SignalContainer, StopAll,
+    UsageQuery,
 };
 use tokio::sync::{mpsc, watch};
 use tokio::task::AbortHandle;
@@ -18,7 +19,9 @@ use tokio::time::{Instant, timeout};
 
 use super::connect::{self, StartSupervisor};
 use super::message_stream::MessageStream;
-use super::{ABILITIES, OTHER_BYTES, PAUSES, health, logs, messages, prepare, session, streams, usage};
+use super::{
+    ABILITIES, OTHER_BYTES, PAUSES, POD_FIELDS, health, logs, messages, prepare, session, streams, usage,
+};
 use crate::linux::orphans;
 use crate::runtime::containerd::{check_name_servers, has_pod_networks};
 use crate::runtime::run_table::{STOP_GRACE, STOP_KILL_MAX};
@@ -302,6 +305,14 @@ impl Runtime for SupervisedRuntime {
 
     async fn usage(&self) -> Option<Vec<(ContainerId, Usage)>> {
         usage::read(self.open(Purpose::Usage(UsageQuery {})).await.ok()?).await
+    }
+
+    async fn disk_usage(&self, id: &ContainerId) -> Option<u64> {
+        if self.shared.abilities.load(Ordering::Relaxed) < POD_FIELDS {
+            return None;
+        }
+        let id = Some(messages::encode_id(id));
+        usage::read_disk(self.open(Purpose::Disk(DiskQuery { id })).await.ok()?).await
     }
 
     async fn problem(&self) -> Option<String> {

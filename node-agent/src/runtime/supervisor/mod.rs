@@ -5,7 +5,7 @@
 //!
 //! There is one supervisor per data directory, not one per container, so that starting a container costs only a message
 //! more than in the agent. It listens on a local socket in the data directory. The protocol is in
-//! `proto/proto/bosun/supervisor/v1/supervisor.proto`. Logs and the streams of commands have connections of their own,
+//! `proto/internal/bosun/supervisor/v1/supervisor.proto`. Logs and the streams of commands have connections of their own,
 //! so that the kernel makes a fast writer wait for a slow reader.
 //!
 //! | what ends | what happens |
@@ -43,13 +43,16 @@ pub use self::process::{enter_user_namespace, own_program, supervise};
 const PROTOCOL: u32 = 1;
 /// Counts the additions to the protocol that an older side would ignore. A supervisor outlives an upgrade of its agent,
 /// so the agent must not send it what it does not know.
-const ABILITIES: u32 = 9;
+const ABILITIES: u32 = 10;
 /// Agents refuse supervisors with fewer abilities. Those do not report the health of their engine, among other things.
 const ABILITIES_MIN: u32 = 5;
 /// From these abilities on, arguments and environment variables may contain bytes that are not valid UTF-8.
 const OTHER_BYTES: u32 = 6;
 /// From these abilities on, containers are paused and resumed. Older supervisors kill them at the end of the lease.
 const PAUSES: u32 = 9;
+/// From these abilities on, host aliases, mount propagation and the groups of host processes take effect, and the disk usage of
+/// containers is measured.
+const POD_FIELDS: u32 = 10;
 
 /// Where the supervisor of a data directory listens.
 fn socket_path(directory: &Path) -> PathBuf {

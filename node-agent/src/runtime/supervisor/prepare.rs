@@ -7,7 +7,7 @@ use bosun_proto::supervisor::preparedness::Result as PrepareResult;
 use bosun_proto::supervisor::{self as wire, FromAgent, PrepareQuery, Preparedness};
 
 use super::message_stream::MessageStream;
-use super::messages::{decode_id, encode_id};
+use super::messages::{decode_alias, decode_id, encode_alias, encode_id};
 use crate::runtime::{Credential, PortMapping, Preparation, PrepareError, Prepared, PullPolicy, SandboxSpec};
 
 /// The supervisor's side.
@@ -74,6 +74,7 @@ pub(super) fn encode_query(preparation: Preparation) -> PrepareQuery {
         privileged,
         several_containers,
         uses_api,
+        host_aliases,
         ports,
     } = preparation.sandbox;
     let port = |mapping: PortMapping| wire::PortMapping {
@@ -104,6 +105,7 @@ pub(super) fn encode_query(preparation: Preparation) -> PrepareQuery {
         privileged,
         several_containers,
         uses_api,
+        host_aliases: host_aliases.into_iter().map(encode_alias).collect(),
         ports: ports.into_iter().map(port).collect(),
         credentials: preparation.credentials.into_iter().map(credential).collect(),
     }
@@ -142,6 +144,7 @@ pub(super) fn decode_query(query: PrepareQuery) -> Preparation {
             privileged: query.privileged,
             several_containers: query.several_containers,
             uses_api: query.uses_api,
+            host_aliases: query.host_aliases.into_iter().map(decode_alias).collect(),
             ports: query.ports.into_iter().filter_map(port).collect(),
         },
     }
@@ -170,6 +173,10 @@ mod tests {
                 privileged: true,
                 several_containers: true,
                 uses_api: true,
+                host_aliases: vec![crate::runtime::HostAlias {
+                    address: "::1".to_owned(),
+                    names: vec!["a".to_owned()],
+                }],
                 ports: vec![PortMapping {
                     host_address: "::1".to_owned(),
                     host_port: 8080,

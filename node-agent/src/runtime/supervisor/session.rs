@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use bosun_proto::supervisor::from_agent::Request;
 use bosun_proto::supervisor::from_supervisor::Event;
-use bosun_proto::supervisor::{FromAgent, FromSupervisor, SignalContainer, StartContainer, StopAll};
+use bosun_proto::supervisor::{
+    FromAgent, FromSupervisor, Propagation, SignalContainer, StartContainer, StopAll,
+};
 use prost::Message as _;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -17,7 +19,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::client::{Lifetime, RequestedContainer, Shared, lost};
 use super::connect::{self, SupervisorConnection};
 use super::message_stream::{MESSAGE_BYTES_MAX, MessageStream, WAITING_BYTES_MAX};
-use super::{OTHER_BYTES, messages};
+use super::{OTHER_BYTES, POD_FIELDS, messages};
 use crate::runtime::exit::StartError;
 use crate::runtime::{ContainerId, RunState, RuntimeEvent, StopSignal};
 
@@ -257,7 +259,31 @@ async fn send(
         report(shared, events, id, RunState::Ended(ended)).await;
         return;
     }
+    // It starts anyway, as it did before the upgrade.
+    if let Request::Start(start) = &request
+        && abilities < POD_FIELDS
+        && has_pod_fields(start)
+    {
+        tracing::warn!(
+            container = %messages::decode_id(start.id.clone()),
+            "the supervisor is older than the agent and ignores hostAliases, mountPropagation and the groups of host processes; \
+             drain the node and restart its agent without --keep-pods, which replaces the supervisor"
+        );
+    }
     put(stream, request);
+}
+
+/// Whether a start request has something that needs [`POD_FIELDS`].
+fn has_pod_fields(start: &StartContainer) -> bool {
+    !start.host_aliases.is_empty()
+        || start
+            .mounts
+            .iter()
+            .any(|mount| mount.propagation() == Propagation::Bidirectional)
+        || start
+            .rights
+            .as_ref()
+            .is_some_and(|rights| !rights.groups.is_empty())
 }
 
 /// Why this start request cannot be sent.

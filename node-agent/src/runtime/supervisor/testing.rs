@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use bosun_host::Host;
 use tempfile::TempDir;
@@ -79,7 +80,10 @@ impl InProcess {
     fn replace(&self, life: Option<tokio::runtime::Runtime>) {
         let earlier = std::mem::replace(&mut *self.life.lock().unwrap(), life);
         if let Some(earlier) = earlier {
-            earlier.shutdown_background();
+            // Until its thread has ended, it could still act on what the test does next. Only a thread without a runtime may wait.
+            std::thread::scope(|scope| {
+                scope.spawn(|| earlier.shutdown_timeout(Duration::from_secs(10)));
+            });
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bosun_proto::supervisor::{ContainerUsage, Usages};
+use bosun_proto::supervisor::{ContainerUsage, DiskUsage, Usages};
 use tokio::time::timeout;
 
 use super::message_stream::MessageStream;
@@ -11,6 +11,8 @@ use crate::runtime::{ContainerId, Usage};
 
 /// How long an answer may take. Without one, this measurement is skipped.
 const ANSWER_MAX: Duration = Duration::from_secs(5);
+/// The same for the disk usage of a container, for which Docker reads its whole writable layer.
+const DISK_ANSWER_MAX: Duration = Duration::from_secs(30);
 
 /// The supervisor's side.
 pub(super) async fn serve(mut stream: MessageStream, usages: Option<Vec<(ContainerId, Usage)>>) {
@@ -43,4 +45,21 @@ pub(super) async fn read(mut stream: MessageStream) -> Option<Vec<(ContainerId, 
         (decode_id(received.id), usage)
     };
     Some(usages.containers.into_iter().map(usage).collect())
+}
+
+/// The supervisor's side, for the disk usage of one container.
+pub(super) async fn serve_disk(mut stream: MessageStream, bytes: Option<u64>) {
+    if let Some(bytes) = bytes {
+        stream.put(&DiskUsage { bytes });
+        drop(stream.flush().await);
+    }
+}
+
+/// The agent's side, for the disk usage of one container.
+pub(super) async fn read_disk(mut stream: MessageStream) -> Option<u64> {
+    let usage = timeout(DISK_ANSWER_MAX, stream.get::<DiskUsage>())
+        .await
+        .ok()?
+        .ok()??;
+    Some(usage.bytes)
 }

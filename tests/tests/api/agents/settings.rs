@@ -84,6 +84,9 @@ async fn an_agent_gets_the_tokens_of_a_pod_as_soon_as_its_service_account_exists
     assert_eq!(of_pod.pod_uid, pod.metadata().uid);
     let api_access = of_pod.api_access.unwrap_or_default();
     assert!(api_access.authority_certificate.contains("BEGIN CERTIFICATE"));
+    // Programs that read the file only once must not be locked out after an hour.
+    assert_eq!(tokens::seconds_valid(&api_access.token), Some(365 * 24 * 3_600));
+    assert_eq!(tokens::seconds_valid(&of_pod.tokens[0].token), Some(3_600));
     for token in [&of_pod.tokens[0].token, &api_access.token] {
         assert_eq!(tokens::status(server.http(), token).await, StatusCode::OK);
     }

@@ -26,7 +26,7 @@ impl Plan {
         };
         plan.slow_down(slowness, servers);
         plan.faults.push(Planned {
-            from: SETTLED + Duration::from_secs(1),
+            from: SETTLED + Duration::from_millis(300),
             to: SAFETY,
             fault: Fault::PowerCut(servers[0].clone()),
         });

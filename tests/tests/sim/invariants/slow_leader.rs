@@ -5,15 +5,17 @@ use std::time::Duration;
 use crate::evidence::{Evidence, Notes};
 use crate::settings::SAFETY;
 
-/// For how long before the end of the faults there must be a leader. That leaves five seconds for the election.
-const LED_FOR: Duration = Duration::from_millis(1_500);
+/// For how long before the end of the faults there must be a leader. That leaves 6.9 s for the election. It takes half a second and
+/// six fsyncs, if writes were waiting for the disks and a follower lacks them.
+const LED_FOR: Duration = Duration::from_millis(300);
 
 pub(super) fn check(_: &Evidence, notes: &Notes) -> Result<(), String> {
     let Some(looks) = &notes.looks_for_leader else {
         return Ok(());
     };
     let mut last = looks.iter().filter(|(at, _)| *at + LED_FOR >= SAFETY).peekable();
-    if last.peek().is_some() && last.all(|(_, is_led)| *is_led) {
+    let losses = looks.windows(2).filter(|pair| pair[0].1 && !pair[1].1).count();
+    if losses <= 1 && last.peek().is_some() && last.all(|(_, is_led)| *is_led) {
         return Ok(());
     }
     Err(format!("whether a server led: {looks:?}"))

@@ -122,6 +122,7 @@ fn merge_field(
         (_, Some(Value::Null)) => {
             target.remove(name);
         }
+        (None, Some(patch)) if patch.get(PATCH).is_some_and(|word| word == "delete") => {}
         (Some(Value::Object(there)), Some(Value::Object(patch))) if !has_strategy("replace") => {
             merge_fields(there, patch, message)?;
         }
@@ -151,6 +152,14 @@ fn merge_list(
     if patch.iter().any(replaces) {
         there.clear();
     }
+    // Several elements may have one key, such as the ports 53/TCP and 53/UDP. A deletion means all of them.
+    let deletes = |element: &&Value| element.get(PATCH).is_some_and(|word| word == "delete");
+    let deleted: BTreeSet<_> = patch
+        .iter()
+        .filter(deletes)
+        .map(|element| identity(element, key))
+        .collect();
+    there.retain(|element| !deleted.contains(&identity(element, key)));
     let mut positions = ElementPositions::of(there, key);
     let mut merged: Vec<Option<Value>> = std::mem::take(there).into_iter().map(Some).collect();
     let mut repeats: BTreeMap<usize, usize> = BTreeMap::new();

@@ -1,7 +1,6 @@
 //! Creates the Job for one due time of a CronJob.
 
 use bosun_proto::batch_v1::{CronJob, Job};
-use bosun_proto::core_v1::ObjectReference;
 use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::{Kind, Object, Resource};
 use chrono::{DateTime, FixedOffset, TimeDelta, Utc};
@@ -13,7 +12,7 @@ use crate::admission::Propagation;
 use crate::admission::deletion;
 use crate::controllers::{as_field, waiting_limit};
 use crate::cron::Zone;
-use crate::kinds::cron_job::SCHEDULED_ANNOTATION;
+use crate::kinds::cron_job::{REPLACED_MESSAGE, REPLACED_REASON, SCHEDULED_ANNOTATION, active_job};
 use crate::kinds::{self, controller_reference, is_controlled_by, job};
 use crate::plan::PLAN_OBJECTS_MAX;
 use crate::stamp::derived_uid;
@@ -93,8 +92,7 @@ pub(super) fn create_job(
             return false;
         }
         if job::outcome_of(present).is_none() {
-            let uid = present.metadata().uid.clone();
-            list_as_active(context, &name, uid);
+            list_as_active(context, &name, &present.metadata().uid);
         }
     } else {
         if context.spec().concurrency_policy == "Replace" && !delete_active(context) {
@@ -132,6 +130,10 @@ fn delete_active(context: &mut CronJobContext<'_>) -> bool {
     let room = (PLAN_OBJECTS_MAX - 2).saturating_sub(context.plan.writes.len());
     let mut active = std::mem::take(&mut context.status().active);
     let rest = active.split_off(room.min(active.len()));
+    if !active.is_empty() {
+        let note = context.new_note(REPLACED_REASON, REPLACED_MESSAGE.to_owned(), true);
+        context.plan.notes.push(note);
+    }
     for listed in active {
         let Some(stored) = context.snapshot.by_uid(&listed.uid) else {
             continue;
@@ -180,21 +182,14 @@ fn write_job(context: &mut CronJobContext<'_>, zone: &Zone, name: &str, schedule
         return false;
     }
     context.plan.writes.push(Write::Create(object));
-    list_as_active(context, name, uid);
+    list_as_active(context, name, &uid);
     context.note("SuccessfulCreate", format!("Created job {name}"));
     true
 }
 
 /// Adds a Job to `status.active`, unless it is there.
-fn list_as_active(context: &mut CronJobContext<'_>, name: &str, uid: String) {
-    let reference = ObjectReference {
-        kind: Kind::Job.info().kind.to_owned(),
-        api_version: Kind::Job.api_version().to_owned(),
-        namespace: context.cron_job.metadata().namespace.clone(),
-        name: name.to_owned(),
-        uid,
-        ..ObjectReference::default()
-    };
+fn list_as_active(context: &mut CronJobContext<'_>, name: &str, uid: &str) {
+    let reference = active_job(&context.cron_job.metadata().namespace, name, uid);
     let active = &mut context.status().active;
     if !active.iter().any(|listed| listed.uid == reference.uid) {
         active.push(reference);

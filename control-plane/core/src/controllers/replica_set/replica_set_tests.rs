@@ -381,3 +381,16 @@ fn the_replacement_of_a_pod_has_a_higher_attempt() {
     let new = now.iter().find(|name| !first.contains(name)).expect("a new pod");
     assert!(attempt(new) > attempt(&first[1]));
 }
+
+#[test]
+fn a_new_set_adopts_more_orphans_than_it_wants_and_deletes_the_surplus() {
+    let mut fixture = Fixture::with_node();
+    for name in ["a", "b", "c", "d", "e"] {
+        bare_pod(&mut fixture, name);
+    }
+    fixture.settle();
+    fixture.apply(WEB);
+    fixture.settle();
+    assert_eq!(fixture.pods_of(Kind::ReplicaSet, "web").len(), 5);
+    assert_eq!((names(&fixture).len(), status(&fixture)[0]), (3, 3));
+}

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use bosun_proto::apps_v1::ReplicaSet;
+use bosun_proto::apps_v1::{Deployment, ReplicaSet};
 use bosun_proto::core_v1::Pod;
 use bosun_proto::scalars::Time;
-use bosun_proto::{Object, Resource};
+use bosun_proto::{Kind, Object, Resource};
 use prost::Message as _;
 
 use super::status::{self, ReplicaCounts};
@@ -14,7 +14,7 @@ use crate::admission::pod_template::REFUSED_SECONDS;
 use crate::controllers::early_failure::delays_replacement_until;
 use crate::controllers::pod_names::{self, NewNames};
 use crate::controllers::{ownership, pod_changes, waiting_limit};
-use crate::kinds::{pod, replica_set};
+use crate::kinds::{deployment, pod, replica_set};
 use crate::plan::{Plan, objects_in_plan};
 use crate::state::{Snapshot, Write};
 
@@ -32,6 +32,15 @@ pub(super) fn reconcile(snapshot: &Snapshot, set: &Arc<ReplicaSet>, now: Time) -
     decision.finish()
 }
 
+/// Whether a pod that is being deleted is replaced only after its end. People choose the strategy Recreate to have one writer on a claim.
+fn keeps_place(snapshot: &Snapshot, set: &ReplicaSet, pod: &Pod) -> bool {
+    let owner = ownership::controller_key(Kind::Deployment, set.metadata());
+    let owner = owner.and_then(|key| snapshot.find_key::<Deployment>(&key));
+    let strategy = owner.and_then(|owner| deployment::spec(owner).strategy.as_ref());
+    let recreates = strategy.is_some_and(|strategy| strategy.r#type == deployment::RECREATE);
+    pod::is_ending_unconfirmed(pod) || (recreates && !pod::claims_named_by(pod).is_empty())
+}
+
 struct ReplicaSetDecision<'a> {
     snapshot: &'a Snapshot,
     set: &'a Arc<ReplicaSet>,
@@ -40,7 +49,7 @@ struct ReplicaSetDecision<'a> {
     finished: Vec<&'a Arc<Pod>>,
     /// Pods that it controls and that no longer match.
     unmatched: Vec<&'a Arc<Pod>>,
-    /// How many pods keep their place although they are being deleted: see [`pod::is_ending_unconfirmed`].
+    /// How many pods keep their place although they are being deleted: see [`keeps_place`].
     unconfirmed: usize,
     created: Vec<String>,
     deleted: Vec<String>,
@@ -67,7 +76,7 @@ impl<'a> ReplicaSetDecision<'a> {
                 finished.push(pod);
             } else {
                 counts.terminating += 1;
-                unconfirmed += usize::from(pod::is_ending_unconfirmed(pod));
+                unconfirmed += usize::from(keeps_place(snapshot, set, pod));
             }
         }
         Self {
@@ -96,14 +105,16 @@ impl<'a> ReplicaSetDecision<'a> {
         let wanted = usize::try_from(wanted).unwrap_or(0);
         // The first decision about a ReplicaSet adopts all matching pods, even if it has enough.
         let is_new = replica_set::status(self.set).observed_generation == 0;
-        if is_new || self.counts.active.len() < wanted {
+        let own = self.counts.active.len();
+        if is_new || own < wanted {
             self.adopt();
         }
         let present = self.counts.active.len();
         if present < wanted {
             let held = (self.early_failures() + self.unconfirmed).min(wanted - present);
             self.create(wanted - present - held);
-        } else if present > wanted {
+        } else if present > wanted && present == own {
+            // A transaction writes each pod once, so the decision after an adoption deletes the surplus.
             self.delete(present - wanted);
         }
     }

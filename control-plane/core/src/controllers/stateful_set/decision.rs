@@ -149,7 +149,7 @@ impl<'a> StatefulSetDecision<'a> {
                 self.tell_failure(pod);
                 self.delete(ordinal);
             }
-        } else if update::is_stuck(pod) && self.is_outdated(ordinal, pod) {
+        } else if (update::is_stuck(pod) || update::was_never_ready(pod)) && self.is_outdated(ordinal, pod) {
             self.delete(ordinal);
         } else if pod::status(pod).phase == pod::phase::PENDING {
             let missing = claims::missing(self.snapshot, self.set, ordinal, self.now);

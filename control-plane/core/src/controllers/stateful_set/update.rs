@@ -46,6 +46,17 @@ impl StatefulSetDecision<'_> {
     }
 }
 
+/// True for a running pod that has not been ready since its containers started. If it is outdated, it is replaced like one that
+/// [`is_stuck`]. A pod that was ready and has fallen ill waits for its turn, because the new template may be worse.
+pub(super) fn was_never_ready(pod: &Pod) -> bool {
+    let statuses = pod::status(pod).container_statuses.iter();
+    let started = statuses.filter_map(|status| status.state.as_ref()?.running.as_ref()?.started_at);
+    let since = pod::condition(pod, "Ready").and_then(|ready| ready.last_transition_time);
+    // The first status may be from the second after the start.
+    let times = started.min().zip(since);
+    !pod::is_ready(pod) && times.is_some_and(|(started, since)| since <= started.plus_seconds(1))
+}
+
 /// True for a pod that may never start: it has no node, or a container waits for something other than its turn.
 ///
 /// If it is outdated, it is replaced at once. Kubernetes waits until it is ready, so after a wrong template a user has to

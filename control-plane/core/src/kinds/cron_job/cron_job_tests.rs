@@ -58,7 +58,7 @@ fn what_is_refused() {
         spec.jobTemplate = - => spec.jobTemplate.spec: describe
         spec.jobTemplate.metadata.labels = {"a":"-"} => spec.jobTemplate.metadata.labels[a]: label value
         spec.jobTemplate.metadata.annotations = {"":"x"} => spec.jobTemplate.metadata.annotations: is not a key
-        spec.jobTemplate.metadata.finalizers = ["mine"] => spec.jobTemplate.metadata.finalizers[0]: needs a domain
+        spec.jobTemplate.metadata.finalizers = ["mine"] => fine
         spec.jobTemplate.metadata.annotations = {"bosun.dev/after":"a=b"} => spec.jobTemplate.metadata.annotations[bosun.dev/after]: succeeded, failed or finished
         spec.jobTemplate.spec.selector = {} => spec.jobTemplate.spec.selector: leave it out
         spec.jobTemplate.spec.manualSelector = true => spec.jobTemplate.spec.manualSelector: leave it out

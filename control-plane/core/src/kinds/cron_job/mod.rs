@@ -1,5 +1,6 @@
 //! CronJobs: defaults, checks, columns.
 
+mod active_job;
 pub mod last_result;
 mod options;
 mod overdue;
@@ -12,6 +13,7 @@ use bosun_proto::batch_v1::{CronJob, CronJobSpec, CronJobStatus};
 use bosun_proto::scalars::Time;
 use chrono::{DateTime, Utc};
 
+pub use active_job::{REPLACED_MESSAGE, REPLACED_REASON, active_job};
 pub use last_result::LAST_RESULT_ANNOTATION;
 pub use options::{CAUGHT_UP_MAX, CatchUp, ON_OVERLAP_ANNOTATION, Options, PING_ANNOTATION};
 pub use overdue::overdue;

@@ -6,7 +6,7 @@
 
 use bosun_proto::batch_v1::{Job, JobNodeLoss, JobStatus};
 use bosun_proto::core_v1::{ContainerStatus, Pod};
-use bosun_proto::node_loss::NODE_LOST;
+use bosun_proto::node_loss::{LEASE_EXPIRED, NODE_LOST, NODE_SHUTDOWN};
 use bosun_proto::scalars::Time;
 
 use super::failure_policy;
@@ -119,7 +119,7 @@ pub fn counted_restarts(job: &Job, container: &ContainerStatus) -> i32 {
         .as_ref()
         .and_then(|state| state.terminated.as_ref());
     let is_by_node =
-        last_end.is_some_and(|end| ["NodeShutdown", "LeaseExpired", VANISHED].contains(&end.reason.as_str()));
+        last_end.is_some_and(|end| [NODE_SHUTDOWN, LEASE_EXPIRED, VANISHED].contains(&end.reason.as_str()));
     if is_by_node && tries_again(job) {
         container.restart_count.saturating_sub(FAILURES_MIN).max(0)
     } else {

@@ -2,15 +2,15 @@
 //!
 //! A finished Job cannot run again: its end is final for everything that waits for it, counts it or was told of it.
 
-use bosun_proto::batch_v1::Job;
-use bosun_proto::meta_v1::ObjectMeta;
+use bosun_proto::batch_v1::{CronJob, Job};
+use bosun_proto::meta_v1::{ObjectMeta, OwnerReference};
 use bosun_proto::{Kind, Resource};
 
 use super::{
     AFTER_ANNOTATION, CONTROLLER_UID_LABELS, Indexes, JOB_NAME_LABELS, ONLY_INDEXES_ANNOTATION, is_indexed,
     spec, status,
 };
-use crate::kinds::controller_of;
+use crate::kinds::{controller_of, controller_reference};
 
 /// Annotation of a Job that retries another one: the uid of that Job.
 pub const RETRY_OF_ANNOTATION: &str = "bosun.dev/retry-of";
@@ -78,6 +78,32 @@ pub fn copy_of(job: &Job, name: &str) -> Job {
     Job {
         metadata: Some(metadata),
         spec: Some(new.into()),
+        status: None,
+    }
+}
+
+/// A Job that runs a CronJob outside of its schedule. Source: `kubectl create job --from`.
+pub fn manual_run(cron_job: &CronJob, name: &str) -> Job {
+    let template = cron_job.spec.as_ref().and_then(|spec| spec.job_template.clone());
+    let template = template.unwrap_or_default();
+    let of_template = template.metadata.unwrap_or_default();
+    let mut annotations = of_template.annotations;
+    annotations.insert(INSTANTIATE.0.to_owned(), INSTANTIATE.1.to_owned());
+    let owner = OwnerReference {
+        block_owner_deletion: None,
+        ..controller_reference(Kind::CronJob, cron_job.metadata())
+    };
+    let metadata = ObjectMeta {
+        name: name.to_owned(),
+        namespace: cron_job.metadata().namespace.clone(),
+        labels: of_template.labels,
+        annotations,
+        owner_references: vec![owner].into(),
+        ..ObjectMeta::default()
+    };
+    Job {
+        metadata: Some(metadata),
+        spec: template.spec,
         status: None,
     }
 }

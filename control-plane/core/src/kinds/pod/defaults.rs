@@ -134,7 +134,17 @@ fn pull_policy(image: &str) -> &'static str {
         (Some((_, tag)), false) => tag == "latest",
         (None, false) => !image.is_empty(),
     };
-    if moves { "Always" } else { "IfNotPresent" }
+    // Source: Kubernetes, which finds no tag in a name that it cannot read.
+    let name = last_step.split(':').next().unwrap_or_default();
+    let is_name = image.starts_with(|first: char| first.is_ascii_alphanumeric())
+        && name
+            .bytes()
+            .all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"._-".contains(&byte));
+    if moves && is_name {
+        "Always"
+    } else {
+        "IfNotPresent"
+    }
 }
 
 fn fill_environment(variable: &mut EnvVar) {

@@ -36,6 +36,41 @@ pub fn why_no_output(pod: &Pod, container: &str, previous: bool) -> Option<Strin
     }
 }
 
+/// Whether a container runs or has run, or will never run any more.
+pub fn is_past_waiting(pod: &Pod, container: &str) -> bool {
+    is_finished(pod) || run_state(pod, container, 0) != RunState::NotBegun
+}
+
+/// How far one run of a container is.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum RunState<'a> {
+    /// It has not begun, and perhaps never will.
+    NotBegun,
+    /// It runs.
+    Running,
+    /// It has ended. The status only says how if the run is one of the last two.
+    Ended(Option<&'a ContainerStateTerminated>),
+}
+
+/// How far the run with this number is, by the status of its pod. The first run is 0.
+pub fn run_state<'a>(pod: &'a Pod, container: &str, run: u32) -> RunState<'a> {
+    let Some(told) = container_status(pod, container) else {
+        return RunState::NotBegun;
+    };
+    let latest = told.restart_count.unsigned_abs();
+    let state = told.state.as_ref();
+    let ended = state.and_then(|state| state.terminated.as_ref());
+    // The last state is that of the latest run during a back-off, and else that of the run before. Its id ends with the number.
+    let number = |end: &ContainerStateTerminated| end.container_id.rsplit('/').next()?.parse().ok();
+    let last = last_end(told).filter(|end| number(end).or(latest.checked_sub(1)) == Some(run));
+    match ended.filter(|_| run == latest).or(last) {
+        Some(end) => RunState::Ended(Some(end)),
+        None if run < latest => RunState::Ended(None),
+        None if run == latest && state.is_some_and(|state| state.running.is_some()) => RunState::Running,
+        None => RunState::NotBegun,
+    }
+}
+
 /// Whether a run that ended like this can have written any output.
 pub fn has_run(end: &ContainerStateTerminated) -> bool {
     if end.reason == UNKNOWN {

@@ -356,7 +356,7 @@ fn policies_and_times() {
         spec.subdomain = "a.b" => spec.subdomain: DNS label
         spec.hostAliases[0] = {"ip":"::1","hostnames":["a","B"]} => spec.hostAliases[0].hostnames[1]: DNS name
         spec.serviceAccountName = "A" => spec.serviceAccountName: DNS name
-        spec.schedulerName = "A" => spec.schedulerName: DNS name
+        spec.schedulerName = "A" => fine
         spec.priorityClassName = "A" => spec.priorityClassName: DNS name
         spec.runtimeClassName = "A" => spec.runtimeClassName: DNS name
         spec.nodeName = "n"; spec.schedulingGates[0].name = "g" => spec.nodeName: when they are gone

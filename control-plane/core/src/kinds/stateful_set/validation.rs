@@ -21,7 +21,6 @@ pub(super) fn check_set(check: &mut Check, set: &StatefulSet) {
         let spec = spec(set);
         check.not_negative("replicas", spec.replicas.unwrap_or(0));
         check.not_negative("minReadySeconds", spec.min_ready_seconds);
-        check.not_negative("revisionHistoryLimit", spec.revision_history_limit.unwrap_or(0));
         if let Some(ordinals) = &spec.ordinals {
             check.not_negative("ordinals.start", ordinals.start);
         }
@@ -98,6 +97,8 @@ fn check_template(check: &mut Check, set: &StatefulSet) {
         let named = spec.volume_claim_templates.iter();
         let named = named.filter(|claim| names::dns_label(&claim.metadata().name).is_none());
         let named: Vec<PersistentVolumeClaim> = named.cloned().collect();
+        // Each pod gets its own.
+        (spec_of_pod.hostname, spec_of_pod.subdomain) = Default::default();
         identity::add_claims(spec_of_pod, &named, &set.metadata().name, 0);
     }
     workload::check_lasting_pods(

@@ -43,11 +43,7 @@ impl ChannelProtocol {
         },
         Self::V4,
         Self::V4_BASE64,
-        Self {
-            name: "channel.k8s.io",
-            has_status: false,
-            ..Self::V4
-        },
+        Self::FIRST,
         Self {
             name: "base64.channel.k8s.io",
             has_status: false,
@@ -56,6 +52,12 @@ impl ChannelProtocol {
     ];
     /// Those for ports, preferred ones first.
     pub(super) const FOR_PORTS: [Self; 2] = [Self::V4, Self::V4_BASE64];
+    /// The first version, which a client also gets if it offers none. Source: Kubernetes.
+    pub(super) const FIRST: Self = Self {
+        name: "channel.k8s.io",
+        has_status: false,
+        ..Self::V4
+    };
     const V4: Self = Self {
         name: "v4.channel.k8s.io",
         base64: false,

@@ -54,7 +54,11 @@ impl Rest {
                 .selected_protocol()
                 .is_some_and(|selected| selected == protocol.name())
         });
-        let Some(protocol) = selected.copied() else {
+        let offers_none = !head.headers.contains_key(http::header::SEC_WEBSOCKET_PROTOCOL);
+        let Some(protocol) = selected
+            .copied()
+            .or(offers_none.then_some(ChannelProtocol::FIRST))
+        else {
             let names: Vec<_> = supported.iter().map(|protocol| protocol.name()).collect();
             let message = format!("Sec-WebSocket-Protocol: must offer one of {}", names.join(", "));
             return Err(Refusal::BadRequest(message).into());

@@ -11,7 +11,7 @@ use bosun_proto::supervisor as wire;
 use bytes::Bytes;
 
 pub(super) use self::container_state::{decode_inventory, decode_state, encode_event, encode_inventory};
-pub(super) use self::start_request::{decode_start, encode_start};
+pub(super) use self::start_request::{decode_alias, decode_start, encode_alias, encode_start};
 use crate::runtime::{ContainerId, ExecRequest, LogRequest, TerminalSize};
 
 pub(super) fn encode_id(id: &ContainerId) -> wire::ContainerId {

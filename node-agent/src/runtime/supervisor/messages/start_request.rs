@@ -7,8 +7,8 @@ use bosun_proto::supervisor as wire;
 
 use super::{decode_bytes, decode_id, encode_bytes, encode_id};
 use crate::runtime::{
-    ContainerSpec, HostPathKind, Limits, Mount, MountSource, Seccomp, SecurityOptions, TerminationMessage,
-    User,
+    ContainerSpec, HostAlias, HostPathKind, Limits, Mount, MountSource, Propagation, Seccomp,
+    SecurityOptions, TerminationMessage, User,
 };
 
 pub(in crate::runtime::supervisor) fn encode_start(spec: &ContainerSpec) -> wire::StartContainer {
@@ -22,6 +22,7 @@ pub(in crate::runtime::supervisor) fn encode_start(spec: &ContainerSpec) -> wire
         environment: spec.environment.iter().map(variable).collect(),
         working_directory: spec.working_directory.clone(),
         hostname: spec.hostname.clone(),
+        host_aliases: spec.host_aliases.iter().cloned().map(encode_alias).collect(),
         cpu_milli: spec.limits.cpu_milli,
         memory_bytes: spec.limits.memory,
         processes_max: spec.limits.processes,
@@ -56,6 +57,7 @@ pub(in crate::runtime::supervisor) fn decode_start(start: wire::StartContainer) 
             .collect(),
         working_directory: start.working_directory,
         hostname: start.hostname,
+        host_aliases: start.host_aliases.into_iter().map(decode_alias).collect(),
         limits: Limits {
             cpu_milli: start.cpu_milli,
             memory: start.memory_bytes,
@@ -81,6 +83,18 @@ pub(in crate::runtime::supervisor) fn decode_start(start: wire::StartContainer) 
         host_network: start.host_network,
         host_pid: start.host_pid,
     }
+}
+
+pub(in crate::runtime::supervisor) fn encode_alias(
+    HostAlias { address, names }: HostAlias,
+) -> wire::HostAlias {
+    wire::HostAlias { address, names }
+}
+
+pub(in crate::runtime::supervisor) fn decode_alias(
+    wire::HostAlias { address, names }: wire::HostAlias,
+) -> HostAlias {
+    HostAlias { address, names }
 }
 
 fn encode_security(options: SecurityOptions) -> wire::Rights {
@@ -134,7 +148,13 @@ fn encode_mount(mount: &Mount) -> wire::Mount {
             kind: kind.name().to_owned(),
         }),
     };
+    let propagation = match mount.propagation {
+        Propagation::Private => wire::Propagation::Private,
+        Propagation::HostToContainer => wire::Propagation::HostToContainer,
+        Propagation::Bidirectional => wire::Propagation::Bidirectional,
+    };
     wire::Mount {
+        propagation: propagation.into(),
         path: mount.path.clone(),
         sub_path: mount.sub_path.clone(),
         read_only: mount.read_only,
@@ -144,6 +164,11 @@ fn encode_mount(mount: &Mount) -> wire::Mount {
 
 /// `None` for a kind of mount that this version does not know. Agents check that before they send one.
 fn decode_mount(mount: wire::Mount) -> Option<Mount> {
+    let propagation = match mount.propagation() {
+        wire::Propagation::Private => Propagation::Private,
+        wire::Propagation::HostToContainer => Propagation::HostToContainer,
+        wire::Propagation::Bidirectional => Propagation::Bidirectional,
+    };
     let source = match mount.source? {
         wire::mount::Source::Volume(volume) => MountSource::Volume {
             name: volume.name,
@@ -161,6 +186,7 @@ fn decode_mount(mount: wire::Mount) -> Option<Mount> {
         source,
         sub_path: mount.sub_path,
         read_only: mount.read_only,
+        propagation,
     })
 }
 
@@ -168,6 +194,33 @@ fn decode_mount(mount: wire::Mount) -> Option<Mount> {
 mod tests {
     use super::*;
     use crate::runtime::ContainerId;
+
+    fn full_mounts() -> Vec<Mount> {
+        vec![
+            Mount {
+                path: "/a".to_owned(),
+                source: MountSource::Volume {
+                    name: "v".to_owned(),
+                    memory: true,
+                    size_limit: Some(7),
+                    group: Some(8),
+                },
+                sub_path: "s".to_owned(),
+                read_only: true,
+                propagation: Propagation::HostToContainer,
+            },
+            Mount {
+                path: "/b".to_owned(),
+                source: MountSource::Host {
+                    path: "/c".to_owned(),
+                    kind: HostPathKind::FileOrCreate,
+                },
+                sub_path: String::new(),
+                read_only: false,
+                propagation: Propagation::Bidirectional,
+            },
+        ]
+    }
 
     /// A spec with every field set.
     fn full_spec() -> ContainerSpec {
@@ -190,28 +243,11 @@ mod tests {
             fenced: true,
             lease_delay: Duration::from_secs(4),
             pause_limit: Duration::from_mins(1),
-            mounts: vec![
-                Mount {
-                    path: "/a".to_owned(),
-                    source: MountSource::Volume {
-                        name: "v".to_owned(),
-                        memory: true,
-                        size_limit: Some(7),
-                        group: Some(8),
-                    },
-                    sub_path: "s".to_owned(),
-                    read_only: true,
-                },
-                Mount {
-                    path: "/b".to_owned(),
-                    source: MountSource::Host {
-                        path: "/c".to_owned(),
-                        kind: HostPathKind::FileOrCreate,
-                    },
-                    sub_path: String::new(),
-                    read_only: false,
-                },
-            ],
+            host_aliases: vec![HostAlias {
+                address: "::1".to_owned(),
+                names: vec!["a".to_owned()],
+            }],
+            mounts: full_mounts(),
             termination_message: TerminationMessage {
                 path: Some("/m".to_owned()),
                 or_output: true,

@@ -158,7 +158,6 @@ fn check_identity(check: &mut Check, spec: &PodSpec) {
     let subdomains = [
         ("nodeName", spec.node_name.as_str()),
         ("serviceAccountName", &spec.service_account_name),
-        ("schedulerName", &spec.scheduler_name),
         ("priorityClassName", &spec.priority_class_name),
         (
             "runtimeClassName",

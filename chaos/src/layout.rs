@@ -1,0 +1,204 @@
+//! Lays out a cluster of processes: its directories, addresses, keys and command lines.
+
+use std::ffi::OsString;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, ensure};
+use bosun_host::Host;
+use bosun_identity::Keyring;
+use rustix::mount::{UnmountFlags, unmount};
+
+use crate::calendar::Calendar;
+use crate::cluster::Cluster;
+use crate::machine::Machine;
+use crate::network::Network;
+use crate::processes::Processes;
+
+/// In namespaces, every server has an address of its own, and this port.
+const PORT: u16 = 7600;
+/// The number of the first node's address; those of servers are below.
+const FIRST_NODE: u8 = 101;
+/// The size of the one disk that is small enough to be filled.
+const SMALL_DISK: &str = "512m";
+
+/// What a cluster of processes is made of.
+#[derive(Clone, Debug)]
+pub struct Layout {
+    /// The program `bosun`.
+    pub program: PathBuf,
+    /// Gets a folder and a log for each machine. Data of an earlier run is used.
+    pub directory: PathBuf,
+    /// How many servers it has, 100 at most.
+    pub servers: u8,
+    /// How many nodes it has, 100 at most.
+    pub nodes: u8,
+    /// Where the first server listens without a [`Network`]. The others take the next ports; with port 0, each takes a free one.
+    pub listen: SocketAddr,
+    /// More options of `bosun server`.
+    pub server_options: Vec<String>,
+    /// More options of `bosun agent`.
+    pub agent_options: Vec<String>,
+    /// In a [`Network`], the servers get calendars of their own, and the last one gets a disk that can be filled.
+    pub has_breakable_servers: bool,
+}
+
+impl Layout {
+    /// Three servers and three nodes, at free ports of loopback.
+    pub fn new(program: impl Into<PathBuf>, directory: &Path) -> Self {
+        Self {
+            program: program.into(),
+            directory: directory.to_owned(),
+            servers: 3,
+            nodes: 3,
+            listen: (Ipv4Addr::LOCALHOST, 0).into(),
+            server_options: Vec::new(),
+            agent_options: ["--runtime", "process"].map(str::to_owned).into(),
+            has_breakable_servers: false,
+        }
+    }
+
+    /// Starts the machines, in the `network` or on loopback.
+    pub fn start(mut self, network: Option<Network>) -> Result<Cluster> {
+        // Processes are recognised by these paths.
+        (self.program, self.directory) = (self.program.canonicalize()?, self.directory.canonicalize()?);
+        let (host, keys) = (Host::system(), self.directory.join("keys"));
+        if !keys.exists() {
+            Keyring::generate()?.write(&*host.disk, &keys)?;
+        }
+        let machines = |what: &str, count: u8, first: u8| -> Result<Vec<Processes>> {
+            let machine =
+                |index: u8| self.machine(network.as_ref(), format!("{what}-{}", index + 1), first + index);
+            (0..count).map(machine).collect()
+        };
+        let (mut servers, mut nodes) = (
+            machines("server", self.servers, 1)?,
+            machines("node", self.nodes, FIRST_NODE)?,
+        );
+        let addresses = match network {
+            Some(_) => servers
+                .iter()
+                .map(|server| SocketAddr::new(server.address, PORT).to_string())
+                .collect(),
+            None => self.loopback_addresses()?,
+        };
+        // Nobody else is in the namespaces.
+        let common: Vec<_> = network
+            .iter()
+            .map(|_| "--insecure-plaintext".to_owned())
+            .collect();
+        let list = addresses.join(",");
+        for (server, address) in servers.iter_mut().zip(&addresses) {
+            let words = format!(
+                "server --name {} --listen {address} --servers {list}",
+                server.name
+            );
+            server.arguments = arguments(server, &words, &[&common, &self.server_options]);
+            server.arguments.extend(["--keys".into(), keys.clone().into()]);
+        }
+        for node in &mut nodes {
+            let words = format!(
+                "agent --node-name {} --address {} --server {list}",
+                node.name, node.address
+            );
+            node.arguments = arguments(node, &words, &[&common, &self.agent_options]);
+        }
+        if self.has_breakable_servers && network.is_some() {
+            make_breakable(&mut servers)?;
+        }
+        let boxed = |machines: Vec<Processes>| {
+            machines
+                .into_iter()
+                .map(|one| Box::new(one) as Box<dyn Machine>)
+                .collect()
+        };
+        let mut cluster = Cluster::new(boxed(servers), boxed(nodes), addresses, host);
+        cluster.network = network;
+        cluster.start_all()?;
+        Ok(cluster)
+    }
+
+    fn machine(&self, network: Option<&Network>, name: String, number: u8) -> Result<Processes> {
+        let (place, address) = match network {
+            Some(network) => network
+                .place(number)
+                .map(|(place, address)| (Some(place), address))?,
+            None => (None, IpAddr::from([127, 0, 1, number % (FIRST_NODE - 1)])),
+        };
+        let directory = self.directory.join(&name);
+        std::fs::create_dir_all(directory.join("data")).with_context(|| directory.display().to_string())?;
+        Ok(Processes {
+            name,
+            address,
+            directory,
+            place,
+            calendar: None,
+            program: self.program.clone(),
+            arguments: Vec::new(),
+            process: None,
+        })
+    }
+
+    /// Listens at each address for a moment, so that one that is taken is named before anything starts.
+    fn loopback_addresses(&self) -> Result<Vec<String>> {
+        let mut listeners = Vec::new();
+        for index in 0..u16::from(self.servers) {
+            let port = if self.listen.port() == 0 {
+                0
+            } else {
+                self.listen.port().saturating_add(index)
+            };
+            let address = SocketAddr::new(self.listen.ip(), port);
+            let listener = TcpListener::bind(address);
+            listeners.push(
+                listener.with_context(|| {
+                    format!("cannot listen at {address}; choose other ports with --listen")
+                })?,
+            );
+        }
+        listeners
+            .iter()
+            .map(|listener| Ok(listener.local_addr()?.to_string()))
+            .collect()
+    }
+}
+
+fn arguments(machine: &Processes, words: &str, options: &[&Vec<String>]) -> Vec<OsString> {
+    let words = words
+        .split(' ')
+        .chain(options.iter().copied().flatten().map(String::as_str));
+    words
+        .map(OsString::from)
+        .chain(["--data-dir".into(), machine.data().into()])
+        .collect()
+}
+
+fn make_breakable(servers: &mut [Processes]) -> Result<()> {
+    for server in &mut *servers {
+        // What libfaketime shares between processes ends with the namespace.
+        server.in_data_directory("mount -t tmpfs chaos /dev/shm")?;
+        server.calendar = Calendar::new(server.directory.join("calendar"))?;
+    }
+    let small_disk = format!("mount -t tmpfs -o size={SMALL_DISK} chaos .");
+    servers
+        .last()
+        .map_or(Ok(()), |server| server.in_data_directory(&small_disk))
+}
+
+/// Removes the directory of a cluster whose machines are off. Volumes that were mounted in it are unmounted, never emptied.
+pub fn remove_directory(directory: &Path) -> Result<()> {
+    let directory = directory.canonicalize()?;
+    let mounts = || -> Result<Vec<PathBuf>> {
+        let table = std::fs::read_to_string("/proc/self/mounts")?;
+        let points = table
+            .lines()
+            .filter_map(|line| Some(PathBuf::from(line.split(' ').nth(1)?.replace("\\040", " "))));
+        Ok(points.filter(|point| point.starts_with(&directory)).collect())
+    };
+    for point in mounts()?.iter().rev() {
+        // It is gone already if it was below another one.
+        unmount(point, UnmountFlags::DETACH).unwrap_or_default();
+    }
+    ensure!(mounts()?.is_empty(), "a volume is still mounted in it");
+    Ok(std::fs::remove_dir_all(&directory)?)
+}

@@ -1,0 +1,117 @@
+//! Finds the processes of a machine among those of this one, by `/proc`.
+
+use std::collections::BTreeMap;
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
+
+/// The variable that each container has: the path of its output, whose folder is named after the uid of its pod.
+const OUTPUT_VARIABLE: &[u8] = b"BOSUN_OUTPUT=";
+/// Where control groups are mounted.
+const CGROUPS: &str = "/sys/fs/cgroup";
+
+/// A process of a machine.
+#[derive(Clone, Debug)]
+pub(crate) struct Process {
+    pub(crate) pid: i32,
+    /// It is the server, the agent or the supervisor.
+    pub(crate) is_bosun: bool,
+    /// The output of its container, if it belongs to one.
+    pub(crate) output: Option<PathBuf>,
+    /// A signal has stopped it.
+    is_stopped: bool,
+}
+
+/// The living processes that have their files below `directory`: those of `program`, containers, and all that these have started.
+pub(crate) fn below(program: &Path, directory: &Path) -> Vec<Process> {
+    let entries = std::fs::read_dir("/proc").into_iter().flatten();
+    let pids = entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse::<i32>().ok());
+    let (mut found, mut children) = (Vec::new(), BTreeMap::<i32, Vec<Process>>::new());
+    for pid in pids.filter(|pid| pid.unsigned_abs() != std::process::id()) {
+        let stat = String::from_utf8_lossy(&read(pid, "stat")).into_owned();
+        // The name before them may have spaces and brackets.
+        let mut fields = stat
+            .rsplit_once(')')
+            .map_or("", |(_, rest)| rest)
+            .split_whitespace();
+        let (Some(state), Some(Ok(parent))) = (fields.next(), fields.next().map(str::parse)) else {
+            continue;
+        };
+        let is_inside = |path: &&[u8]| Path::new(OsStr::from_bytes(path)).starts_with(directory);
+        let environment = read(pid, "environ");
+        let mut variables = environment.split(|byte| *byte == 0);
+        let output = variables.find_map(|variable| variable.strip_prefix(OUTPUT_VARIABLE).filter(is_inside));
+        let is_program = executable(pid).trim_end_matches(" (deleted)") == program.as_os_str();
+        let process = Process {
+            pid,
+            is_bosun: is_program
+                && read(pid, "cmdline")
+                    .split(|byte| *byte == 0)
+                    .any(|word| is_inside(&word)),
+            output: output.map(|path| OsStr::from_bytes(path).into()),
+            is_stopped: matches!(state, "T" | "t"),
+        };
+        match state {
+            "Z" | "X" => {}
+            _ if process.is_bosun || process.output.is_some() => found.push(process),
+            _ => children.entry(parent).or_default().push(process),
+        }
+    }
+    // Programs may clear or overwrite their environment.
+    let mut next = 0;
+    while let Some(parent) = found.get(next).cloned() {
+        for mut child in children.remove(&parent.pid).unwrap_or_default() {
+            child.output.clone_from(&parent.output);
+            found.push(child);
+        }
+        next += 1;
+    }
+    found
+}
+
+impl Process {
+    /// The uid of the pod for which it may be running instructions now.
+    pub(crate) fn running_pod(&self) -> Option<&str> {
+        let uid = self.output.as_ref()?.parent()?.file_name()?.to_str()?;
+        let is_frozen = |group: &PathBuf| {
+            let says = |file, value: &str| {
+                std::fs::read_to_string(group.join(file)).is_ok_and(|text| text.trim() == value)
+            };
+            says("freezer.state", "FROZEN") || says("cgroup.freeze", "1")
+        };
+        // The init process of a container is Bosun's, and is not paused with it.
+        let is_init = executable(self.pid).starts_with("/memfd:");
+        (!self.is_stopped && !is_init && !self.control_groups().iter().any(is_frozen)).then_some(uid)
+    }
+
+    /// The folders of the control groups that a supervisor has created for its container.
+    pub(crate) fn control_groups(&self) -> Vec<PathBuf> {
+        let of_pod = self
+            .output
+            .as_ref()
+            .and_then(|output| output.parent()?.file_name()?.to_str());
+        let lines = String::from_utf8_lossy(&read(self.pid, "cgroup")).into_owned();
+        let mut groups = Vec::new();
+        for line in lines.lines() {
+            if let [_, controllers, path] = line.splitn(3, ':').collect::<Vec<_>>()[..]
+                && of_pod.is_some_and(|uid| path.contains(uid))
+            {
+                // Beside version 1, version 2 is mounted at "unified".
+                let mounts =
+                    [controllers, "unified"].map(|mount| PathBuf::from(format!("{CGROUPS}/{mount}{path}")));
+                groups.extend(mounts.into_iter().find(|group| group.is_dir()));
+            }
+        }
+        groups
+    }
+}
+
+/// Empty if the process is gone, or is somebody else's.
+fn read(pid: i32, file: &str) -> Vec<u8> {
+    std::fs::read(format!("/proc/{pid}/{file}")).unwrap_or_default()
+}
+
+fn executable(pid: i32) -> String {
+    let link = std::fs::read_link(format!("/proc/{pid}/exe")).unwrap_or_default();
+    link.to_string_lossy().into_owned()
+}

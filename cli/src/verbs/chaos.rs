@@ -1,0 +1,318 @@
+//! Owns `bosun chaos`: runs manifests on a temporary cluster while faults hit it, and prints the verdict. bosun-chaos makes the faults
+//! and judges.
+
+use super::apply::{self, Conflicts};
+use super::kubeconfig::kubeconfig;
+use crate::command_context::CommandContext;
+use crate::duration;
+use crate::failure::{AlreadyReported, ExitWith, UsageError};
+use crate::manifest::{ManifestObject, Manifests, Purpose};
+use crate::output::terminal::{Colour, Terminal, print_line};
+use crate::signals::{Stop, hung_up};
+use crate::verbs::shared_options::ManifestFiles;
+use anyhow::{Context as _, Result, anyhow};
+use bosun_chaos::trial::{CHOICES, Choice, Finding, Moment, Plan, Report, Status, Trial};
+use bosun_chaos::{Cluster, Layout, Needs, Network, remove_directory};
+use clap::Args as ClapArgs;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// The exit code if the trial could not be carried out. 1 means that something did not hold.
+pub(crate) const FAILURE: u8 = 2;
+/// The exit code after Ctrl-C, as shells report it.
+const INTERRUPTED: u8 = 130;
+/// How long the servers may take to accept a manifest.
+const APPLY_MAX: Duration = Duration::from_secs(30);
+
+/// The arguments of `chaos`.
+#[derive(Debug, ClapArgs)]
+#[command(
+    after_help = "Three servers and three nodes run as processes, and so do the containers, without their images. The exit code is 0 if \
+                  everything held, 1 if not, and 2 if there was no trial.\n\nExamples:\n  bosun chaos app.yaml\n  bosun chaos app.yaml --faults \
+                  kill-node,kill-both --duration 5m\n  bosun chaos app.yaml --check './verify.sh' --html report.html"
+)]
+pub(crate) struct Args {
+    /// Manifest files, folders of them, or - for standard input
+    #[arg(value_name = "FILE", required_unless_present_any = ["kustomize", "filename"])]
+    files: Vec<PathBuf>,
+    /// The same, as other commands take them
+    #[arg(short, long, value_name = "FILE", hide = true)]
+    filename: Vec<PathBuf>,
+    /// The folder of a Kustomization
+    #[arg(short, long, value_name = "FOLDER", conflicts_with_all = ["files", "filename"])]
+    kustomize: Option<PathBuf>,
+    /// What to break, separated by commas. Cutting links needs root, and pods then reach nothing outside of the cluster [default: all that
+    /// are possible]
+    #[arg(long, value_name = "FAULTS", value_delimiter = ',', value_parser = fault_parser())]
+    faults: Vec<Choice>,
+    /// For how long to go on with faults [default: until each kind was made once]
+    #[arg(long, value_name = "TIME", value_parser = duration::parse)]
+    duration: Option<Duration>,
+    /// How long Jobs may take to finish after the last fault, and workloads to be whole again
+    #[arg(long, value_name = "TIME", default_value = "2m", value_parser = duration::parse)]
+    settle: Duration,
+    /// Decides the order, the lengths and the victims of the faults [default: a new one]
+    #[arg(long, value_name = "NUMBER")]
+    seed: Option<u64>,
+    /// Your own test, which a shell runs at the end, with BOSUN_SERVER and KUBECONFIG set. It holds if its exit code is 0. May be given several
+    /// times
+    #[arg(long, value_name = "COMMAND")]
+    check: Vec<String>,
+    /// Write the report as JSON
+    #[arg(long, value_name = "FILE")]
+    json: Option<PathBuf>,
+    /// Write the report as a web page, with the timeline drawn
+    #[arg(long, value_name = "FILE")]
+    html: Option<PathBuf>,
+}
+
+fn fault_parser() -> impl TypedValueParser<Value = Choice> {
+    let find = |name: String| {
+        CHOICES
+            .into_iter()
+            .find(|choice| choice.name == name)
+            .expect("clap has checked it")
+    };
+    PossibleValuesParser::new(CHOICES.map(|choice| choice.name)).map(find)
+}
+
+/// Carries out a trial.
+pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
+    let files = ManifestFiles {
+        files: [args.files.clone(), args.filename.clone()].concat(),
+        recursive: false,
+        kustomize: args.kustomize.clone(),
+    };
+    let Manifests { objects, refused } = files.load(context, Purpose::Create)?;
+    context.tell_refused(&refused);
+    if !refused.is_empty() {
+        return Err(AlreadyReported.into());
+    }
+    for file in args.json.iter().chain(&args.html) {
+        let folder = file.parent().filter(|folder| !folder.as_os_str().is_empty());
+        let listed = context.host.disk.list(folder.unwrap_or(Path::new(".")));
+        listed.with_context(|| format!("cannot write a report to {}", file.display()))?;
+    }
+    let (context, stop) = (context.clone(), Stop::listen());
+    // The thread may go into the network of the cluster, and takes the threads of its runtime with it.
+    let (sender, result) = tokio::sync::oneshot::channel();
+    let trial = move || drop(sender.send(in_own_thread(&context, &args, &objects, &stop)));
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "no worker may change its network namespace"
+    )]
+    std::thread::spawn(trial);
+    result
+        .await
+        .map_err(|_| anyhow!("the trial has ended by a defect"))?
+}
+
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the cluster is made of real files and processes"
+)]
+fn in_own_thread(
+    context: &CommandContext,
+    args: &Args,
+    objects: &[ManifestObject],
+    stop: &Stop,
+) -> Result<()> {
+    let (faults, network) = choose_faults(&args.faults, context.terminal)?;
+    let plan = Plan {
+        faults,
+        duration: args.duration,
+        settle: args.settle,
+        seed: args
+            .seed
+            .unwrap_or_else(|| context.host.entropy.next_u64() % 1_000_000),
+    };
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(2)
+        .enable_all()
+        .build()?;
+    let directory = std::env::temp_dir().join(format!(
+        "bosun-chaos-{:08x}",
+        context.host.entropy.next_u64() >> 32
+    ));
+    // Containers that run as other users have to reach their files.
+    let made = std::fs::DirBuilder::new().mode(0o711).create(&directory);
+    made.with_context(|| format!("cannot create {}", directory.display()))?;
+    let report = runtime.block_on(async {
+        let trial = async {
+            let mut cluster = Layout::new(std::env::current_exe()?, &directory).start(network)?;
+            let mut report = try_out(context, &mut cluster, objects, &plan).await?;
+            for command in &args.check {
+                report.add(check(context, &cluster, &directory, command).await?);
+            }
+            anyhow::Ok(report)
+        };
+        tokio::select! {
+            biased;
+            () = hung_up() => Err(ExitWith(INTERRUPTED).into()),
+            () = stop.requested() => Err(ExitWith(INTERRUPTED).into()),
+            report = trial => report,
+        }
+    });
+    if let Err(error) = remove_directory(&directory) {
+        context
+            .terminal
+            .warning(&format!("cannot remove {}: {error:#}", directory.display()));
+    }
+    let report = report?;
+    let json = serde_json::to_string_pretty(&report)? + "\n";
+    let written = [(&args.json, json), (&args.html, report.html())].map(|(file, text)| {
+        let write = |file: &PathBuf| {
+            std::fs::write(file, text).with_context(|| format!("cannot write {}", file.display()))
+        };
+        file.as_ref().map_or(Ok(()), write)
+    });
+    print_verdict(&report, context.terminal)?;
+    written.into_iter().collect::<Result<()>>()?;
+    if report.held {
+        Ok(())
+    } else {
+        Err(ExitWith(1).into())
+    }
+}
+
+/// The faults of the trial, and a network of its own if some of them cut links.
+fn choose_faults(wanted: &[Choice], terminal: Terminal) -> Result<(Vec<Choice>, Option<Network>)> {
+    let cuts = |choice: &Choice| choice.fault.needs() == Needs::Network;
+    let mut faults = if wanted.is_empty() {
+        CHOICES.to_vec()
+    } else {
+        wanted.to_vec()
+    };
+    match faults.iter().any(cuts).then(Network::make).transpose() {
+        Ok(network) => {
+            if network.is_some() {
+                terminal.note("pods reach nothing outside of the cluster, so that links can be cut; --faults without cut-node and cut-leader changes that");
+            }
+            Ok((faults, network))
+        }
+        Err(why) if wanted.is_empty() => {
+            terminal.note(&format!("no links are cut: {why:#}"));
+            faults.retain(|choice| !cuts(choice));
+            Ok((faults, None))
+        }
+        Err(why) => Err(UsageError::new(format!(
+            "--faults: links cannot be cut: {why:#}; leave out cut-node and cut-leader"
+        ))
+        .into()),
+    }
+}
+
+async fn try_out(
+    context: &CommandContext,
+    cluster: &mut Cluster,
+    objects: &[ManifestObject],
+    plan: &Plan,
+) -> Result<Report> {
+    cluster.ready().await?;
+    print_line(&format!(
+        "Three servers and three nodes are up. Seed {}.",
+        plan.seed
+    ))?;
+    let terminal = context.terminal;
+    // If nobody reads, the verdict fails to be printed too.
+    let trial = Trial::watch(cluster, move |moment| {
+        drop(print_line(&timeline_line(moment, terminal)));
+    })?;
+    let client = cluster.client(APPLY_MAX);
+    for manifest in objects {
+        let warnings = if manifest.object.metadata().name.is_empty() {
+            client
+                .create(&manifest.object, false)
+                .await
+                .map(|written| written.warnings)
+                .map_err(Into::into)
+        } else {
+            apply::apply(&client, manifest, Conflicts::Overwrite, false)
+                .await
+                .map(|applied| applied.warnings)
+        };
+        context.warn_all(
+            &manifest.reference(),
+            &warnings.map_err(|error| manifest.explain(error))?,
+        );
+    }
+    trial.run(cluster, plan).await
+}
+
+/// Runs a test of the user's. Its output goes where ours does.
+async fn check(
+    context: &CommandContext,
+    cluster: &Cluster,
+    directory: &Path,
+    command: &str,
+) -> Result<Finding> {
+    let config = directory.join("kubeconfig");
+    let content = kubeconfig(&cluster.addresses, context.namespace()).to_string();
+    context.host.disk.write_secret(&config, content.as_bytes())?;
+    let mut shell = tokio::process::Command::new("sh");
+    shell.args(["-c", command]).kill_on_drop(true);
+    shell
+        .env("BOSUN_SERVER", cluster.addresses.join(","))
+        .env("KUBECONFIG", config);
+    let ended = shell.status().await.context("--check: cannot start sh")?;
+    let status = if ended.success() {
+        Status::Held
+    } else {
+        Status::Broken
+    };
+    Ok(Finding::new(
+        "check".into(),
+        status,
+        format!("{command}: {ended}"),
+    ))
+}
+
+fn timeline_line(moment: &Moment, terminal: Terminal) -> String {
+    let fault = terminal.paint(
+        Colour::Yellow,
+        &format!("{:<13}", moment.fault.unwrap_or_default()),
+    );
+    format!("{:>6.1} s  {fault}  {}", moment.seconds, moment.text)
+}
+
+fn print_verdict(report: &Report, terminal: Terminal) -> Result<()> {
+    let width = report
+        .findings
+        .iter()
+        .map(|finding| finding.subject.len())
+        .max()
+        .unwrap_or(0);
+    print_line("")?;
+    for Finding {
+        subject,
+        status,
+        text,
+    } in &report.findings
+    {
+        let colour = match status {
+            Status::Held => Colour::Green,
+            Status::Broken => Colour::Red,
+            Status::Untested => Colour::Yellow,
+        };
+        let word = terminal.paint(colour, &format!("{:<8}", status.word()));
+        print_line(&format!(
+            "{word}  {subject:<width$}  {}",
+            text.replace(char::is_control, " ")
+        ))?;
+    }
+    let has = |status| report.findings.iter().any(|finding| finding.status == status);
+    let verdict = match (
+        has(Status::Broken),
+        has(Status::Untested) || report.findings.is_empty(),
+    ) {
+        (true, _) => "Not everything held",
+        (false, true) => "Nothing broke, but not everything was tested",
+        (false, false) => "Everything held",
+    };
+    Ok(print_line(&format!(
+        "{verdict}. --seed {} repeats these faults.",
+        report.seed
+    ))?)
+}

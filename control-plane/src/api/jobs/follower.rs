@@ -1,0 +1,276 @@
+//! Follows a Job and its pods in the state, has the output of the pods read, and makes the events for one client.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use bosun_core::kinds::{controller_of, job, pod};
+use bosun_core::refusal::Refusal;
+use bosun_core::state::Snapshot;
+use bosun_proto::api::job_event::Event;
+use bosun_proto::api::{FindTailsRequest, JobEvent, JobOutputGap, JobProgress};
+use bosun_proto::core_v1::Pod;
+use bosun_proto::{Key, Kind, Resource as _};
+use futures::stream::{self, BoxStream};
+use futures::{FutureExt, StreamExt};
+use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
+use tonic::Status;
+
+use super::cursor::{Cursor, created};
+use super::pod_output::{Piece, PodOutput, PodState};
+use super::{deleted_pods, lookup};
+use crate::api::grpc::status_of;
+use crate::api::operations::Operations;
+
+/// How many pods are read at once. The output of the others waits on their nodes.
+const READERS_MAX: usize = 128;
+/// How many pods are asked why they do not start.
+const OBSTACLES_MAX: usize = 16;
+/// How many events may wait for the follower, and for the client. A slow client slows down the reading, never the containers.
+const EVENTS_WAITING_MAX: usize = 4;
+
+/// The events of a Job after a cursor. `created_at` is the version at which this request has created the Job, if it has.
+pub(super) fn events(
+    operations: Operations,
+    cursor: Cursor,
+    created_at: Option<u64>,
+    warnings: Vec<String>,
+) -> BoxStream<'static, Result<JobEvent, Status>> {
+    let (client, events) = mpsc::channel(EVENTS_WAITING_MAX);
+    let follower = Follower {
+        operations: operations.clone(),
+        job: cursor.job(),
+        cursor,
+        reached: created_at,
+        pods: BTreeMap::new(),
+        waiting: BTreeSet::new(),
+        readers: JoinSet::new(),
+        progress: None,
+        warnings,
+        client: client.clone(),
+    };
+    let following = async move {
+        let ended = tokio::select! {
+            biased;
+            ended = follower.run() => ended,
+            refusal = operations.lead_lost() => Err(refusal),
+        };
+        if let Err(refusal) = ended {
+            drop(client.send(Err(status_of(refusal))).await);
+        }
+    };
+    // The stream drives the follower, so that both end when the client disconnects.
+    let following = following.into_stream().filter_map(async |()| None);
+    stream::select(tokio_stream::wrappers::ReceiverStream::new(events), following).boxed()
+}
+
+struct Follower {
+    operations: Operations,
+    job: Key,
+    cursor: Cursor,
+    /// All changes up to this version are in `pods`.
+    reached: Option<u64>,
+    /// By uid: the pods whose output the client lacks.
+    pods: BTreeMap<String, watch::Sender<PodState>>,
+    /// Those of them that could be read but are not yet, the oldest first.
+    waiting: BTreeSet<(i64, u64, String)>,
+    /// Each returns the uid of its pod.
+    readers: JoinSet<String>,
+    /// What the client was told last.
+    progress: Option<JobProgress>,
+    warnings: Vec<String>,
+    client: mpsc::Sender<Result<JobEvent, Status>>,
+}
+
+impl Follower {
+    async fn run(mut self) -> Result<(), Refusal> {
+        let mut snapshots = self.operations.replica().subscribe();
+        let (sender, mut pieces) = mpsc::channel(EVENTS_WAITING_MAX);
+        loop {
+            let snapshot = snapshots.borrow_and_update().clone();
+            self.catch_up(&snapshot).await;
+            self.tell_progress(&snapshot).await;
+            self.start_readers(&snapshot, &sender);
+            if self.pods.is_empty()
+                && let Some(result) =
+                    lookup::result(&self.operations, &snapshot, &self.job, self.cursor.job_uid()).await?
+            {
+                self.tell(Event::Result(result)).await;
+                return Ok(());
+            }
+            drop(snapshot);
+            tokio::select! {
+                Some(piece) = pieces.recv() => self.pass_on(piece).await,
+                Some(read) = self.readers.join_next() => {
+                    // Its last pieces come first.
+                    for _ in 0..pieces.len() {
+                        if let Ok(piece) = pieces.try_recv() {
+                            self.pass_on(piece).await;
+                        }
+                    }
+                    self.finish(&read.map_err(|error| Refusal::Unavailable(format!("the output cannot be read: {error}")))?);
+                }
+                changed = snapshots.changed() => changed.map_err(|_| Refusal::Unavailable("the server stops: ask another one".into()))?,
+            }
+        }
+    }
+
+    /// Takes in the changes of pods. The history also has those that came and went since the last look.
+    async fn catch_up(&mut self, snapshot: &Snapshot) {
+        let reached = self.reached.replace(snapshot.version());
+        let changes = reached.and_then(|reached| snapshot.history().since(reached).ok());
+        let has_changes = changes.is_some();
+        for change in changes.into_iter().flatten() {
+            if let Some(pod) = Pod::from_object(change.object()) {
+                self.note(pod, change.new.is_none());
+            }
+        }
+        if !has_changes {
+            self.list(snapshot).await;
+        }
+    }
+
+    /// Finds all pods without the history: in the state and, for deleted ones, in the retained logs.
+    async fn list(&mut self, snapshot: &Snapshot) {
+        let known: Vec<Arc<Pod>> = self
+            .pods
+            .values()
+            .map(|state| Arc::clone(&state.borrow().pod))
+            .collect();
+        for pod in &known {
+            let stored = stored(snapshot, pod);
+            self.note(stored.unwrap_or(pod), stored.is_none());
+        }
+        let uid = self.cursor.job_uid().to_owned();
+        for pod in snapshot.controlled_by::<Pod>(&uid) {
+            self.note(pod, false);
+        }
+        let wanted = FindTailsRequest {
+            namespace: self.job.namespace.to_string(),
+            owner_kind: Kind::Job.to_string(),
+            owner_name: self.job.name.to_string(),
+            uid,
+            ..FindTailsRequest::default()
+        };
+        let retained = self.operations.retained_logs(wanted).await;
+        // The retained logs may be newer than the state.
+        let newest = self.operations.replica().snapshot();
+        let is_deleted = |pod: &Pod| stored(snapshot, pod).or(stored(&newest, pod)).is_none();
+        for pod in deleted_pods::pods_of(&retained.tails).filter(is_deleted) {
+            self.track(Arc::new(pod), true);
+        }
+        let known = self.pods.values().map(|state| Arc::clone(&state.borrow().pod));
+        if self.cursor.forget_others(known) || retained.more {
+            let message = "the servers cannot deliver the output of all deleted pods";
+            let gap = JobOutputGap {
+                source: None,
+                message: message.into(),
+            };
+            self.tell(Event::Gap(gap)).await;
+        }
+    }
+
+    /// Takes in the state of any pod.
+    fn note(&mut self, pod: &Arc<Pod>, is_deleted: bool) {
+        let metadata = pod.metadata();
+        // The client has sent the uid, and its rights were checked for the namespace.
+        let is_own = metadata.namespace == *self.job.namespace
+            && controller_of(metadata).is_some_and(|owner| owner.uid == self.cursor.job_uid());
+        if is_own || self.pods.contains_key(&metadata.uid) {
+            self.track(Arc::clone(pod), is_deleted);
+        }
+    }
+
+    fn track(&mut self, pod: Arc<Pod>, is_deleted: bool) {
+        let uid = pod.metadata().uid.clone();
+        let is_readable = |state: &PodState| state.is_final() || !pod::spec(&state.pod).node_name.is_empty();
+        let order = (
+            created(&pod),
+            pod.metadata().resource_version.parse().unwrap_or(0),
+            uid.clone(),
+        );
+        let state = PodState { pod, is_deleted };
+        let is_readable_now = is_readable(&state);
+        let was_readable = match self.pods.get(&uid) {
+            Some(known) => is_readable(&known.send_replace(state)),
+            None if self.cursor.position(&state.pod).is_none() => return,
+            None => self.pods.insert(uid, watch::Sender::new(state)).is_some(),
+        };
+        if is_readable_now && !was_readable {
+            self.waiting.insert(order);
+        }
+    }
+
+    /// Reads as many pods at once as the Job runs, so that the attempts of a Job with one pod come one after the other.
+    fn start_readers(&mut self, snapshot: &Snapshot, pieces: &mpsc::Sender<Piece>) {
+        let job = lookup::stored(snapshot, &self.job, self.cursor.job_uid());
+        let parallelism = job.and_then(|job| usize::try_from(job::spec(job).parallelism?).ok());
+        while self.readers.len() < parallelism.unwrap_or(1).clamp(1, READERS_MAX)
+            && let Some((_, _, uid)) = self.waiting.pop_first()
+            && let Some(state) = self.pods.get(&uid)
+        {
+            let start = self.cursor.position(&state.borrow().pod).unwrap_or_default();
+            let output = PodOutput {
+                operations: self.operations.clone(),
+                state: state.subscribe(),
+                start,
+                pieces: pieces.clone(),
+            };
+            bosun_host::spawn_in(&mut self.readers, output.read().map(|()| uid));
+        }
+    }
+
+    fn finish(&mut self, uid: &str) {
+        let Some(state) = self.pods.remove(uid) else {
+            return;
+        };
+        let unfinished = self.pods.values().map(|state| Arc::clone(&state.borrow().pod));
+        self.cursor.finish(&state.borrow().pod, unfinished);
+    }
+
+    async fn tell_progress(&mut self, snapshot: &Snapshot) {
+        let mut progress = JobProgress {
+            namespace: self.job.namespace.to_string(),
+            name: self.job.name.to_string(),
+            ..JobProgress::default()
+        };
+        match lookup::stored(snapshot, &self.job, self.cursor.job_uid()) {
+            Some(job) => {
+                let status = job::status(job);
+                (progress.active, progress.succeeded, progress.failed) =
+                    (status.active, status.succeeded, status.failed);
+                progress.completions = job::spec(job).completions.unwrap_or(0);
+                let mut pods = snapshot.open_pods_of(self.cursor.job_uid()).take(OBSTACLES_MAX);
+                progress.obstacle = pods.find_map(|pod| pod::obstacle(pod)).unwrap_or_default();
+            }
+            None if self.progress.is_some() => return,
+            None => {}
+        }
+        if self.progress.as_ref() != Some(&progress) {
+            self.progress = Some(progress.clone());
+            progress.warnings = std::mem::take(&mut self.warnings);
+            self.tell(Event::Progress(progress)).await;
+        }
+    }
+
+    async fn pass_on(&mut self, piece: Piece) {
+        self.cursor.advance(&piece.pod, &piece.container, piece.position);
+        self.tell(piece.event).await;
+    }
+
+    async fn tell(&self, event: Event) {
+        let event = JobEvent {
+            cursor: self.cursor.text(),
+            event: Some(event),
+        };
+        // If the client has disconnected, the follower is about to be dropped.
+        drop(self.client.send(Ok(event)).await);
+    }
+}
+
+/// The state of this very pod, unless it is deleted.
+fn stored<'a>(snapshot: &'a Snapshot, pod: &Pod) -> Option<&'a Arc<Pod>> {
+    let metadata = pod.metadata();
+    let named = snapshot.find::<Pod>(&metadata.namespace, &metadata.name);
+    named.filter(|named| named.metadata().uid == metadata.uid)
+}

@@ -1,0 +1,86 @@
+//! Finds a Job and its result, in the state or, if the Job is deleted, in the records.
+
+use std::sync::Arc;
+
+use bosun_core::job_records::record_at;
+use bosun_core::kinds::job::{self, JobOutcome};
+use bosun_core::refusal::Refusal;
+use bosun_core::state::Snapshot;
+use bosun_proto::api::job_result::Outcome;
+use bosun_proto::api::{FindJobRecordsRequest, JobResult};
+use bosun_proto::batch_v1::Job;
+use bosun_proto::records_v1::JobRecord;
+use bosun_proto::{Key, Resource as _};
+
+use crate::api::freshness::Freshness;
+use crate::api::operations::Operations;
+
+/// The Job of this name, unless it is another one than that with this uid.
+pub(super) fn stored<'a>(snapshot: &'a Snapshot, key: &Key, uid: &str) -> Option<&'a Arc<Job>> {
+    snapshot
+        .find_key::<Job>(key)
+        .filter(|job| job.metadata().uid == uid)
+}
+
+/// The uid of the latest Job of this name.
+pub(super) async fn uid_of(operations: &Operations, key: &Key) -> Result<String, Refusal> {
+    let snapshot = operations.snapshot(Freshness::MostRecent).await?;
+    if let Some(job) = snapshot.get(key) {
+        return Ok(job.metadata().uid.clone());
+    }
+    let latest = records(operations, key).await?.into_iter().next();
+    let metadata = latest.and_then(|record| record.metadata);
+    Ok(metadata.ok_or_else(|| Refusal::NotFound(key.clone()))?.uid)
+}
+
+/// The result of a Job; `None` if it has not ended in this state.
+pub(super) async fn result(
+    operations: &Operations,
+    snapshot: &Snapshot,
+    key: &Key,
+    uid: &str,
+) -> Result<Option<JobResult>, Refusal> {
+    let record = if let Some(job) = stored(snapshot, key, uid) {
+        if job::outcome_of(job).is_none() {
+            return Ok(None);
+        }
+        record_at(snapshot, job, snapshot.version_of(key))
+    } else {
+        let is_meant = |record: &JobRecord| {
+            record
+                .metadata
+                .as_ref()
+                .is_some_and(|metadata| metadata.uid == uid)
+        };
+        // A Job that was deleted before its start has no record.
+        records(operations, key)
+            .await?
+            .into_iter()
+            .find(is_meant)
+            .unwrap_or_default()
+    };
+    let outcome = match record.result.as_str() {
+        word if word == JobOutcome::Complete.word() => Outcome::Complete,
+        word if word == JobOutcome::Failed.word() => Outcome::Failed,
+        _ => Outcome::Deleted,
+    };
+    Ok(Some(JobResult {
+        outcome: outcome.into(),
+        reason: record.reason,
+        message: record.message,
+        succeeded: record.succeeded,
+        failed: record.failed,
+        pod: record.pod,
+        exit_code: record.exit_code,
+    }))
+}
+
+/// The records of the Jobs of this name, the latest first.
+async fn records(operations: &Operations, key: &Key) -> Result<Vec<JobRecord>, Refusal> {
+    let wanted = FindJobRecordsRequest {
+        namespace: key.namespace.to_string(),
+        job: key.name.to_string(),
+        ..FindJobRecordsRequest::default()
+    };
+    Ok(operations.job_records(wanted).await?.records)
+}

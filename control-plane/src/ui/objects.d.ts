@@ -1,0 +1,86 @@
+// The types that the JSDoc comments of page/ name. An interface has only the fields that the page reads.
+
+/** Amounts by resource, such as `{cpu: '500m'}`. */
+type Quantities = Record<string, string>;
+
+interface Resources {
+  requests?: Quantities;
+  limits?: Quantities;
+}
+
+interface Metadata {
+  name: string;
+  namespace?: string;
+  uid: string;
+  creationTimestamp: string;
+  deletionTimestamp?: string;
+  labels?: Record<string, string>;
+  annotations?: Record<string, string>;
+}
+
+interface ApiObject {
+  metadata: Metadata;
+}
+
+interface Container {
+  name: string;
+  image?: string;
+  command?: string[];
+  args?: string[];
+  resources?: Resources;
+  restartPolicy?: string;
+}
+
+interface PodSpec {
+  containers: Container[];
+  initContainers?: Container[];
+  nodeName?: string;
+  overhead?: Quantities;
+  resources?: Resources;
+  volumes?: {emptyDir?: object, persistentVolumeClaim?: {claimName: string}}[];
+}
+
+interface PodTemplate {
+  metadata?: {labels?: Record<string, string>};
+  spec: PodSpec;
+}
+
+interface Pod extends ApiObject {
+  spec: PodSpec;
+  status: {phase?: string, containerStatuses?: {name: string, state?: {running?: object}}[]};
+}
+
+interface Claim extends ApiObject {
+  spec: {accessModes?: string[], resources?: Resources, storageClassName?: string, volumeName?: string};
+  status: {phase?: string, capacity?: Quantities};
+}
+
+/** A Deployment, a StatefulSet or a DaemonSet. */
+interface Workload extends ApiObject {
+  spec: {template: PodTemplate, volumeClaimTemplates?: ApiObject[]};
+}
+
+/** A pod template that a workload has had. */
+interface Revision extends ApiObject {
+  number: number;
+  template: PodTemplate;
+  /** How many pods there are from it. */
+  pods: number;
+}
+
+/** What state.js says about an object. */
+interface State {
+  level: string;
+  word: string;
+  detail?: string;
+}
+
+/** A column of `table` in parts.js. */
+interface Column<Row> {
+  title: string;
+  class?: string;
+  cell: (row: Row) => unknown;
+}
+
+/** What `render` in dom.js can show: descriptions, text, lists of them, or nothing. */
+type View = unknown;

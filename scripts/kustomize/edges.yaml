@@ -1,0 +1,468 @@
+# Kustomizations aimed at single rules, for record.py. `top` is the kustomization file; the other keys are files beside it.
+# Bosun has to agree with Kustomize, unless the name begins with "unsupported" (Bosun leaves the case to an installed
+# Kustomize) or "warned" (Kustomize refuses, and Bosun goes on with a warning).
+
+a patch changes one namespace:
+  top: |
+    {resources: [r], patches: [{path: p}]}
+  r: |
+    {apiVersion: v1, kind: ConfigMap, metadata: {name: db, namespace: test}}
+    ---
+    {apiVersion: v1, kind: ConfigMap, metadata: {name: db, namespace: prod}}
+  p: |
+    {apiVersion: v1, kind: ConfigMap, metadata: {name: db, namespace: test}, data: {a: b}}
+a patch deletes in one namespace:
+  top: |
+    {resources: [r], patches: [{path: p}]}
+  r: |
+    {apiVersion: v1, kind: ConfigMap, metadata: {name: db, namespace: test}}
+    ---
+    {apiVersion: v1, kind: ConfigMap, metadata: {name: db, namespace: prod}}
+  p: |
+    {apiVersion: v1, kind: ConfigMap, metadata: {name: db, namespace: test}, $patch: delete}
+a patch without a namespace means default:
+  top: |
+    {resources: [r], patches: [{path: p}]}
+  r: |
+    {apiVersion: v1, kind: ConfigMap, metadata: {name: db, namespace: test}}
+    ---
+    {apiVersion: v1, kind: ConfigMap, metadata: {name: db, namespace: prod}}
+  p: |
+    {apiVersion: v1, kind: ConfigMap, metadata: {name: db}, data: {a: b}}
+a patch of another apiVersion:
+  top: |
+    {resources: [r], patches: [{path: p}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}}
+  p: |
+    {apiVersion: v2, kind: Pod, metadata: {name: a}}
+a deleted Service:
+  top: |
+    {resources: [r], patches: [{path: p}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}}
+    ---
+    {apiVersion: v1, kind: Service, metadata: {name: a}}
+  p: |
+    {apiVersion: v1, kind: Service, metadata: {name: a}, $patch: delete}
+an image with a tag:
+  top: |
+    {resources: [r], images: [{name: "a:1", newTag: "3"}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{name: c0, image: "a:1"}, {name: c1, image: "a:2"}, {name: c2, image: "a:1@sha256:0"}]}}
+an image with a digest of another algorithm:
+  top: |
+    {resources: [r], images: [{name: a, newTag: "3"}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{name: c0, image: "a@sha512:0"}, {name: c1, image: "a:1@sha512:0"}, {name: c2, image: "a@sha256:0"}, {name: c3, image: "a:1+b"}]}}
+a new image name with a tag:
+  top: |
+    {resources: [r], images: [{name: a, newName: "a:2"}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{name: c0, image: "a"}, {name: c1, image: "a:1"}]}}
+imageTags follow images:
+  top: |
+    {resources: [r], imageTags: [{name: a, newTag: "2"}], images: [{name: a, newTag: "3"}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{name: c0, image: "a"}]}}
+unsupported tagSuffix:
+  top: |
+    {resources: [r], images: [{name: a, tagSuffix: -x}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{name: c0, image: "a:1"}]}}
+a JSON patch adds to an empty list:
+  top: |
+    {resources: [r], patches: [{path: p, target: {name: a}}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{name: a, env: []}]}}
+  p: |
+    - {op: add, path: /spec/containers/0/env/-, value: {name: A}}
+a JSON patch adds to an empty mapping:
+  top: |
+    {resources: [r], patches: [{path: p, target: {name: a}}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {nodeSelector: {}}}
+  p: |
+    - {op: add, path: /spec/nodeSelector/a~1b, value: c}
+a JSON patch tests a zero:
+  top: |
+    {resources: [r], patches: [{path: p, target: {name: a}}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {priority: 0}}
+  p: |
+    - {op: test, path: /spec/priority, value: 0}
+a JSON patch removes an absent field:
+  top: |
+    {resources: [r], patches: [{path: p, target: {name: a}}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {}}
+  p: |
+    - {op: remove, path: /spec/hostname}
+a JSON patch is YAML 1.1:
+  top: |
+    {resources: [r], patches: [{path: p, target: {name: a}}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {}}
+  p: |
+    - {op: add, path: /spec/hostPID, value: yes}
+    - {op: add, path: /spec/hostname, value: "on"}
+    - {op: add, path: /spec/subdomain, value: no more}
+    - {op: add, path: /spec/nodeName, value: 2024-01-01}
+patches adds the first annotation:
+  top: |
+    {resources: [r], patches: [{path: p, target: {name: a}}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {}}
+  p: |
+    - {op: add, path: /metadata/annotations/a, value: b}
+patchesJson6902 does not add the first annotation:
+  top: |
+    {resources: [r], patchesJson6902: [{path: p, target: {name: a}}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {}}
+  p: |
+    - {op: add, path: /metadata/annotations/a, value: b}
+unsupported position from the end:
+  top: |
+    {resources: [r], patches: [{path: p, target: {name: a}}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {tolerations: [{key: a}]}}
+  p: |
+    - {op: remove, path: /spec/tolerations/-1}
+unsupported change of the kind:
+  top: |
+    {resources: [r], patches: [{path: p, target: {name: a}}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {}}
+  p: |
+    - {op: replace, path: /kind, value: Job}
+warned flow YAML as a JSON patch:
+  top: |
+    {resources: [r], patches: [{path: p, target: {name: a}}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {}}
+  p: |
+    [{op: add, path: /spec/hostname, value: a}]
+warned flow YAML as an inline JSON patch:
+  top: |
+    resources: [r]
+    patches: [{target: {name: a}, patch: ' [{op: add, path: /spec, value: {}}]'}]
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}}
+a patch removes a repeated variable:
+  top: |
+    {resources: [r], patches: [{path: p}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{name: a, env: [{name: A, value: a}, {name: B}, {name: A, value: b}]}]}}
+  p: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {hostname: a}}
+unsupported patch of a repeated variable:
+  top: |
+    {resources: [r], patches: [{path: p}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{name: a, env: [{name: A, value: a}, {name: A, value: b}]}]}}
+  p: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{name: a, env: [{name: A, value: c}]}]}}
+unsupported element without its key:
+  top: |
+    {resources: [r], patches: [{path: p}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{name: a}]}}
+  p: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{image: b}]}}
+unsupported replacement of an element:
+  top: |
+    {resources: [r], patches: [{path: p}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{name: a, env: [{name: A, value: a}]}]}}
+  p: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{name: a, env: [{name: A, $patch: replace}]}]}}
+unsupported replacement of an absent list:
+  top: |
+    {resources: [r], patches: [{path: p}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {}}
+  p: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {volumes: [{name: a}, {$patch: replace}]}}
+unsupported number for a text:
+  top: |
+    {resources: [r], patches: [{path: p}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{name: a, env: [{name: A, value: "1"}]}]}}
+  p: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{name: a, env: [{name: A, value: 2}]}]}}
+a patch deletes a list:
+  top: |
+    {resources: [r], patches: [{path: p}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {volumes: [{name: a}]}}
+  p: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {volumes: [{$patch: delete}]}}
+other directives stay in the document:
+  top: |
+    {resources: [r], patches: [{path: p}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {volumes: [{name: a, emptyDir: {}}], tolerations: []}}
+  p: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {volumes: [{name: a, $retainKeys: [name]}], tolerations: [{$patch: replace}]}}
+null in a resource and in a patch:
+  top: |
+    {resources: [r], patches: [{path: p}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {hostname: null, volumes: null, subdomain: a}}
+  p: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {subdomain: null, securityContext: {runAsUser: null}}}
+a port for two protocols:
+  top: |
+    {resources: [r], patches: [{path: p}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{name: a, ports: [{containerPort: 53, protocol: TCP}, {containerPort: 53, protocol: UDP}]}]}}
+  p: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{name: a, ports: [{containerPort: 53, protocol: UDP, name: u}, {containerPort: 80}]}]}}
+a port without a protocol before its twin:
+  top: |
+    {resources: [r], patches: [{path: p}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{name: a, ports: [{containerPort: 53}, {containerPort: 53, protocol: UDP}]}]}}
+  p: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{name: a, ports: [{containerPort: 80}]}]}}
+unsupported port without a protocol after its twin:
+  top: |
+    {resources: [r], patches: [{path: p}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{name: a, ports: [{containerPort: 53, protocol: UDP}, {containerPort: 53}]}]}}
+  p: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {hostname: a}}
+unsupported patch of a port without its protocol:
+  top: |
+    {resources: [r], patches: [{path: p}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{name: a, ports: [{containerPort: 53, protocol: TCP}]}]}}
+  p: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{name: a, ports: [{containerPort: 53, name: a}]}]}}
+rare lists:
+  top: |
+    {resources: [r], patches: [{path: p}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a, ownerReferences: [{uid: a}]}, spec: {ephemeralContainers: [{name: a}], resourceClaims: [{name: a}], containers: [{name: a, volumeDevices: [{devicePath: a}]}]}}
+  p: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a, ownerReferences: [{uid: b}]}, spec: {ephemeralContainers: [{name: b}], resourceClaims: [{name: b}], containers: [{name: a, volumeDevices: [{devicePath: b}]}]}}
+the finalizers in the spec of a Namespace:
+  top: |
+    {resources: [r], patches: [{path: p}]}
+  r: |
+    {apiVersion: v1, kind: Namespace, metadata: {name: a}, spec: {finalizers: [a]}}
+  p: |
+    {apiVersion: v1, kind: Namespace, metadata: {name: a}, spec: {finalizers: [b]}}
+null removes a label:
+  top: |
+    {resources: [r], patches: [{path: p}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a, labels: {a: b, c: d}, annotations: {a: b}}, spec: {}}
+  p: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a, labels: {a: null}, annotations: {a: null}}, spec: {}}
+unsupported null for a label with a target:
+  top: |
+    {resources: [r], patches: [{path: p, target: {kind: Pod}}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a, labels: {a: b}}}
+  p: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a, labels: {a: null}}}
+labels of a patch with a target become text:
+  top: |
+    {resources: [r], patches: [{path: p, target: {kind: Pod}}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a, annotations: {a: b}}}
+  p: |
+    kind: Pod
+    metadata:
+      name: any
+      annotations: null
+      labels:
+        a: 1.50
+        b:
+a patch without annotations drops the hash:
+  top: |
+    {configMapGenerator: [{name: a}], patches: [{path: p}]}
+  p: |
+    {apiVersion: v1, kind: ConfigMap, metadata: {name: a, annotations: null}}
+unsupported replacement of an object:
+  top: |
+    {resources: [r], patches: [{path: p}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {}}
+  p: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, $patch: replace}
+unsupported allowNameChange:
+  top: |
+    {resources: [r], patches: [{path: p, target: {name: a}, options: {allowNameChange: true}}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}}
+  p: |
+    {apiVersion: v1, kind: Pod, metadata: {name: b}}
+unsupported regular expression:
+  top: |
+    {resources: [r], patches: [{path: p, target: {name: "[ab]"}}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}}
+  p: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}}
+warned patch without apiVersion:
+  top: |
+    {resources: [r], patches: [{path: p}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}}
+  p: |
+    {kind: Pod, metadata: {name: a}}
+warned patch without a name:
+  top: |
+    {resources: [r], patches: [{path: p, target: {kind: Pod}}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}}
+  p: |
+    {spec: {hostname: a}}
+warned target for two patches:
+  top: |
+    {resources: [r], patches: [{path: p, target: {kind: Pod}}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}}
+  p: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}}
+    ---
+    {apiVersion: v1, kind: Pod, metadata: {name: a}}
+warned file outside the folder:
+  top: |
+    resources: [../r]
+  ../r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}}
+warned base around its overlay:
+  top: |
+    resources: [..]
+  ../kustomization.yaml: |
+    resources: [r]
+  ../r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}}
+warned generateName:
+  top: |
+    resources: [r]
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {generateName: a}}
+warned apiVersion:
+  top: |
+    {apiVersion: v1, resources: [r]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}}
+warned includeVolumeClaimTemplates:
+  top: |
+    {resources: [r], labels: [{pairs: {a: b}, includeVolumeClaimTemplates: true}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}}
+two kustomization files:
+  top: |
+    resources: [r]
+  kustomization.yml: |
+    resources: [r]
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}}
+a component at the top:
+  top: |
+    {kind: Component, resources: [r]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}}
+the kustomization file is YAML 1.1:
+  top: |
+    resources: [r]
+    labels:
+    - pairs: {a: "yes"}
+      includeTemplates: yes
+  r: |
+    {apiVersion: batch/v1, kind: Job, metadata: {name: a}}
+annotations become text:
+  top: |
+    resources: [r]
+  r: |
+    apiVersion: v1
+    kind: Pod
+    metadata:
+      name: a
+      annotations:
+        a: 1.50
+        b: true
+        c: 2024-01-01
+        d:
+        config.kubernetes.io/path: r
+anchors and scalars:
+  top: |
+    resources: [r]
+  r: |
+    apiVersion: v1
+    kind: Pod
+    metadata: {name: a, labels: &l {a: yes, b: "2024-01-01"}}
+    spec: {priority: 0644, nodeSelector: {<<: *l, c: d}}
+unsupported date without quotes:
+  top: |
+    resources: [r]
+  r: |
+    {apiVersion: v1, kind: ConfigMap, metadata: {name: a}, data: {a: 2024-01-01}}
+local configuration:
+  top: |
+    resources: [r]
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a, annotations: {config.kubernetes.io/local-config: x}}}
+    ---
+    {apiVersion: v1, kind: Pod, metadata: {name: b, annotations: {config.kubernetes.io/local-config: "false"}}}
+labels where a path is null:
+  top: |
+    {resources: [r], commonLabels: {a: b}}
+  r: |
+    {apiVersion: apps/v1, kind: StatefulSet, metadata: {name: a}, spec: {selector: null, volumeClaimTemplates: null, template: {spec: {affinity: null}}}}
+one base in two overlays:
+  top: |
+    resources: [x, z]
+  x/kustomization.yaml: |
+    {resources: [../b], namePrefix: x-}
+  z/kustomization.yaml: |
+    {resources: [../b], namePrefix: z-}
+  b/kustomization.yaml: |
+    {resources: [r], secretGenerator: [{name: s}]}
+  b/r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {imagePullSecrets: [{name: s}]}}
+a merged generator loses the other fields:
+  top: |
+    {resources: [r], secretGenerator: [{name: a, behavior: merge, literals: [a=b]}]}
+  r: |
+    {apiVersion: v1, kind: Secret, metadata: {name: a, finalizers: [a]}, type: t, immutable: true, stringData: {c: d}}
+quotes of literals:
+  top: |
+    configMapGenerator: [{name: a, literals: ['a="', 'b=""c""', "d='e", "f=\b\u2028&"]}]
+unsupported variable without a value:
+  top: |
+    configMapGenerator: [{name: a, envs: [e]}]
+  e: |
+    A
+unsupported merge directive beside a deletion:
+  top: |
+    {resources: [r], patches: [{path: p}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {volumes: [{name: a}, {name: b}]}}
+  p: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {volumes: [{name: a, $patch: delete}, {$patch: merge}]}}
+unsupported change of a shared label:
+  top: |
+    {resources: [b], labels: [{pairs: {a: c}}]}
+  b/kustomization.yaml: |
+    {resources: [r], commonLabels: {a: b}}
+  b/r: |
+    {apiVersion: apps/v1, kind: Deployment, metadata: {name: a}}
+a change of a shared label everywhere:
+  top: |
+    {resources: [b], commonLabels: {a: c}}
+  b/kustomization.yaml: |
+    {resources: [r], commonLabels: {a: b}}
+  b/r: |
+    {apiVersion: apps/v1, kind: Deployment, metadata: {name: a}}
+unsupported replacements:
+  top: |
+    {resources: [r], replacements: []}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}}

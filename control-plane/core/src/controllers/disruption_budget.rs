@@ -10,9 +10,9 @@ use bosun_proto::policy_v1::{PodDisruptionBudget, PodDisruptionBudgetStatus};
 use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Kind, Object, Resource};
 
-use super::Controller;
+use super::{Controller, namespace_lives};
 use crate::disruption_budgets::{BudgetCounts, budgets_of};
-use crate::kinds::pod_disruption_budget::status;
+use crate::kinds::pod_disruption_budget::{spec, status};
 use crate::kinds::{deployment, pod, replica_set, stateful_set};
 use crate::plan::Plan;
 use crate::state::{Change, Snapshot, Write};
@@ -72,7 +72,11 @@ impl Controller for DisruptionBudgetController {
         let metadata = budget.metadata();
         let mut counted = status(budget).clone();
         match BudgetCounts::of(snapshot, budget) {
-            Ok(counts) => write_counts(&mut counted, &counts, metadata.generation, now),
+            Ok(counts) => {
+                write_counts(&mut counted, &counts, metadata.generation, now);
+                note_missing_protection(snapshot, budget, &mut plan);
+                plan.drop_last_note_if_recorded(snapshot, self.name());
+            }
             Err(why) => {
                 counted.disruptions_allowed = 0;
                 set_condition(
@@ -92,6 +96,28 @@ impl Controller for DisruptionBudgetController {
             plan.writes.push(Write::replace(&budget.clone().into(), changed));
         }
         plan
+    }
+}
+
+/// Tells the author of a budget that it selects no pods, or that its limit does not count some of them. Source of the reasons:
+/// Kubernetes.
+fn note_missing_protection(snapshot: &Snapshot, budget: &PodDisruptionBudget, plan: &mut Plan) {
+    let (key, uid, spec) = (budget.key(), &budget.metadata().uid, spec(budget));
+    if !namespace_lives(snapshot, &key.namespace) {
+        return;
+    }
+    let Some(protected) = snapshot.protected_by(&key).filter(|protected| protected.pods > 0) else {
+        return plan.note(&key, uid, "NoPods", "no pod matches the selector");
+    };
+    let is_percentage = spec
+        .min_available
+        .as_ref()
+        .is_some_and(|least| least.as_int().is_none());
+    let counts_replicas = spec.max_unavailable.is_some() || is_percentage;
+    if counts_replicas && protected.by_controller.values().sum::<usize>() < protected.pods {
+        let message = "the number of allowed evictions may be wrong, because the limit refers to the replicas of controllers, and some \
+                       selected pods have no controller: give minAvailable as a number";
+        plan.warn(&key, uid, "UnmanagedPods", message);
     }
 }
 

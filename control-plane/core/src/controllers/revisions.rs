@@ -21,6 +21,8 @@ use crate::state::{Snapshot, Write};
 
 /// An owner adopts at most this many revisions in one plan.
 const ADOPTED_MAX: usize = 50;
+/// Kubernetes puts the hash of a StatefulSet's revision into this label. Bosun also keeps it in [`REVISION_LABEL`].
+const STATEFUL_HASH_LABEL: &str = "controller.kubernetes.io/hash";
 
 /// A StatefulSet or a DaemonSet, as far as its revisions depend on it.
 pub(super) struct RevisionOwner<'a> {
@@ -208,6 +210,9 @@ fn new_revision(
     let mut labels = of_template
         .map(|metadata| metadata.labels.clone())
         .unwrap_or_default();
+    if owner.kind == Kind::StatefulSet {
+        labels.insert(STATEFUL_HASH_LABEL.to_owned(), hash.clone());
+    }
     labels.insert(REVISION_LABEL.to_owned(), hash);
     let cause = of_owner.annotations.get_key_value(CHANGE_CAUSE_ANNOTATION);
     let metadata = ObjectMeta {

@@ -25,12 +25,18 @@ pub(super) fn suitable_volumes<'a>(
     suitable
 }
 
-/// The best of them.
+/// The volume for a claim that does not wait for a pod. Few access modes count before a small size, so that a volume which several
+/// nodes can share stays free for a claim that needs it. The scheduler goes by size alone, as in Kubernetes.
 pub(crate) fn best_volume<'a>(
     snapshot: &'a Snapshot,
     claim: &PersistentVolumeClaim,
 ) -> Option<&'a Arc<PersistentVolume>> {
-    suitable_volumes(snapshot, claim).first().copied()
+    suitable_volumes(snapshot, claim)
+        .into_iter()
+        .min_by_key(|volume| {
+            let spec = persistent_volume::spec(volume);
+            (spec.claim_ref.is_none(), spec.access_modes.len())
+        })
 }
 
 fn is_suitable(volume: &PersistentVolume, claim: &PersistentVolumeClaim) -> bool {

@@ -78,7 +78,21 @@ fn find_volume(snapshot: &Snapshot, claim: &Arc<PersistentVolumeClaim>, now: Tim
         plan.writes.extend(bind(claim, volume, now));
     } else {
         let message = why_unbound(snapshot, claim);
-        plan.warn(&key, uid, "FailedBinding", message);
+        plan.warn(&key, uid, unbound_reason(snapshot, claim), message);
+    }
+}
+
+/// The reason of the Event about a claim that gets no volume. Source: Kubernetes.
+fn unbound_reason(snapshot: &Snapshot, claim: &PersistentVolumeClaim) -> &'static str {
+    let spec = persistent_volume_claim::spec(claim);
+    let has_class = spec
+        .storage_class_name
+        .as_ref()
+        .is_some_and(|class| !class.is_empty());
+    match snapshot.find::<PersistentVolume>("", &spec.volume_name) {
+        Some(named) if persistent_volume::spec(named).claim_ref.is_none() => "VolumeMismatch",
+        None if spec.volume_name.is_empty() && has_class => "ProvisioningFailed",
+        Some(_) | None => "FailedBinding",
     }
 }
 
@@ -93,7 +107,10 @@ fn check_volume(snapshot: &Snapshot, claim: &Arc<PersistentVolumeClaim>, plan: &
     let Some(volume) = snapshot.find::<PersistentVolume>("", name).filter(is_own) else {
         if persistent_volume_claim::status(claim).phase != phase::LOST {
             let mut lost = claim.as_ref().clone();
-            lost.status.get_or_insert_default().phase = phase::LOST.into();
+            let status = lost.status.get_or_insert_default();
+            status.phase = phase::LOST.into();
+            status.access_modes.clear();
+            status.capacity.clear();
             plan.writes.push(Write::replace(&claim.clone().into(), lost));
             let message = format!("PersistentVolume {name:?} is gone, or belongs to another claim");
             plan.warn(&key, uid, "ClaimLost", message);

@@ -24,6 +24,20 @@ impl Fixture {
         });
     }
 
+    /// The pod's containers have started, but are not ready.
+    pub(super) fn run_unready(&mut self, name: &str) {
+        let now = self.now();
+        self.report(name, false, |pod, status| {
+            status.phase = pod::phase::RUNNING.into();
+            status.start_time = Some(now);
+            status.container_statuses = containers(pod, |_| running(now));
+            for container in &mut status.container_statuses {
+                container.ready = false;
+            }
+            set_ready(status, false, "ContainersNotReady", now);
+        });
+    }
+
     /// The pod's containers have ended with this exit code, and so has the pod.
     pub(crate) fn finish(&mut self, name: &str, exit_code: i32) {
         let now = self.now();

@@ -15,6 +15,7 @@ mod manifests;
 mod placement;
 mod properties;
 mod queries;
+mod scenarios;
 mod script;
 mod script_tests;
 mod select;

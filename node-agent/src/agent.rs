@@ -321,5 +321,5 @@ mod tests;
 mod conformance;
 
 #[cfg(test)]
-#[path = "agent_fencing_tests.rs"]
-mod fencing_tests;
+#[path = "agent_rig_tests.rs"]
+mod rig_tests;

@@ -158,11 +158,23 @@ fn a_pod_shows_its_usage_and_has_a_terminal_in_a_browser_with_a_link() {
     let link = told.split_whitespace().find(|word| word.contains("#link="));
     let mut tab = Tab::open(browser, &cluster.place, link.expect("a link"));
     tab.shows(&["Sign out"]).go("#/pods/default/tools");
+    tab.shows(&["It has written nothing yet."]);
     tab.click("Open a shell in main").shows(&["Ctrl+C"]);
     tab.type_line(r"printf '<i>%d</i>xx\b\b\033[K!\n' $((6 * 7))");
     tab.shows(&["<i>42</i>!"]);
     tab.type_line("exit 3").shows(&["exit code 3"]);
     tab.shows(&["iB requests 24 MiB, no limit"]);
+}
+
+#[test]
+fn a_silent_container_is_not_loading() {
+    let Some(browser) = browser() else { return };
+    let cluster = Cluster::up();
+    cluster.apply(pod("silent", WAIT));
+    cluster.wait("pod/silent", "condition=Ready");
+    let mut tab = overview(browser, &cluster);
+    tab.go("#/pods/default/silent")
+        .shows(&["It has written nothing yet."]);
 }
 
 #[test]

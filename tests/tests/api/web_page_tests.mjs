@@ -19,6 +19,7 @@ import {
   deploymentState,
   jobFailure,
   jobState,
+  nodeSince,
   podState,
   schedule,
   statefulSetState
@@ -354,4 +355,21 @@ assert.deepEqual(
 screen.write('\x1b[?1;2004h');
 assert.equal(keyInput({key: 'ArrowUp'}, screen.modes), '\x1bOA');
 assert.equal(pasteInput('a\x1b[201~\nb', screen.modes), '\x1b[200~a[201~\rb\x1b[201~');
+
+// The time beside the state of a node is that of this state.
+const day = (number) => `2026-01-0${number}T00:00:00Z`;
+const cordoned = {unschedulable: true, taints: [{key: 'node.kubernetes.io/unschedulable', timeAdded: day(3)}]};
+for (const [spec, ready, pressure, expected] of [
+       [{}, 'True', 'False', day(1)],
+       [cordoned, 'True', 'False', day(3)],
+       [{unschedulable: true}, 'True', 'False', undefined],
+       [cordoned, 'True', 'True', day(2)],
+       [cordoned, 'Unknown', 'True', day(1)],
+]) {
+  const conditions = [
+    {type: 'Ready', status: ready, lastTransitionTime: day(1)},
+    {type: 'DiskPressure', status: pressure, lastTransitionTime: day(2)},
+  ];
+  assert.equal(nodeSince({spec, status: {conditions}}), time(expected));
+}
 console.log('all done');

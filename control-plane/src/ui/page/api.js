@@ -78,10 +78,12 @@ async function answer(path, options) {
 /**
  * The text of an answer without end, as it comes. Browsers open only six connections to a server by HTTP/1.1, for all
  * tabs together, but hundreds of WebSockets. By HTTP/2, one connection is enough for everything.
+ * `opened` is called when the server has accepted the request, which may be long before the first text.
  */
-export function stream(path, signal) {
+export function stream(path, signal, opened = () => {}) {
   const [page] = performance.getEntriesByType('navigation');
-  return page?.nextHopProtocol === 'h2' || token() ? byFetch(path, signal) : byWebSocket(path, signal);
+  const read = page?.nextHopProtocol === 'h2' || token() ? byFetch : byWebSocket;
+  return read(path, signal, opened);
 }
 
 /**
@@ -96,8 +98,10 @@ export function openSocket(path, protocol) {
 
 const socketAddress = (path) => new URL(path, location.href).href.replace(/^http/, 'ws');
 
-async function* byFetch(path, signal) {
-  yield* textOf(await answer(path, {signal}));
+async function* byFetch(path, signal, opened) {
+  const response = await answer(path, {signal});
+  opened();
+  yield* textOf(response);
 }
 
 async function* textOf({body}) {
@@ -109,7 +113,7 @@ async function* textOf({body}) {
   }
 }
 
-async function* byWebSocket(path, signal) {
+async function* byWebSocket(path, signal, opened) {
   const socket = new WebSocket(socketAddress(path));
   socket.binaryType = 'arraybuffer';
   const decoder = new TextDecoder();
@@ -123,6 +127,7 @@ async function* byWebSocket(path, signal) {
     });
   };
   on('open', () => (state = 'open'));
+  on('open', opened);
   on('message', ({data}) => pieces.push(typeof data === 'string' ? data : decoder.decode(data, {stream: true})));
   on('close', ({wasClean}) => (state = state === 'opening' ? 'refused' : wasClean ? 'closed' : 'cut'));
   signal.addEventListener('abort', () => socket.close());
@@ -142,6 +147,7 @@ async function* byWebSocket(path, signal) {
     // If it is answered, something in between lets no WebSockets through. Output is read without one: there is one at a
     // time. Watches would take all connections, so their lists are read again and again, with pauses.
     if (!new URL(path, location.href).searchParams.has('watch')) {
+      opened();
       yield* textOf(response);
       return;
     }

@@ -90,7 +90,12 @@ class LogView {
   async readOnce(path) {
     const resumedAfter = this.lastTime ?? '';
     let rest = '';
-    for await (const text of stream(path, this.end.signal)) {
+    const opened = () => {
+      if (this.source.previous || this.source.isPast) return;
+      this.status = this.lines.length ? 'Live' : 'It has written nothing yet.';
+      this.drawTools();
+    };
+    for await (const text of stream(path, this.end.signal, opened)) {
       const lines = (rest + text).split('\n');
       rest = lines.pop();
       this.add(lines, resumedAfter);

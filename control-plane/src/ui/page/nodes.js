@@ -53,6 +53,7 @@ export const nodePage = (name) => one('node', {name}, (node) => {
   const {cpu, memory} = load(node, usages().get(name));
   const requests = load(node, {cpu: requested(pods.items, 'cpu'), memory: requested(pods.items, 'memory')});
   const state = nodeState(node);
+  const since = nodeSince(node);
   return [
     h('div', {class: 'head'}, h('h1', {}, name), buttonsFor('node', node, {drainButton: drainButton(name)})),
     h('p',
@@ -60,7 +61,7 @@ export const nodePage = (name) => one('node', {name}, (node) => {
       sign(state),
       state.detail && ` ${state.detail}`,
       ' ',
-      h('small', {}, 'since ', when(nodeSince(node)), `, ${ago(nodeSince(node))}`)),
+      since !== undefined && h('small', {}, 'since ', when(since), `, ${ago(since)}`)),
     drainProgress(name),
     facts([
       ['Processors used', cpu],

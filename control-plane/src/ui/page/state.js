@@ -254,9 +254,15 @@ export function nodeState(node) {
   return node.spec?.unschedulable ? state('quiet', 'Cordoned', 'takes no new pods') : state('good', 'Ready');
 }
 
-/** Since when a Node is in this state. */
-export const nodeSince = (node) =>
-  time(node.status?.conditions?.find(({type}) => type === 'Ready')?.lastTransitionTime);
+/** Since when a Node is in this state, if that is known. */
+export function nodeSince(node) {
+  const ready = node.status?.conditions?.find(({type}) => type === 'Ready');
+  const pressures = Object.keys(PRESSURES).flatMap((type) => condition(node, type) ?? []);
+  if (ready?.status !== 'True') return time(ready?.lastTransitionTime);
+  if (pressures.length) return time(pressures.map((found) => found.lastTransitionTime).sort().at(-1));
+  if (!node.spec?.unschedulable) return time(ready.lastTransitionTime);
+  return time(node.spec.taints?.find(({key}) => key === 'node.kubernetes.io/unschedulable')?.timeAdded);
+}
 
 /** What is known of a CronJob's runs. `jobs` are its own. */
 export function schedule(cronJob, jobs) {

@@ -7,12 +7,14 @@ use crate::output::table::Table;
 use crate::output::terminal::{print_line, print_lines};
 use crate::target::{self, Target, reference};
 use anyhow::{Result, bail};
+use bosun_client::{ApiError, Client};
 use bosun_core::job_records::{self, COLUMNS};
 use bosun_proto::api::{FindJobRecordsRequest, FindJobRecordsResponse};
 use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::records_v1::JobRecord;
 use bosun_proto::{Key, Kind, Time};
 use clap::Args as ClapArgs;
+use std::cmp::Reverse;
 
 /// The arguments of `history`.
 #[derive(Debug, ClapArgs)]
@@ -23,7 +25,7 @@ pub(crate) struct Args {
     /// cronjob/NAME or job/NAME; everything in the namespace if left out
     #[arg(value_name = "WHAT")]
     words: Vec<String>,
-    /// Only runs that have failed
+    /// Only runs that have failed, and runs of CronJobs that were replaced or deleted before they ended
     #[arg(long)]
     failed: bool,
     /// Show at most COUNT runs, the latest ones; 0 for all
@@ -51,15 +53,17 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     if !args.all_namespaces {
         context.namespace().clone_into(&mut request.namespace);
     }
-    if args.failed {
-        "Failed".clone_into(&mut request.result);
-    }
     match &owner {
         Some((Kind::CronJob, name)) => request.cron_job.clone_from(name),
         Some((_, name)) => request.job.clone_from(name),
         None => {}
     }
-    let found = match client.job_records(request).await {
+    let found = if args.failed {
+        failed_runs(&client, request).await
+    } else {
+        client.job_records(request).await
+    };
+    let found = match found {
         Err(error) if error.is_unknown_call() => {
             bail!("the server is older than this program and keeps no history; upgrade it")
         }
@@ -73,6 +77,36 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
         client.get(&Key::new(*kind, context.namespace(), name)).await?;
     }
     show(context, &args, &found)
+}
+
+/// A record does not say who has deleted a Job, so each deleted run of a CronJob counts as replaced. Other deleted Jobs were cancelled.
+async fn failed_runs(
+    client: &Client,
+    request: FindJobRecordsRequest,
+) -> Result<FindJobRecordsResponse, ApiError> {
+    let with_result = |result: &str, limit: u32| FindJobRecordsRequest {
+        result: result.to_owned(),
+        limit,
+        ..request.clone()
+    };
+    let mut found = client.job_records(with_result("Failed", request.limit)).await?;
+    // Without a limit, because the server cannot leave out the cancelled Jobs.
+    let deleted = client.job_records(with_result("Deleted", 0)).await?;
+    let replaced = deleted
+        .records
+        .into_iter()
+        .filter(|record| !record.cron_job.is_empty());
+    found.records.extend(replaced);
+    found
+        .records
+        .sort_by_key(|record| Reverse(job_records::version_of(record)));
+    found.more |= deleted.more;
+    let limit = request.limit as usize;
+    if limit != 0 && found.records.len() > limit {
+        found.records.truncate(limit);
+        found.more = true;
+    }
+    Ok(found)
 }
 
 /// The CronJob or Job whose runs are wanted. A name alone is that of a CronJob.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::json;
 
 use crate::cluster::Cluster;
-use crate::manifests::cron_job;
+use crate::manifests::{WAIT, cron_job, job};
 use crate::program::spin;
 
 #[test]
@@ -104,6 +104,36 @@ fn past_runs_are_found_when_their_jobs_are_deleted() {
     let all = cluster.ok("logs cronjob/quick --all");
     assert_eq!(all.lines().count(), runs.lines().count(), "{all}");
     cluster.bosun("history cronjob/none").refused(&["not found"]);
+}
+
+#[test]
+fn replaced_runs_are_among_the_failed_ones_and_cancelled_jobs_are_not() {
+    let cluster = Cluster::up();
+    let script = format!("trap 'exit 0' TERM; {WAIT}");
+    let mut manifest = cron_job("slow", "@every 1s", &script);
+    manifest["spec"]["concurrencyPolicy"] = json!("Replace");
+    cluster.apply(&manifest);
+    let replaced = || cluster.ok("history slow --limit=0 -o name");
+    spin("a run is replaced", || !replaced().is_empty());
+    manifest["spec"]["suspend"] = json!(true);
+    cluster.apply(&manifest);
+    cluster.apply(job("broken", "exit 3"));
+    cluster.wait("job/broken", "condition=Failed");
+    cluster.apply(job("cancelled", &script));
+    cluster.wait_pod_of("cancelled");
+    cluster.ok("delete job cancelled");
+    spin("all are recorded", || cluster.ok("history").contains("cancelled"));
+
+    let broken = cluster.ok("history job/broken -o name");
+    assert_eq!(
+        cluster.ok("history --failed --limit=0 -o name"),
+        broken.clone() + &replaced()
+    );
+    let latest = cluster.bosun("history --failed --limit=1 -o name");
+    assert!(
+        latest.stdout == broken && latest.stderr.contains("older ones"),
+        "{latest:?}"
+    );
 }
 
 #[test]

@@ -151,7 +151,7 @@ fn in_own_thread(
         tokio::select! {
             biased;
             () = hung_up() => Err(ExitWith(INTERRUPTED).into()),
-            () = stop.requested() => Err(ExitWith(INTERRUPTED).into()),
+            () = stop.requested() => Err(interrupted(&plan, context.terminal)),
             report = trial => report,
         }
     });
@@ -175,6 +175,15 @@ fn in_own_thread(
     } else {
         Err(ExitWith(1).into())
     }
+}
+
+/// Tells the user that the trial ends early, and returns the error that sets the exit code.
+fn interrupted(plan: &Plan, terminal: Terminal) -> anyhow::Error {
+    terminal.note(&format!(
+        "The trial was interrupted, so there is no verdict. --seed {} repeats these faults.",
+        plan.seed
+    ));
+    ExitWith(INTERRUPTED).into()
 }
 
 /// The faults of the trial, and a network of its own if some of them cut links.

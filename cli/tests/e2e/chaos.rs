@@ -64,10 +64,17 @@ fn a_job_that_may_not_be_tried_again_gets_a_failing_verdict_without_root() {
 fn an_interrupted_trial_leaves_nothing_behind() {
     let place = TestDirectory::new();
     let file = place.file("job.yaml", job("long", WAIT).to_string());
-    let mut trial = place.start(&format!("chaos {file} --faults freeze-node --duration 1h"));
+    let mut trial = place.start(&format!(
+        "chaos {file} --faults freeze-node --duration 1h --seed 7"
+    ));
     trial.until("stands still");
     trial.signal(Signal::INT);
-    assert_eq!(trial.end().code, Some(130));
+    let output = trial.end();
+    assert_eq!(output.code, Some(130));
+    assert!(
+        output.stderr.contains("no verdict. --seed 7 repeats"),
+        "{output:?}"
+    );
     assert_nothing_is_left(&place);
 }
 

@@ -1,4 +1,4 @@
-//! What all TLS connections with servers have in common: version 1.3, the algorithms, and a clock that stands still.
+//! What all TLS connections with servers have in common: the versions, the algorithms, and a clock that stands still.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,9 +7,10 @@ use rustls::client::Resumption;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::server::NoServerSessionStorage;
 use rustls::server::danger::ClientCertVerifier;
 use rustls::time_provider::TimeProvider;
-use rustls::version::TLS13;
+use rustls::version::{TLS12, TLS13};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 
 use crate::IdentityError;
@@ -68,12 +69,14 @@ pub(crate) fn server_config(
     clients: Arc<dyn ClientCertVerifier>,
 ) -> Result<ServerConfig, IdentityError> {
     let chain = vec![key.certificate().clone(), authority.clone()];
+    // Some Java clients of Kubernetes offer only TLS 1.2. Our own clients offer only 1.3.
     let mut config = ServerConfig::builder_with_details(provider(), Arc::new(FixedTime))
-        .with_protocol_versions(&[&TLS13])?
+        .with_protocol_versions(&[&TLS13, &TLS12])?
         .with_client_cert_verifier(clients)
         .with_single_cert(chain, key.private_key())?;
     config.alpn_protocols = SERVER_PROTOCOLS.map(<[u8]>::to_vec).to_vec();
-    // Without tickets, no session is resumed: each connection checks the certificate of the client.
+    // Without tickets and stored sessions, no session is resumed: each connection checks the certificate of the client.
+    config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
     Ok(config)
 }
@@ -104,16 +107,18 @@ mod tests {
     use super::*;
     use crate::authority::{Authority, COMMON_SERVER_NAME};
 
-    /// A thousand agents that connect at once keep the servers busy for seconds otherwise.
-    #[test]
-    fn a_handshake_takes_one_round_trip_and_the_fastest_algorithm() {
+    /// A server that has a new authority, and the verifier with which clients trust it.
+    fn server() -> (Arc<ServerConfig>, Arc<WebPkiServerVerifier>) {
         let authority = Authority::generate().unwrap();
         let certificate = authority.certificate();
         let key = authority.certify_server(1, &[]).unwrap();
         let server = server_config(&key, certificate, WebPkiClientVerifier::no_client_auth()).unwrap();
         let servers = WebPkiServerVerifier::builder_with_provider(roots(certificate).unwrap(), provider());
-        let client = client_config(None, servers.build().unwrap()).unwrap();
-        let mut server = ServerConnection::new(Arc::new(server)).unwrap();
+        (Arc::new(server), servers.build().unwrap())
+    }
+
+    fn connect(client: ClientConfig, server: Arc<ServerConfig>) -> ClientConnection {
+        let mut server = ServerConnection::new(server).unwrap();
         let name = COMMON_SERVER_NAME.try_into().unwrap();
         let mut client = ClientConnection::new(Arc::new(client), name).unwrap();
         while client.is_handshaking() || server.is_handshaking() {
@@ -134,8 +139,30 @@ mod tests {
                 client.process_new_packets().unwrap();
             }
         }
+        client
+    }
+
+    /// A thousand agents that connect at once keep the servers busy for seconds otherwise.
+    #[test]
+    fn a_handshake_takes_one_round_trip_and_the_fastest_algorithm() {
+        let (server, verifier) = server();
+        let client = connect(client_config(None, verifier).unwrap(), server);
         assert_eq!(client.handshake_kind(), Some(HandshakeKind::Full));
         let group = client.negotiated_key_exchange_group().unwrap();
         assert_eq!(group.name(), NamedGroup::X25519);
+    }
+
+    #[test]
+    fn a_client_of_tls_1_2_connects_and_resumes_no_session() {
+        let (server, verifier) = server();
+        let client = ClientConfig::builder_with_details(provider(), Arc::new(FixedTime))
+            .with_protocol_versions(&[&TLS12])
+            .unwrap()
+            .with_webpki_verifier(verifier)
+            .with_no_client_auth();
+        for _ in 0..2 {
+            let connection = connect(client.clone(), Arc::clone(&server));
+            assert_eq!(connection.handshake_kind(), Some(HandshakeKind::Full));
+        }
     }
 }

@@ -19,7 +19,7 @@ pub(super) type PlanResult = Result<Option<u64>, PlanError>;
 pub(super) enum PlanError {
     /// A precondition did not hold.
     Rejected(Reason),
-    /// Raft did not accept it. This server will not lead much longer.
+    /// Raft did not accept it: the majority does not answer, or another server leads.
     NotProposed(ProposeError),
 }
 

@@ -16,6 +16,8 @@ use crate::state::Reason;
 const BACK_OFF_FIRST_MILLIS: i64 = 5;
 /// The longest wait after rejections.
 const BACK_OFF_LAST_MILLIS: i64 = 30_000;
+/// The wait after raft has not accepted a proposal.
+const NOT_PROPOSED_MILLIS: i64 = 250;
 
 /// No race between writers lasts as long.
 const STUCK_MILLIS: i64 = 10_000;
@@ -116,7 +118,19 @@ impl WorkQueue {
     /// wait that doubles from 5 ms to 30 s.
     pub fn rejected(&mut self, item: &Item, reason: &Reason, now: Time) {
         let stale = matches!(reason, Reason::Conflict { .. } | Reason::NotFound);
-        self.decide_again(item, stale, now);
+        self.finish_decision(item, |entry| {
+            if entry.rejections == 0 {
+                entry.rejected_since = Some(now);
+            }
+            entry.rejections = entry.rejections.saturating_add(1);
+            // A decision that is outdated every time is no longer a race: do not repeat it in a busy loop.
+            if stale && entry.rejections <= STALE_AT_ONCE_MAX {
+                entry.again = true;
+                entry.due
+            } else {
+                Some(now.plus_millis(back_off_millis(entry.rejections)))
+            }
+        });
     }
 
     /// Whether the state machine has rejected the plans for an item for ten seconds, more than `STALE_AT_ONCE_MAX` times in a row. True
@@ -136,25 +150,10 @@ impl WorkQueue {
         is_stuck
     }
 
-    /// The plan for an item in flight could not be proposed. The decision is repeated after the same wait.
+    /// The plan for an item in flight could not be proposed, because the majority does not answer. The wait does not grow: the work has
+    /// to go on as soon as the majority is back, however long it was away.
     pub fn not_proposed(&mut self, item: &Item, now: Time) {
-        self.decide_again(item, false, now);
-    }
-
-    fn decide_again(&mut self, item: &Item, stale: bool, now: Time) {
-        self.finish_decision(item, |entry| {
-            if entry.rejections == 0 {
-                entry.rejected_since = Some(now);
-            }
-            entry.rejections = entry.rejections.saturating_add(1);
-            // A decision that is outdated every time is no longer a race: do not repeat it in a busy loop.
-            if stale && entry.rejections <= STALE_AT_ONCE_MAX {
-                entry.again = true;
-                entry.due
-            } else {
-                Some(now.plus_millis(back_off_millis(entry.rejections)))
-            }
-        });
+        self.finish_decision(item, |_| Some(now.plus_millis(NOT_PROPOSED_MILLIS)));
     }
 
     /// When the next item becomes due that only waits for its time; `None` when there is none.
@@ -317,6 +316,18 @@ mod tests {
             assert_eq!(queue.next_due(), Some(at(next)));
         }
         assert_eq!(back_off_millis(u32::MAX), BACK_OFF_LAST_MILLIS);
+    }
+
+    #[test]
+    fn a_long_time_without_a_majority_neither_delays_an_item_nor_makes_it_stuck() {
+        let mut queue = WorkQueue::default();
+        queue.enqueue(0, key("a"));
+        for now in (0..100).map(|round| at(round * NOT_PROPOSED_MILLIS)) {
+            assert_eq!(names(&queue.take(now, 0, LIMIT)), ["a"]);
+            queue.not_proposed(&item("a"), now);
+        }
+        queue.rejected(&item("a"), &Reason::NotFound, at(60_000));
+        assert!(!queue.take_stuck(&item("a"), at(60_000)));
     }
 
     #[test]

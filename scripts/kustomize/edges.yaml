@@ -466,3 +466,247 @@ unsupported replacements:
     {resources: [r], replacements: []}
   r: |
     {apiVersion: v1, kind: Pod, metadata: {name: a}}
+a namespace for a User:
+  top: |
+    {resources: [r], namespace: test}
+  r: |
+    {apiVersion: bosun.dev/v1, kind: User, metadata: {name: a}}
+a number replaces a text without quotes:
+  top: |
+    {resources: [r], patches: [{path: p}]}
+  r: |
+    {apiVersion: apps/v1, kind: Deployment, metadata: {name: a}, spec: {strategy: {rollingUpdate: {maxSurge: 25%}}}}
+  p: |
+    {apiVersion: apps/v1, kind: Deployment, metadata: {name: a}, spec: {strategy: {rollingUpdate: {maxSurge: 1}}}}
+unsupported number for a text in quotes:
+  top: |
+    {resources: [r], patches: [{path: p}]}
+  r: |
+    {apiVersion: apps/v1, kind: Deployment, metadata: {name: a}, spec: {strategy: {rollingUpdate: {maxSurge: "25%"}}}}
+  p: |
+    {apiVersion: apps/v1, kind: Deployment, metadata: {name: a}, spec: {strategy: {rollingUpdate: {maxSurge: 1}}}}
+unsupported number for a text with inherited quotes:
+  top: |
+    {resources: [r], patches: [{path: p}, {path: q}]}
+  r: |
+    {apiVersion: apps/v1, kind: Deployment, metadata: {name: a}, spec: {strategy: {rollingUpdate: {maxSurge: "25%"}}}}
+  p: |
+    {apiVersion: apps/v1, kind: Deployment, metadata: {name: a}, spec: {strategy: {rollingUpdate: {maxSurge: 50%}}}}
+  q: |
+    {apiVersion: apps/v1, kind: Deployment, metadata: {name: a}, spec: {strategy: {rollingUpdate: {maxSurge: 1}}}}
+unsupported number for a text in quotes of a patch:
+  top: |
+    {resources: [r], patches: [{path: p}, {path: q}]}
+  r: |
+    {apiVersion: apps/v1, kind: Deployment, metadata: {name: a}}
+  p: |
+    {apiVersion: apps/v1, kind: Deployment, metadata: {name: a}, spec: {strategy: {rollingUpdate: {maxSurge: "50%"}}}}
+  q: |
+    {apiVersion: apps/v1, kind: Deployment, metadata: {name: a}, spec: {strategy: {rollingUpdate: {maxSurge: 1}}}}
+unsupported number for a text of a JSON patch:
+  top: |
+    {resources: [r], patches: [{path: p, target: {name: a}}, {path: q}]}
+  r: |
+    {apiVersion: apps/v1, kind: Deployment, metadata: {name: a}, spec: {strategy: {rollingUpdate: {maxSurge: 2}}}}
+  p: |
+    - {op: replace, path: /spec/strategy/rollingUpdate/maxSurge, value: "3"}
+  q: |
+    {apiVersion: apps/v1, kind: Deployment, metadata: {name: a}, spec: {strategy: {rollingUpdate: {maxSurge: 1}}}}
+unsupported number for a text in a List:
+  top: |
+    {resources: [r], patches: [{path: p}]}
+  r: |
+    {apiVersion: v1, kind: List, items: [{apiVersion: apps/v1, kind: Deployment, metadata: {name: a}, spec: {strategy: {rollingUpdate: {maxSurge: 25%}}}}]}
+    ---
+    {apiVersion: v1, kind: Pod, metadata: {name: a}}
+  p: |
+    {apiVersion: apps/v1, kind: Deployment, metadata: {name: a}, spec: {strategy: {rollingUpdate: {maxSurge: 1}}}}
+unsupported octal quantity for one in quotes:
+  top: |
+    {resources: [r], patches: [{path: p}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{name: a, resources: {limits: {cpu: "1"}}}]}}
+  p: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{name: a, resources: {limits: {cpu: 010}}}]}}
+a patch removes fields without a value:
+  top: |
+    {resources: [r], patches: [{path: p}, {path: p}]}
+  r: |
+    apiVersion: v1
+    kind: Pod
+    metadata:
+      name: a
+      labels:
+    spec:
+      hostname: null
+      subdomain: ~
+      volumes:
+      nodeSelector:
+        a:
+        b: null
+      tolerations:
+      - key:
+      containers:
+      - name: b
+        env:
+      - name: a
+        env: null
+  p: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{name: a, image: a}]}}
+a JSON patch turns a missing value into null:
+  top: |
+    {resources: [r], patches: [{path: j, target: {name: a}}, {path: p}]}
+  r: |
+    apiVersion: v1
+    kind: Pod
+    metadata: {name: a}
+    spec:
+      hostname:
+  j: |
+    - {op: add, path: /spec/subdomain, value: a}
+  p: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{name: a, image: a}]}}
+unsupported missing value in a List:
+  top: |
+    {resources: [r], patches: [{path: p}]}
+  r: |
+    apiVersion: v1
+    kind: List
+    items:
+    - apiVersion: v1
+      kind: Pod
+      metadata: {name: a}
+      spec:
+        hostname:
+  p: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{name: a, image: a}]}}
+unsupported missing value in braces:
+  top: |
+    resources: [r]
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {hostname: }}
+separators that Kustomize reads:
+  top: |
+    resources: [r]
+  r: |
+    --- {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}}
+    ...
+    --- # b
+    {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "b"}}
+unsupported document on the line of its separator:
+  top: |
+    resources: [r]
+  r: |
+    {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}}
+    --- {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "b"}}
+unsupported document after an end marker:
+  top: |
+    resources: [r]
+  r: |
+    {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}}
+    ...
+    {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "b"}}
+unsupported JSON documents without a separator:
+  top: |
+    resources: [r]
+  r: |
+    {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}}
+    {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "b"}}
+an annotation without a value:
+  top: |
+    resources: [r]
+  r: |
+    apiVersion: v1
+    kind: Pod
+    metadata:
+      name: a
+      annotations:
+        a:
+unsupported patch of an object with an annotation without a value:
+  top: |
+    {resources: [r], patches: [{path: p}]}
+  r: |
+    apiVersion: v1
+    kind: Pod
+    metadata:
+      name: a
+      annotations:
+        a:
+  p: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {hostname: a}}
+unsupported annotation without a value in a List:
+  top: |
+    resources: [r]
+  r: |
+    apiVersion: v1
+    kind: List
+    items:
+    - apiVersion: v1
+      kind: Pod
+      metadata:
+        name: a
+        annotations:
+          a:
+    ---
+    {apiVersion: v1, kind: Pod, metadata: {name: b}}
+a patch brings a missing value in a list:
+  top: |
+    {resources: [r], patches: [{path: p}]}
+  r: |
+    apiVersion: v1
+    kind: Pod
+    metadata:
+      name: a
+    spec:
+      hostname: a
+  p: |
+    apiVersion: v1
+    kind: Pod
+    metadata:
+      name: a
+    spec:
+      tolerations:
+      - key:
+unsupported missing value that a patch brings into braces:
+  top: |
+    {resources: [r], patches: [{path: p}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {hostname: a}}
+  p: |
+    apiVersion: v1
+    kind: Pod
+    metadata:
+      name: a
+    spec:
+      tolerations:
+      - key:
+unsupported replace directive beside a deletion:
+  top: |
+    {resources: [r], patches: [{path: p}]}
+  r: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{name: b}, {name: a, image: a}]}}
+  p: |
+    {apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {containers: [{name: a}, {name: b, $patch: delete}, {$patch: replace}]}}
+unsupported JSON patch of an object with an annotation without a value:
+  top: |
+    {resources: [r], patches: [{path: p, target: {name: a}}]}
+  r: |
+    apiVersion: v1
+    kind: Pod
+    metadata:
+      name: a
+      annotations:
+        a:
+  p: |
+    - {op: add, path: /spec, value: {}}
+unsupported change of a shared annotation after a new name:
+  top: |
+    {resources: [m], patches: [{path: p}]}
+  m/kustomization.yaml: |
+    {resources: [../b], namePrefix: m-}
+  b/kustomization.yaml: |
+    {resources: [r], commonAnnotations: {a: b}}
+  b/r: |
+    {apiVersion: batch/v1, kind: Job, metadata: {name: a}}
+  p: |
+    {apiVersion: batch/v1, kind: Job, metadata: {name: a, annotations: {a: c}}}

@@ -4,7 +4,7 @@ import json
 from dataclasses import dataclass
 
 import yaml
-from objects import CLUSTER_SCOPED, KINDS, NAMES, NAMESPACES, POD_PATHS, Json, Objects
+from objects import CLUSTER_SCOPED, KINDS, NAMES, NAMESPACES, OMITTED, POD_PATHS, QUOTED, Json, Objects
 
 # Each case keeps to one group of kinds, so that most references find an object.
 THEMES = [
@@ -21,6 +21,19 @@ def generate(seed: int) -> dict[str, str]:
     case = Case(seed)
     case.layer("top", case.random.choice([0, 1, 1, 2]))
     return case.files
+
+
+class BlockDumper(yaml.SafeDumper):
+    """Writes `OMITTED` as a field without a value, and a text that begins with `QUOTED` in quotes."""
+
+    def represent_marked(self, text: str) -> yaml.ScalarNode:
+        if text == OMITTED:
+            return self.represent_scalar("tag:yaml.org,2002:null", "")
+        style = '"' if text.startswith(QUOTED) else None
+        return self.represent_scalar("tag:yaml.org,2002:str", text.removeprefix(QUOTED), style)
+
+
+BlockDumper.add_representer(str, BlockDumper.represent_marked)
 
 
 def dump(*documents: object) -> str:
@@ -70,6 +83,12 @@ class Case:
         self.files[f"{folder}/kustomization.yaml"] = dump(fields)
         return known
 
+    def write(self, *documents: Json) -> str:
+        """Resources or a patch, in braces or as people write them."""
+        if self.random.chance(0.6):
+            return dump(*documents)
+        return yaml.dump_all([self.random.with_notation(one) for one in documents], Dumper=BlockDumper)
+
     def new_id(self, kind: str, known: list[Known]) -> tuple[str, str] | None:
         """A name and a namespace that are mostly free."""
         name = self.random.choice(NAMES)
@@ -94,7 +113,7 @@ class Case:
                 known.append(Known(document, [new]))
         if self.random.chance(0.1):
             documents = [{"apiVersion": "v1", "kind": "List", "items": documents}]
-        self.files[f"{folder}/r.yaml"] = dump(*documents)
+        self.files[f"{folder}/r.yaml"] = self.write(*documents)
         return ["r.yaml"]
 
     def options(self) -> Json:
@@ -165,7 +184,7 @@ class Case:
                 if random.chance(0.12):
                     patch["$patch"] = "delete"
                     known.remove(one)
-                text = dump(patch)
+                text = self.write(patch)
                 entry |= random.some(0.4, target=self.target(one))
             if random.chance(0.5):
                 self.files[f"{folder}/p{index}"] = text

@@ -33,6 +33,9 @@ CLUSTER_SCOPED = [
     "StorageClass",
     "User",
 ]
+# Marks for the notation of a value.
+OMITTED = "<omitted>"
+QUOTED = "<quoted>"
 
 
 def nested(path: list[str], value: Json) -> Json:
@@ -76,6 +79,7 @@ class Objects(random.Random):
             | self.some(
                 0.2,
                 args=self.few(NAMES),
+                readinessProbe={"tcpSocket": {"port": self.choice(["http", 80])}},
                 ports=[{"containerPort": port, "name": self.name()} | protocol for port in self.few([53, 80, 443])],
                 volumeMounts=[{"mountPath": path, "name": self.name()} for path in self.few(["/a", "/b"])],
                 resources=self.some(0.5, limits={"cpu": self.choice(["1m", "2m"])}),
@@ -183,6 +187,17 @@ class Objects(random.Random):
         if field in ["resources", "nodeSelector", "labels", "data", "matchLabels"]:
             changed |= self.some(0.2, **{"$patch": self.choice(["replace", "delete"])})
         return changed
+
+    def with_notation(self, value: Any, field: str = "") -> Any:
+        """Puts some texts in quotes, and leaves some fields without a value or makes them null."""
+        optional = ["env", "envFrom", "args", "resources", "volumes", "value", "key", "nodeSelector", "labels", "data", "app", "secrets"]
+        if value is None or (field in optional and self.chance(0.12)):
+            return self.choice([OMITTED, OMITTED, None])
+        if isinstance(value, list):
+            return [self.with_notation(item) for item in value]
+        if isinstance(value, dict):
+            return {name: self.with_notation(inner, name) for name, inner in value.items()}
+        return QUOTED + value if isinstance(value, str) and self.chance(0.3) else value
 
     def operations(self, document: Json) -> list[Json]:
         """A JSON patch that mostly fits the document as it was written."""

@@ -3,8 +3,8 @@
 
 use crate::likely_cause::only_looks_like_space;
 use crate::scalar;
-use crate::tree::{YamlContent, YamlField, YamlNode};
-use granit_parser::{Event, ScalarStyle, Tag};
+use crate::tree::{YamlContent, YamlField, YamlNode, YamlStyle};
+use granit_parser::{Event, ScalarStyle, StructureStyle, Tag};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How deep mappings and lists may be nested. The deepest Kubernetes field lies at about 20.
@@ -30,6 +30,7 @@ struct Size {
 struct OpenNode {
     anchor: usize,
     line: usize,
+    style: YamlStyle,
     kind: OpenNodeKind,
 }
 
@@ -84,20 +85,7 @@ impl Builder {
                 self.value(YamlNode { line, ..copy }, 0)
             }
             Event::Scalar(text, style, anchor, tag) => {
-                self.count(1)?;
-                // Nobody sees that such a field is another one than without the character.
-                if style == ScalarStyle::Plain
-                    && self.expects_name()
-                    && text.starts_with(only_looks_like_space)
-                {
-                    return Err(format!(
-                        "the field name {text:?} begins with a character that only looks like a space"
-                    ));
-                }
-                let mut node = YamlNode::new(line, scalar_content(&text, style, tag.as_deref())?);
-                if matches!(node.content, YamlContent::Bool(_) | YamlContent::Number(_)) {
-                    node.written = Some((&*text).into());
-                }
+                let node = self.scalar(&text, style, tag.as_deref(), line)?;
                 self.value(node, anchor)
             }
             Event::SequenceStart(_, anchor, tag) => {
@@ -105,10 +93,11 @@ impl Builder {
                 self.begin(OpenNode {
                     anchor,
                     line,
+                    style: YamlStyle::Plain,
                     kind: OpenNodeKind::Sequence(Vec::new()),
                 })
             }
-            Event::MappingStart(_, anchor, tag) => {
+            Event::MappingStart(style, anchor, tag) => {
                 check_tag(tag.as_deref(), "map")?;
                 let kind = OpenNodeKind::Mapping {
                     fields: Vec::new(),
@@ -116,12 +105,47 @@ impl Builder {
                     key: None,
                     merges: Vec::new(),
                 };
-                self.begin(OpenNode { anchor, line, kind })
+                let style = match style {
+                    StructureStyle::Block => YamlStyle::Plain,
+                    StructureStyle::Flow => YamlStyle::Braces,
+                };
+                self.begin(OpenNode {
+                    anchor,
+                    line,
+                    style,
+                    kind,
+                })
             }
             Event::SequenceEnd | Event::MappingEnd => self.end(),
             // The beginning and end of documents and of the stream; comments, which nobody has asked for.
             _ => Ok(()),
         }
+    }
+
+    fn scalar(
+        &mut self,
+        text: &str,
+        style: ScalarStyle,
+        tag: Option<&Tag>,
+        line: usize,
+    ) -> Result<YamlNode, String> {
+        self.count(1)?;
+        // Nobody sees that such a field is another one than without the character.
+        if style == ScalarStyle::Plain && self.expects_name() && text.starts_with(only_looks_like_space) {
+            return Err(format!(
+                "the field name {text:?} begins with a character that only looks like a space"
+            ));
+        }
+        let mut node = YamlNode::new(line, scalar_content(text, style, tag)?);
+        if matches!(node.content, YamlContent::Bool(_) | YamlContent::Number(_)) {
+            node.written = Some(text.into());
+        }
+        if style != ScalarStyle::Plain {
+            node.style = YamlStyle::Quoted;
+        } else if text.is_empty() {
+            node.style = YamlStyle::Omitted;
+        }
+        Ok(node)
     }
 
     /// The document that has ended; `None` when it held nothing at all.
@@ -201,7 +225,9 @@ impl Builder {
                 YamlContent::Mapping(fields)
             }
         };
-        self.value(YamlNode::new(open.line, content), open.anchor)
+        let mut node = YamlNode::new(open.line, content);
+        node.style = open.style;
+        self.value(node, open.anchor)
     }
 
     /// Puts a finished value where it belongs: a key, a field, a list item or the document itself.

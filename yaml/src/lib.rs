@@ -12,10 +12,10 @@ mod tree;
 
 pub use encoding::decode;
 pub use likely_cause::likely_cause;
-pub use tree::{YamlContent, YamlField, YamlNode};
+pub use tree::{YamlContent, YamlField, YamlNode, YamlStyle};
 
 use builder::Builder;
-use granit_parser::{ErrorKind, Event, Marker, Options, Parser, ScanError};
+use granit_parser::{ErrorKind, Event, Marker, Options, Parser, ScalarStyle, ScanError};
 
 /// Why text is not a readable document, and where.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -106,8 +106,15 @@ impl Reader<'_> {
         let mut has_just_ended = false;
         while let Some(next) = parser.next_event() {
             let error = match next {
-                Ok((event, span)) => {
+                Ok((mut event, span)) => {
                     let at = from.plus(&span.start);
+                    // The parser makes up a `~` for an omitted value.
+                    if let Event::Scalar(scalar, ScalarStyle::Plain, ..) = &mut event
+                        && scalar == "~"
+                        && text.as_bytes().get(at.byte) != Some(&b'~')
+                    {
+                        *scalar = "".into();
+                    }
                     has_just_ended = event == Event::DocumentEnd;
                     match self.builder.event(event, at.lines + 1) {
                         Ok(()) if has_just_ended => {

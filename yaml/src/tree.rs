@@ -12,6 +12,21 @@ pub struct YamlNode {
     pub content: YamlContent,
     /// A number or truth value as it is written in the file, where 81111e1 stands for 811110.0.
     pub written: Option<Box<str>>,
+    /// How the value is written.
+    pub style: YamlStyle,
+}
+
+/// The notation of a value. It means nothing in YAML, but it changes what Kustomize prints.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum YamlStyle {
+    /// None of the others.
+    Plain,
+    /// A text in quotes, or in a block after `|` or `>`.
+    Quoted,
+    /// A null without any text, as in `env:`.
+    Omitted,
+    /// A mapping in braces.
+    Braces,
 }
 
 /// The data of a node.
@@ -49,6 +64,7 @@ impl YamlNode {
             line,
             content,
             written: None,
+            style: YamlStyle::Plain,
         }
     }
 

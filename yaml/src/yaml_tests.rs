@@ -17,6 +17,20 @@ fn refused(text: &str) -> (usize, String) {
 }
 
 #[test]
+fn a_value_knows_its_style() {
+    use super::YamlStyle::{Braces, Omitted, Plain, Quoted};
+    let text = "a:\nb: ~\nc: &x ~\nd: &y\ne: *y\nf: 'ä'\ng: |\n  x\nh: {}\ni: ~\nj:";
+    let document = &documents(text).unwrap()[0];
+    let styles: Vec<_> = document.fields().iter().map(|field| field.value.style).collect();
+    assert_eq!(
+        styles,
+        [
+            Omitted, Plain, Plain, Omitted, Omitted, Quoted, Quoted, Braces, Plain, Omitted
+        ]
+    );
+}
+
+#[test]
 fn several_documents_and_empty_ones() {
     let text = "---\na: 1\n---\n# nothing here\n---\nb: [x, {y: z}]\n...\n";
     assert_eq!(read(text), [json!({"a": 1}), json!({"b": ["x", {"y": "z"}]})]);

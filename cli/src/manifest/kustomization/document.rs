@@ -6,7 +6,7 @@ use super::super::rejected_document::DocumentPosition;
 use super::super::source;
 use super::Unsupported;
 use anyhow::{Result, anyhow, bail};
-use bosun_yaml::{YamlContent, YamlError, YamlField, YamlNode};
+use bosun_yaml::{YamlContent, YamlError, YamlField, YamlNode, YamlStyle};
 use serde_json::Value;
 use std::path::Path;
 use std::rc::Rc;
@@ -23,6 +23,8 @@ pub(super) struct Document {
     /// The content as it was written.
     pub(super) tree: YamlNode,
     pub(super) position: DocumentPosition,
+    /// Whether it is an item of a List.
+    pub(super) is_item: bool,
     /// The lines of the whole file.
     lines: Rc<[String]>,
 }
@@ -40,6 +42,7 @@ pub(super) fn read(path: &Path) -> Result<Vec<Document>> {
 pub(super) fn parse(source: &str, text: &str) -> Result<Vec<Document>> {
     let nodes = bosun_yaml::documents(text).map_err(|error| located(source, &error))?;
     let lines: Rc<[String]> = text.lines().map(str::to_owned).collect();
+    check_separators(source, &lines, &nodes)?;
     let mut documents = Vec::new();
     for (index, node) in nodes.iter().enumerate() {
         documents.extend(items(node).into_iter().map(|item| Document {
@@ -50,10 +53,33 @@ pub(super) fn parse(source: &str, text: &str) -> Result<Vec<Document>> {
                 document: (nodes.len() > 1).then_some(index + 1),
                 line: item.line,
             },
+            is_item: !std::ptr::eq(item, node),
             lines: Rc::clone(&lines),
         }));
     }
     Ok(documents)
+}
+
+/// Kustomize splits a file at each line `---`, and reads only the first document of each part.
+fn check_separators(source: &str, lines: &[String], nodes: &[YamlNode]) -> Result<()> {
+    let has_content = |line: &String| {
+        let rest = line.strip_prefix("---").unwrap_or_default().trim();
+        !rest.is_empty() && !rest.starts_with('#')
+    };
+    let shares_line = (2..)
+        .zip(lines.iter().skip(1))
+        .find(|(_, line)| has_content(line));
+    let is_joined = |pair: &&[YamlNode]| {
+        let between = lines.get(pair[0].line..pair[1].line).unwrap_or_default();
+        !between.iter().any(|line| line.starts_with("---"))
+    };
+    let joined = nodes.windows(2).find(is_joined).map(|pair| pair[1].line);
+    if let Some(line) = shares_line.map(|(number, _)| number).or(joined) {
+        bail!(Unsupported(format!(
+            "{source}:{line}: Kustomize refuses or skips this document; put a line with only --- before it"
+        )));
+    }
+    Ok(())
 }
 
 fn located(source: &str, error: &YamlError) -> anyhow::Error {
@@ -79,6 +105,7 @@ impl Document {
                 document: None,
                 line: 1,
             },
+            is_item: false,
             lines: Rc::default(),
         }
     }
@@ -130,7 +157,8 @@ impl Document {
         }
     }
 
-    /// Refuses a manifest with a text that Kustomize reads as a time or number: it prints `2024-01-01` as `2024-01-01T00:00:00Z`.
+    /// Refuses a manifest with a value whose type Kustomize changes: it prints `2024-01-01` as `2024-01-01T00:00:00Z`, and `{a: }` as
+    /// `{a: ""}`.
     pub(super) fn check_scalars(&self) -> Result<()> {
         // Kustomize takes the annotations of the object itself as they are written.
         let metadata = self.tree.field("metadata");
@@ -141,10 +169,22 @@ impl Document {
                 pending.extend(items);
             } else if annotations.is_none_or(|annotations| !std::ptr::eq(annotations, node)) {
                 pending.extend(node.fields().iter().map(|field| &field.value));
+                let omitted = node
+                    .fields()
+                    .iter()
+                    .find(|field| field.value.style == YamlStyle::Omitted);
+                if let Some(YamlField { name, line, .. }) =
+                    omitted.filter(|_| node.style == YamlStyle::Braces)
+                {
+                    bail!(Unsupported(format!(
+                        "{}: {name}: Kustomize reads a missing value in braces as text; write null or \"\"",
+                        self.position.at(*line)
+                    )));
+                }
             }
             if let Some(text) = node.text()
                 && is_time_or_number(text)
-                && self.is_unquoted(text, node.line)
+                && node.style == YamlStyle::Plain
             {
                 bail!(Unsupported(format!(
                     "{}: Kustomize does not read {text} as text; write it in quotes",
@@ -162,10 +202,9 @@ impl Document {
             .field("metadata")
             .and_then(|metadata| metadata.field(field));
         for YamlField { name, line, value } in pairs.map_or(&[][..], YamlNode::fields) {
-            let code = self.line(*line).split(" #").next().unwrap_or_default();
             let text = match value.text().or(value.written.as_deref()) {
                 Some(text) => text,
-                None if matches!(value.content, YamlContent::Null) && code.trim_end().ends_with(':') => "",
+                None if value.style == YamlStyle::Omitted && !self.is_item => "",
                 None => bail!(Unsupported(format!(
                     "{}: metadata.{field}.{name}: Kustomize turns this value into text; write it in quotes, or remove the entry with \
                      a JSON patch",
@@ -183,7 +222,7 @@ impl Document {
         text.trim_start().starts_with('[') && serde_json::from_str::<Value>(&text).is_err()
     }
 
-    /// The tree does not say how a scalar was written, so this looks at its line.
+    /// The tree does not say how the name of a field was written, so this looks at the line.
     fn is_unquoted(&self, text: &str, line: usize) -> bool {
         let line = self.line(line);
         line.match_indices(text).any(|(start, _)| {
@@ -241,5 +280,6 @@ fn with_lines(value: &Value, written: Option<&YamlNode>, parent_line: usize) -> 
         line,
         content,
         written: unchanged.and_then(|node| node.written.clone()),
+        style: YamlStyle::Plain,
     }
 }

@@ -6,6 +6,7 @@ use super::Unsupported;
 use super::document::Document;
 use super::fields::{self, Kustomization};
 use super::layer::Layer;
+use super::notation::Notation;
 use super::resource::{History, Resource, mapping};
 use super::shared_values::SharedValues;
 use anyhow::{Context as _, Result, bail};
@@ -59,6 +60,7 @@ pub(super) fn generate(kustomization: &Kustomization, layer: &mut Layer) -> Resu
                     ..History::default()
                 },
                 shared: SharedValues::default(),
+                notation: Notation::default(),
             };
             let behavior = fields::text(&entry["behavior"], "behavior").with_context(context)?;
             add(resource, &behavior, layer).with_context(context)?;

@@ -27,6 +27,7 @@ pub(super) fn apply(resource: &mut Resource, operations: &Value) -> Result<()> {
     }
     // Kustomize reads the patched document anew.
     resource.shared = SharedValues::default();
+    resource.notation.rewritten(&resource.document)?;
     resource.settle_annotations()
 }
 
@@ -39,15 +40,15 @@ fn apply_operation(json: &mut Value, operation: &Value) -> Result<()> {
     if verb == "replace" && parent.is_some_and(Value::is_object) {
         operation["op"] = "add".into();
     }
+    // The API server counts such a position from the end of the list, by rules of its own.
+    let ends_negative =
+        parent.is_some_and(Value::is_array) && path.rsplit('/').next().is_some_and(is_negative);
     // The key is only for the text of the refusal, which is not shown: a resource may be of a kind that has no key.
     let key = Key::new(Kind::Pod, "", "");
-    if apply_operations(json, format!("[{operation}]").as_bytes(), &key).is_ok() {
+    if !ends_negative && apply_operations(json, format!("[{operation}]").as_bytes(), &key).is_ok() {
         return Ok(());
     }
-    let is_standard = path.starts_with('/')
-        && !path
-            .split('/')
-            .any(|step| step.parse::<i64>().is_ok_and(i64::is_negative));
+    let is_standard = path.starts_with('/') && !path.split('/').any(is_negative);
     if is_standard
         && (verb == "remove" || ["add", "replace"].contains(&verb) && operation.get("value").is_some())
     {
@@ -57,4 +58,8 @@ fn apply_operation(json: &mut Value, operation: &Value) -> Result<()> {
     bail!(Unsupported(format!(
         "the operation {verb:?} at {path:?} fails by the rules of RFC 6902"
     )))
+}
+
+fn is_negative(step: &str) -> bool {
+    step.parse::<i64>().is_ok_and(i64::is_negative)
 }

@@ -11,6 +11,7 @@ mod installed;
 mod json_patch;
 mod layer;
 mod metadata;
+mod notation;
 mod order;
 mod overrides;
 mod patches;
@@ -30,7 +31,6 @@ use self::document::Document;
 use super::{Manifests, Namespace, Purpose, strict};
 use crate::output::terminal::Terminal;
 use anyhow::Result;
-use bosun_proto::Kind;
 use std::path::Path;
 
 /// Kustomize may be able to build the Kustomization, but Bosun cannot, or cannot be sure of the same result.
@@ -71,15 +71,6 @@ pub(crate) fn load_kustomization(
 
 /// Checks finished documents like those of `-f`.
 fn manifests(documents: Vec<Document>, namespace: Namespace<'_>, purpose: Purpose) -> Manifests {
-    let nodes = documents.into_iter().map(|mut document| {
-        // Kustomize gives a namespace to every kind that it does not know, such as User.
-        let kind = Kind::from_api(document.api_version(), document.kind());
-        if kind.is_some_and(|kind| !kind.info().namespaced)
-            && let Some(metadata) = document.json["metadata"].as_object_mut()
-        {
-            metadata.remove("namespace");
-        }
-        document.into_node()
-    });
+    let nodes = documents.into_iter().map(Document::into_node);
     strict::read_nodes(nodes, namespace, purpose)
 }

@@ -6,7 +6,7 @@ use super::fields::{self, Kustomization};
 use super::layer::Layer;
 use super::resource::{History, Resource};
 use super::target::Target;
-use super::{Unsupported, json_patch, strategic_merge};
+use super::{Unsupported, json_patch};
 use anyhow::{Context as _, Result, bail};
 use serde_json::Value;
 
@@ -176,8 +176,8 @@ fn merge(patch: &Document, positions: &[usize], layer: &mut Layer) -> Result<()>
         .is_some_and(|pairs| pairs.is_null() || !merges(pairs));
     for index in positions {
         let resource = &mut layer.resources[*index];
-        let merged = strategic_merge::apply(&resource.document, &changes);
-        resource.document.json = merged.with_context(|| resource.to_string())?;
+        let merged = resource.notation.merge(&mut resource.document, patch, &changes);
+        merged.with_context(|| resource.to_string())?;
         let checked = resource.shared.check(&mut resource.document.json);
         checked.with_context(|| resource.to_string())?;
         if drops_annotations {

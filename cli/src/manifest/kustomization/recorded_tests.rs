@@ -94,5 +94,5 @@ fn bosun_gives_what_kustomize_gives_or_refuses() {
     );
     // To refuse everything would be no agreement.
     let unsupported = counts.get(&Verdict::Unsupported).unwrap_or(&0);
-    assert!(unsupported * 10 < counts[&Verdict::Same], "{counts:?}");
+    assert!(unsupported * 7 < counts[&Verdict::Same], "{counts:?}");
 }

@@ -2,6 +2,7 @@
 
 use super::Unsupported;
 use super::document::Document;
+use super::notation::Notation;
 use super::shared_values::SharedValues;
 use anyhow::{Result, bail};
 use bosun_proto::Kind;
@@ -29,6 +30,7 @@ pub(super) struct Resource {
     pub(super) document: Document,
     pub(super) history: History,
     pub(super) shared: SharedValues,
+    pub(super) notation: Notation,
 }
 
 /// What the layers have done to a resource.
@@ -87,6 +89,7 @@ impl Resource {
         document.check_scalars()?;
         document.spell_out("annotations")?;
         Ok(Self {
+            notation: Notation::of(&document),
             document,
             history: History::default(),
             shared: SharedValues::default(),
@@ -128,7 +131,6 @@ impl Resource {
     /// Call this before a step that may change the name or namespace.
     pub(super) fn remember_id(&mut self) {
         self.history.ids.push(self.id());
-        self.shared.separate("metadata/annotations");
     }
 
     pub(super) fn rename(&mut self, name: String) {

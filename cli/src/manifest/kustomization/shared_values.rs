@@ -23,13 +23,6 @@ impl SharedValues {
         }
     }
 
-    /// Kustomize has written the mapping at a path anew.
-    pub(super) fn separate(&mut self, path: &str) {
-        for paths in self.0.iter_mut().flat_map(BTreeMap::values_mut) {
-            paths.retain(|other| other != path);
-        }
-    }
-
     /// Refuses a document in which shared values differ.
     pub(super) fn check(&self, json: &mut Value) -> Result<()> {
         for (name, paths) in self.0.iter().flatten() {

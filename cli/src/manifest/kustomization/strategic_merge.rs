@@ -5,7 +5,8 @@ use super::Unsupported;
 use super::document::Document;
 use super::resource::builtin_kind;
 use anyhow::{Context as _, Result, bail};
-use bosun_proto::schema::{self, Field, Message, Shape};
+use bosun_proto::schema::{self, Field, Message};
+use bosun_yaml::{YamlContent, YamlNode, YamlStyle};
 use serde_json::{Map, Value};
 use std::collections::BTreeSet;
 
@@ -37,18 +38,34 @@ pub(super) fn apply(document: &Document, patch: &Value) -> Result<Value> {
     Ok(merge_mapping(Some(&document.json), Some(patch), message)?.unwrap_or_default())
 }
 
+/// Removes the fields that are written without a value, as each patch does. Lists that are not merged stay as they are.
+pub(super) fn remove_omitted(document: &mut Document) {
+    let message = builtin_kind(document.api_version(), document.kind()).map(schema::of_kind);
+    remove_omitted_below(&mut document.json, &document.tree, message);
+}
+
+fn remove_omitted_below(json: &mut Value, written: &YamlNode, message: Option<&Message>) {
+    let Value::Object(fields) = json else { return };
+    fields.retain(|name, value| {
+        let Some(written) = written.field(name) else {
+            return true;
+        };
+        let field = message.and_then(|message| message.field(name));
+        let inner = field.and_then(Field::message);
+        remove_omitted_below(value, written, inner);
+        if let (Value::Array(items), YamlContent::Sequence(written)) = (&mut *value, &written.content)
+            && field.and_then(list_keys).is_some()
+        {
+            for (item, written) in items.iter_mut().zip(written) {
+                remove_omitted_below(item, written, inner);
+            }
+        }
+        !(value.is_null() && written.style == YamlStyle::Omitted)
+    });
+}
+
 /// `None` is an absent field, in the arguments and in the result. Kustomize also walks the parts that the patch does not name.
 fn merge(old: Option<&Value>, patch: Option<&Value>, field: Option<&Field>) -> Result<Option<Value>> {
-    let is_map = field.is_some_and(|field| field.shape == Shape::Map);
-    if is_map
-        && old
-            .and_then(Value::as_object)
-            .is_some_and(|pairs| pairs.values().any(Value::is_null))
-    {
-        bail!(Unsupported(
-            "a patch makes Kustomize drop some entries without a value; write \"\"".to_owned()
-        ));
-    }
     let present = old.filter(|old| !old.is_null());
     let shape = |value: &Value| (value.is_object(), value.is_array());
     match (present, patch) {
@@ -120,7 +137,7 @@ fn merge_mapping(
     Ok(Some(merged.into()))
 }
 
-/// A number or boolean of a patch inherits the quotes of the old value in Kustomize. Bosun does not know these any more.
+/// A number or boolean of a patch inherits the quotes of the old value in Kustomize. Any step may have put a text in quotes.
 fn check_quotes(old: Option<&Value>, new: &Value, field: Option<&Field>) -> Result<()> {
     let loses_text = |old: &Value, new: &Value| old.is_string() && (new.is_number() || new.is_boolean());
     let mut entries = new.as_object().into_iter().flatten();
@@ -151,11 +168,9 @@ fn merge_list(
             "{DIRECTIVE} is given twice, or for a list that the resource does not have"
         )));
     }
-    if directives.iter().any(|item| item[DIRECTIVE] == "merge")
-        && patch.iter().any(|item| item[DIRECTIVE] == "delete")
-    {
+    if !directives.is_empty() && patch.iter().any(|item| item[DIRECTIVE] == "delete") {
         bail!(Unsupported(format!(
-            "Kustomize loses elements of a list with both {DIRECTIVE}: merge and delete; leave out the merge"
+            "Kustomize loses or keeps the wrong elements if a list has a {DIRECTIVE} and also deletes an element; leave out one of them"
         )));
     }
     let old: Vec<&Value> = match directive(directives.first().copied())? {

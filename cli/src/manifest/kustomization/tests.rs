@@ -202,6 +202,25 @@ fn cluster_scoped_kinds_of_bosun_get_no_namespace() {
     assert_eq!(names(&objects), "User /u");
 }
 
+/// Kustomize prints `"2"` and `"0.5"` here.
+#[test]
+fn a_quantity_is_the_same_with_and_without_quotes() {
+    let pod = |limits: &str| {
+        format!(
+            "{{apiVersion: v1, kind: Pod, metadata: {{name: a}}, spec: {{containers: [{{name: a, resources: {{limits: {limits}}}}}]}}}}"
+        )
+    };
+    let patched = |limits: &str| {
+        let text = format!("resources: [more]\npatches: [{{patch: '{}'}}]\n", pod(limits));
+        let mut objects = load_with(&text, &pod(r#"{cpu: "1", memory: "1"}"#)).unwrap();
+        bosun_proto::Object::from_json(objects.remove(0)).unwrap().0
+    };
+    assert_eq!(
+        patched("{cpu: 0.5, memory: 2}"),
+        patched(r#"{cpu: "0.5", memory: "2"}"#)
+    );
+}
+
 #[test]
 fn what_would_be_missing_is_refused() {
     for (text, expected) in [

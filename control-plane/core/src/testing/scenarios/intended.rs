@@ -40,11 +40,16 @@ pub(super) const BOOKKEEPING: Table = &[
         "Bosun says that another pod has the name which the StatefulSet needs. Kubernetes waits in silence.",
         &["statefulset_adoption | *| Event StatefulSet Warning FailedCreate | count: 0 / 1"],
     ),
-    (
-        "A race: a ReplicaSet that is scaled by hand may create pods before its Deployment scales it back.",
-        &["deployment_min_ready_and_meddling | *| Event ReplicaSet Normal SuccessfulDelete"],
-    ),
 ];
+
+/// Kubernetes does this in some recordings only, so these patterns may be unused. They count as agreement, too.
+pub(super) const RACES: Table = &[(
+    "A ReplicaSet that is scaled by hand may create pods before its Deployment scales it back.",
+    &[
+        "deployment_min_ready_and_meddling | ReplicaSet scaled by hand | Pod *| new: * / -",
+        "deployment_min_ready_and_meddling | *| Event ReplicaSet Normal SuccessfulDelete",
+    ],
+)];
 
 /// Other outcomes.
 pub(super) const BEHAVIOUR: Table = &[
@@ -73,6 +78,7 @@ pub(super) const BEHAVIOUR: Table = &[
     ),
 ];
 
+/// The patterns that every recording needs.
 pub(super) fn patterns() -> impl Iterator<Item = &'static str> {
     patterns_of(BOOKKEEPING).chain(patterns_of(BEHAVIOUR))
 }

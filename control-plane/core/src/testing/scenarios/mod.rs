@@ -19,9 +19,10 @@ fn controllers_do_what_those_of_kubernetes_do() {
         let mut agrees = true;
         for difference in replay::differences(list(&scenario["steps"])) {
             let line = format!("{} | {difference}", text(&scenario["name"]));
-            let bookkeeping = intended::find(intended::BOOKKEEPING, &line);
-            agrees &= bookkeeping.is_some();
-            match bookkeeping.or_else(|| intended::find(intended::BEHAVIOUR, &line)) {
+            let find = |table| intended::find(table, &line);
+            let harmless = find(intended::BOOKKEEPING).or_else(|| find(intended::RACES));
+            agrees &= harmless.is_some();
+            match harmless.or_else(|| find(intended::BEHAVIOUR)) {
                 Some(pattern) => drop(unused.remove(pattern)),
                 None => unexplained.push(line),
             }

@@ -51,6 +51,7 @@ fuzz_target!(|document: &[u8]| {
             patch_type,
             document,
             unknown_fields: UnknownFields::Warn,
+            other_uid_is_invalid: true,
         };
         drop(patched(&POD, &patch));
     }

@@ -106,7 +106,7 @@ class Recorder:
         self, name: str, method: str, path: str, body: Json = None, type: str = JSON, accept: str = JSON, view: str = "object"
     ) -> Answer:
         """Records one case. A body of bytes is sent as it is."""
-        text = None if body is None else body.decode() if isinstance(body, bytes) else json.dumps(body)
+        text = None if body is None else body.decode() if isinstance(body, bytes) else compact(body)
         answer = self.send(method, path, text, type, accept)
         self.write(name, answer, view, method=method, path=path, type=type, accept=accept, body=text)
         return answer
@@ -120,7 +120,7 @@ class Recorder:
     def edit(self, name: str, path: str, field: Path, value: Json) -> None:
         """Records a dry run that reads an object, changes one field and writes it back."""
         body = changed(self.send("GET", path).body, field, value)
-        answer = self.send("PUT", path + "?dryRun=All", json.dumps(body))
+        answer = self.send("PUT", path + "?dryRun=All", compact(body))
         self.write(name, answer, "object", method="PUT", path=path, type=JSON, accept=JSON, edit=[field, value])
 
     def write(self, name: str, answer: Answer, view: str, **request: Json) -> None:
@@ -128,7 +128,12 @@ class Recorder:
         if view != "managers" and isinstance(body, dict):
             (body.get("metadata") or {}).pop("managedFields", None)
         case = {"name": f"{self.group}: {name}", **request, "view": view, "code": answer.code, "answer": body}
-        print(json.dumps(case, separators=(",", ":")), file=self.output)
+        print(compact(case), file=self.output)
+
+
+def compact(value: Json) -> str:
+    """As Go writes it. Kubernetes compares the data of a ControllerRevision byte by byte, and could not patch one with spaces."""
+    return json.dumps(value, separators=(",", ":"))
 
 
 def parse(text: str) -> Json:

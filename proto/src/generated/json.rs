@@ -5887,7 +5887,7 @@ Ok(None)
 fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
 crate::json::write_entry(map, "metadata", &self.metadata)?;
 crate::json::write_entry(map, "data", &self.data)?;
-crate::json::write_entry(map, "revision", &self.revision)?;
+map.serialize_entry("revision", &self.revision)?;
 Ok(())
 }
 }
@@ -6628,7 +6628,7 @@ _ => return Ok(Some(value)),
 Ok(None)
 }
 fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
-crate::json::write_entry(map, "start", &self.start)?;
+map.serialize_entry("start", &self.start)?;
 Ok(())
 }
 }

@@ -35,11 +35,6 @@ fn apply_operation(json: &mut Value, operation: &Value) -> Result<()> {
     let text = |field: &str| operation[field].as_str().unwrap_or_default();
     let (verb, path) = (text("op"), text("path"));
     let parent = path.rsplit_once('/').and_then(|(parent, _)| json.pointer(parent));
-    let mut operation = operation.clone();
-    // Kustomize lets `replace` add a field.
-    if verb == "replace" && parent.is_some_and(Value::is_object) {
-        operation["op"] = "add".into();
-    }
     // The API server counts such a position from the end of the list, by rules of its own.
     let ends_negative =
         parent.is_some_and(Value::is_array) && path.rsplit('/').next().is_some_and(is_negative);

@@ -166,9 +166,8 @@ fn unknown_fields_are_refused_warned_of_or_dropped_as_the_client_wants() {
     let pod = stored(&fixture.snapshot(), Kind::Pod, "p");
     let with = |unknown_fields| {
         let patch = Patch {
-            patch_type: PatchType::Merge,
-            document: br#"{"spec":{"colour":"red","shape":"round"}}"#,
             unknown_fields,
+            ..Patch::new(PatchType::Merge, br#"{"spec":{"colour":"red","shape":"round"}}"#)
         };
         patched(&pod, &patch).map(|(_, warnings)| warnings)
     };

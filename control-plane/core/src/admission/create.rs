@@ -49,6 +49,7 @@ pub fn create(snapshot: &Snapshot, mut object: Object, stamp: &mut Stamp<'_>) ->
     }
     priority::check_default(snapshot, &object)?;
     let mut warnings = warnings(snapshot, &object);
+    warnings.extend(kinds::create_warnings(&object));
     warnings.extend(pod_security::check(snapshot, None, &object)?);
     let admitted = Admitted {
         writes: vec![Write::Create(object.clone())],

@@ -65,6 +65,11 @@ pub fn delete(snapshot: &Snapshot, request: &DeleteRequest, now: Time) -> Result
     let write = begin(stored, propagation, options.grace_period_seconds, now);
     let object = match &write {
         Some(Write::Replace { object, .. }) => object.clone(),
+        _ if key.kind == Kind::Pod => {
+            let mut gone = stored.clone();
+            set_deadline(&mut gone, now);
+            gone
+        }
         _ => stored.clone(),
     };
     let mut admitted = Admitted {

@@ -18,7 +18,8 @@ use crate::state::Snapshot;
 pub fn update(snapshot: &Snapshot, mut object: Object, now: Time) -> Result<Admitted, Refusal> {
     object.cut_times();
     let stored = &stored_for(snapshot, &object)?;
-    let ignored = ignored_deletion(stored.metadata(), object.metadata());
+    let ignored = ignored_deletion(stored.metadata(), object.metadata())
+        .or_else(|| ignored_finalizers(stored, &object));
     object = completed(stored, object);
     let is_other = !object.spec_equal(stored);
     if is_other {
@@ -32,9 +33,11 @@ pub fn update(snapshot: &Snapshot, mut object: Object, now: Time) -> Result<Admi
         wrong.retain(|error| !before.contains(error));
     }
     wrong.extend(job_dependencies::refuse_cycle(snapshot, &object));
-    wrong.extend(claims::refuse_expansion(snapshot, stored, &object));
     if !wrong.is_empty() {
         return Err(Refusal::Invalid(object.key(), wrong));
+    }
+    if let Some(refusal) = claims::refuse_expansion(snapshot, stored, &object) {
+        return Err(refusal);
     }
     // A request that only changes labels or annotations gets no warnings about the spec.
     let mut warnings = if is_other {
@@ -47,6 +50,7 @@ pub fn update(snapshot: &Snapshot, mut object: Object, now: Time) -> Result<Admi
         let known = kinds::warnings(stored);
         warnings.retain(|warning| !known.contains(warning));
     }
+    warnings.extend(kinds::update_warnings(stored, &object));
     warnings.extend(ignored);
     warnings.extend(pod_security::check(snapshot, Some(stored), &object)?);
     let writes = writes_of(snapshot, stored, object.clone(), now);
@@ -71,6 +75,15 @@ fn ignored_deletion(stored: &ObjectMeta, asked: &ObjectMeta) -> Option<String> {
     Some(format!("metadata.{field} is ignored: only a deletion sets it"))
 }
 
+/// The warning for an update that changes what only [`finalize`] changes. Manifests leave the field out.
+fn ignored_finalizers(stored: &Object, asked: &Object) -> Option<String> {
+    let finalizers = |object| Some(&kinds::namespace::spec(Namespace::from_object(object)?).finalizers);
+    let asked = finalizers(asked)?;
+    (!asked.is_empty() && Some(asked) != finalizers(stored)).then(|| {
+        "spec.finalizers is ignored: \"kubernetes\" goes by itself when the namespace is empty, others through the request Finalize".into()
+    })
+}
+
 /// The object completed with all fields that an update cannot change or may leave out.
 pub(super) fn completed(stored: &Object, mut object: Object) -> Object {
     keep_system_fields(stored, &mut object);
@@ -90,8 +103,8 @@ pub fn update_status(snapshot: &Snapshot, mut object: Object, now: Time) -> Resu
     let writes = writes_of(snapshot, stored, changed.clone(), now);
     Ok(Admitted {
         writes,
+        warnings: kinds::update_warnings(stored, &changed),
         object: changed,
-        warnings: Vec::new(),
     })
 }
 

@@ -116,7 +116,7 @@ fn namespaces() {
         r#"
         spec = - => fine
         metadata.labels = {} => fine
-        spec.finalizers = ["a.b/c"] => spec.finalizers: when the namespace is empty
+        spec.finalizers = ["a.b/c"] => fine
         "#,
     );
     let with_another = created(changed(&object(NAMESPACE), "spec.finalizers = [\"a.b/c\"]"));

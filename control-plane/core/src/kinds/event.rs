@@ -5,7 +5,7 @@ use bosun_proto::core_v1::{Event, EventSource, ObjectReference};
 use bosun_proto::scalars::Time;
 
 use super::check::Check;
-use super::{Column, Rules, age};
+use super::{Column, Rules, age, names};
 use crate::refusal::FieldError;
 
 /// The namespaces of Events about objects without a namespace.
@@ -14,6 +14,10 @@ const NAMESPACE_OF_CLUSTER_EVENTS: [&str; 2] = ["default", "kube-system"];
 const WARNING_BONUS_SECONDS: i64 = 1_800;
 
 impl Rules for Event {
+    fn name_problem(name: &str) -> Option<String> {
+        names::path_segment(name)
+    }
+
     fn validate(&self) -> Vec<FieldError> {
         Check::collect(|check| {
             let about = about(self);

@@ -19,7 +19,7 @@ pub const FOREGROUND_FINALIZER: &str = "foregroundDeletion";
 /// The finalizer of an orphaning deletion: the object is removed once its dependents no longer refer to it.
 pub const ORPHAN_FINALIZER: &str = "orphan";
 /// The finalizers that need no domain in front.
-const BUILT_IN_FINALIZERS: [&str; 3] = [FOREGROUND_FINALIZER, ORPHAN_FINALIZER, "kubernetes"];
+pub(super) const BUILT_IN_FINALIZERS: [&str; 3] = [FOREGROUND_FINALIZER, ORPHAN_FINALIZER, "kubernetes"];
 
 /// Everything wrong with the metadata of an object that is about to be stored.
 pub fn validate(object: &Object) -> Vec<FieldError> {

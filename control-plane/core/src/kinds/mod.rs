@@ -186,11 +186,19 @@ pub fn validate_status_update(old: &Object, new: &Object) -> Vec<FieldError> {
     with_message!(new, new => Resource::from_object(old).map_or_else(Vec::new, |old| new.validate_status_update(old)))
 }
 
-/// [`Rules::warnings`] of whatever kind it is, and those about values that Kubernetes would refuse.
+/// [`Rules::warnings`] of whatever kind it is.
 pub fn warnings(object: &Object) -> Vec<String> {
-    let mut warnings = with_message!(object, object => object.warnings());
-    warnings.extend(tolerated::warnings(object));
-    warnings
+    with_message!(object, object => object.warnings())
+}
+
+/// The warnings about a new object that Kubernetes would refuse.
+pub fn create_warnings(object: &Object) -> Vec<String> {
+    tolerated::warnings(object)
+}
+
+/// The warnings about an update that Kubernetes would refuse; both objects are of one kind.
+pub fn update_warnings(stored: &Object, object: &Object) -> Vec<String> {
+    tolerated::of_update(stored, object)
 }
 
 /// Whether one of [`warnings`] only holds on nodes with the process runtime.

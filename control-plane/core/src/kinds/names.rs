@@ -8,7 +8,7 @@ pub(super) const SUBDOMAIN_MAX: usize = 253;
 /// The longest name of a port. Source: RFC 6335.
 const PORT_NAME_MAX: usize = 15;
 /// The hexadecimal digits of a SHA-256 hash.
-const SHA256_DIGITS: usize = 64;
+pub(super) const SHA256_DIGITS: usize = 64;
 /// How much of a wrong value a message repeats.
 const QUOTE_MAX: usize = 48;
 

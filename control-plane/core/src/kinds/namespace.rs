@@ -48,9 +48,7 @@ impl Rules for Namespace {
 
     fn keep_stored(&mut self, stored: &Self) {
         let finalizers = &mut self.spec.get_or_insert_default().finalizers;
-        if finalizers.is_empty() {
-            finalizers.clone_from(&spec(stored).finalizers);
-        }
+        finalizers.clone_from(&spec(stored).finalizers);
     }
 
     fn validate(&self) -> Vec<FieldError> {
@@ -59,18 +57,6 @@ impl Rules for Namespace {
             check.each("spec.finalizers", &spec(self).finalizers, |check, finalizer| {
                 check.text("", names::qualified_name(finalizer));
             });
-        })
-    }
-
-    fn validate_update(&self, old: &Self) -> Vec<FieldError> {
-        Check::collect(|check| {
-            let (before, after) = (&spec(old).finalizers, &spec(self).finalizers);
-            check.unchanged(
-                "spec.finalizers",
-                before,
-                after,
-                "\"kubernetes\" goes by itself when the namespace is empty, others through the request Finalize",
-            );
         })
     }
 

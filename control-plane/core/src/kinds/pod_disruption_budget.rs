@@ -10,13 +10,17 @@ use bosun_proto::selector::LabelSelector;
 use super::check::Check;
 use super::pod_count::check_pod_count;
 use super::selector::check_label_selector;
-use super::{Column, Rules, age};
+use super::{Column, Rules, age, names};
 use crate::refusal::FieldError;
 
 static NO_SPEC: LazyLock<PodDisruptionBudgetSpec> = LazyLock::new(PodDisruptionBudgetSpec::default);
 static NO_STATUS: LazyLock<PodDisruptionBudgetStatus> = LazyLock::new(PodDisruptionBudgetStatus::default);
 
 impl Rules for PodDisruptionBudget {
+    fn name_problem(name: &str) -> Option<String> {
+        names::path_segment(name)
+    }
+
     fn prepare_create(&mut self, _now: Time) {
         self.status = Some(PodDisruptionBudgetStatus::default());
     }

@@ -52,7 +52,17 @@ impl Rules for Secret {
         let warning = format!(
             "type {ACCOUNT_TOKEN}: tokens are not stored, so this Secret stays empty: use `kubectl create token`"
         );
-        is_token.then_some(warning).into_iter().collect()
+        let mut warnings: Vec<_> = is_token.then_some(warning).into_iter().collect();
+        if self.r#type == "kubernetes.io/tls" {
+            let is_pem = |key: &&str| {
+                self.data
+                    .get(*key)
+                    .is_none_or(|text| String::from_utf8_lossy(text).contains("-----BEGIN "))
+            };
+            let wrong = ["tls.crt", "tls.key"].into_iter().filter(|key| !is_pem(key));
+            warnings.extend(wrong.map(|key| format!("data[{key}] has no PEM data, so programs cannot read it: check that it was encoded in base64 only once")));
+        }
+        warnings
     }
 
     const SELECTABLE_FIELDS: &'static [&'static str] = &["type"];

@@ -11,7 +11,7 @@ use bosun_proto::core_v1::{
     SeccompProfile, Toleration, Volume, VolumeProjection,
 };
 
-use super::suspicious;
+use super::{suspicious, tolerated};
 
 /// At most this many warnings are sent: more do not help. The last one then says how many were left out.
 const WARNINGS_MAX: usize = 40;
@@ -381,6 +381,12 @@ impl Warnings {
 
     fn of_pod(&mut self, spec: &PodSpec, path: &str) {
         self.of(IN_PODS, spec, path);
+        for text in tolerated::of_pod(spec, path)
+            .into_iter()
+            .chain(suspicious::of_pod(spec, path))
+        {
+            self.add(text);
+        }
         for (field, containers) in [
             ("initContainers", &spec.init_containers),
             ("containers", &spec.containers),

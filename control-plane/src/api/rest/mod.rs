@@ -113,7 +113,12 @@ struct Rest {
 impl RestServer {
     /// Decides a request, and carries it out.
     async fn respond(self, caller: Caller, request: Request) -> Result<Response, RestError> {
-        let (head, body) = request.into_parts();
+        let (mut head, body) = request.into_parts();
+        if let Some(uri) =
+            resource_path::without_watch_segment(&head.uri).filter(|_| head.method == Method::GET)
+        {
+            head.uri = uri;
+        }
         let requester = Requester::new(caller, &head.headers, AuditedRequest::of(&head.extensions));
         let path = match head.uri.path() {
             "/" => "/",
@@ -215,6 +220,8 @@ async fn handle(
 
 /// Whether the answer to a GET request can last: a watch, or output.
 pub(crate) fn is_stream(uri: &Uri) -> bool {
+    let current = resource_path::without_watch_segment(uri);
+    let uri = current.as_ref().unwrap_or(uri);
     let target = ResourcePath::parse(uri.path().trim_end_matches('/'));
     target.is_some_and(|target| match target.subresource {
         None => Query::parse(uri.query()).flag("watch"),

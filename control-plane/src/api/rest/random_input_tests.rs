@@ -47,6 +47,7 @@ fn read_in_every_way(content: &Bytes) {
             patch_type,
             document: content,
             unknown_fields: UnknownFields::Warn,
+            other_uid_is_invalid: true,
         };
         drop(patched(&pod(), &patch));
     }

@@ -74,7 +74,11 @@ impl Rest {
         let (target, query) = (&request.target, &request.query);
         let representation = request.representation()?;
         let selection = selection(target, query)?;
-        let limit = query.number("limit")?.unwrap_or(0);
+        // Source: Kubernetes, where a number below 0 means no limit, too.
+        let limit = query
+            .number::<i64>("limit")?
+            .and_then(|limit| limit.try_into().ok())
+            .unwrap_or(0);
         let start = PageStart::parse(target.kind(), query.text("continue"))?;
         let freshness = match &start {
             None => freshness(query)?,

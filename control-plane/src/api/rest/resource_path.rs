@@ -3,6 +3,7 @@
 use bosun_core::access::rights::{AccessTarget, AccessedObject};
 use bosun_core::refusal::Refusal;
 use bosun_proto::{Key, Kind};
+use http::Uri;
 use percent_encoding::percent_decode_str;
 
 use super::view::View;
@@ -212,6 +213,14 @@ impl ResourcePath {
         }
         Ok(Key::new(self.kind(), &self.namespace, &self.name))
     }
+}
+
+/// The URI in today's form, if it has the older one for watches: `/api/v1/watch/pods`. Ruby's kubeclient still sends that.
+pub(super) fn without_watch_segment(uri: &Uri) -> Option<Uri> {
+    let (_, _, rest) = group_version(uri.path())?;
+    let (start, objects) = (uri.path().strip_suffix(rest)?, rest.strip_prefix("watch/")?);
+    let query = uri.query().unwrap_or_default();
+    format!("{start}{objects}?watch=true&{query}").parse().ok()
 }
 
 /// Splits a path after its group and version: `/api/v1/...`, `/apis/batch/v1/...`.

@@ -105,6 +105,9 @@ const CREATED_BY_PUT: [Kind; 6] = [
     Kind::Role,
     Kind::RoleBinding,
 ];
+/// The kinds that Kubernetes replaces only if the request has a version.
+const NEED_VERSION: [Kind; 2] = [Kind::Lease, Kind::PodDisruptionBudget];
+const NO_VERSION: &str = "metadata.resourceVersion: Kubernetes would refuse this: set it, or the update overwrites changes that you have not read";
 /// The kinds whose objects are in the answer to their deletion. Source: Kubernetes.
 const RETURNED_WHEN_GONE: [Kind; 5] = [
     Kind::PersistentVolume,
@@ -129,7 +132,10 @@ impl Rest {
 
     /// Replaces an object, its status, or its finalizers.
     pub(super) async fn update(&self, request: &ObjectRequest, body: &Bytes) -> Result<Response, RestError> {
-        let (object, warnings) = object_in_body(request, body)?;
+        let (object, mut warnings) = object_in_body(request, body)?;
+        if NEED_VERSION.contains(&object.kind()) && object.metadata().resource_version.is_empty() {
+            warnings.push(NO_VERSION.into());
+        }
         let options = write_options(request)?;
         let id = self.requester.request_id(&request.headers)?;
         let written = match request.target.subresource {
@@ -145,6 +151,7 @@ impl Rest {
                     let wanted = AccessRequest::on_object("create", &key);
                     let operations = self.api.permit(self.requester.clone(), &wanted).await?;
                     let written = operations.create(id, object, &options).await?;
+                    warnings.retain(|warning| warning != NO_VERSION);
                     return self.object_response(request, StatusCode::CREATED, written, warnings);
                 }
                 updated => updated?,
@@ -170,6 +177,7 @@ impl Rest {
                 "Ignore" => UnknownFields::Drop,
                 _ => UnknownFields::Warn,
             },
+            other_uid_is_invalid: true,
         };
         let key = request.target.key()?;
         let of_status = request.target.subresource == Some(Subresource::Status);
@@ -247,10 +255,15 @@ impl Rest {
         let key = request.target.key()?;
         let options = delete_options(request, body)?;
         let deletion = DeleteRequest { key, options };
-        let written = self
+        let mut written = self
             .operations
             .delete(self.requester.request_id(&request.headers)?, &deletion)
             .await?;
+        if request.query.all("propagationPolicy").any(str::is_empty) {
+            let warning =
+                "propagationPolicy: Kubernetes would refuse this: it is empty, so the default was used";
+            written.warnings.push(warning.into());
+        }
         // Clients that wait for the end of the deletion look for the uid in the object or in the details.
         if !written.gone || RETURNED_WHEN_GONE.contains(&request.target.kind()) {
             return self.object_response(request, StatusCode::OK, written, Vec::new());

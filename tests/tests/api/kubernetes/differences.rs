@@ -111,7 +111,14 @@ fn warns_of_each_cause(case: &Case, ours: &Answer) -> bool {
         .split_once(" = ")
         .and_then(|(before, _)| before.rsplit(' ').next());
     let changed = changed.or(case.name.contains(r#"{"name": "x"}"#).then_some("metadata.name"));
+    // Kubernetes answers a patch that it cannot apply with 500, and without a field.
+    let is_refused_patch = case.theirs.code == 500 && case.request["method"] == "PATCH";
     changed.is_some_and(is_warned)
+        || (is_refused_patch
+            && ours
+                .warnings
+                .iter()
+                .any(|warning| warning.contains("Kubernetes would refuse")))
         || (!causes.is_empty() && causes.iter().all(|cause| is_warned(text(&cause["field"]))))
 }
 

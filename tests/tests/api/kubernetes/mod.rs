@@ -20,7 +20,7 @@ const SHOWN_MAX: usize = 30;
 async fn bosun_answers_as_kubernetes_does() {
     let server = TestServer::start().await;
     let (mut all, mut same_decision, mut same_answer) = (0_u32, 0_u32, 0_u32);
-    let (mut unexplained, mut needed) = (Vec::new(), BTreeSet::new());
+    let (mut lines, mut unexplained, mut needed) = (Vec::new(), Vec::new(), BTreeSet::new());
     for case in recording::cases() {
         let ours = case.send(server.http()).await;
         let found = differences::between(&case, &ours);
@@ -31,8 +31,9 @@ async fn bosun_answers_as_kubernetes_does() {
             let line = format!("{level:?} | {} | {text}", case.name);
             match intended::find(&line) {
                 Some(row) => drop(needed.insert(row)),
-                None => unexplained.push(line),
+                None => unexplained.push(line.clone()),
             }
+            lines.push(line);
         }
     }
     server.stop().await;
@@ -43,10 +44,10 @@ async fn bosun_answers_as_kubernetes_does() {
         "{all} requests: {decisions:.1} % get the same decision, {answers:.1} % also the same code, reason and object"
     );
     let file = concat!(env!("CARGO_TARGET_TMPDIR"), "/differences-from-kubernetes.txt");
-    std::fs::write(file, unexplained.join("\n")).expect("a file");
+    std::fs::write(file, lines.join("\n")).expect("a file");
     assert!(
         unexplained.is_empty(),
-        "{} differences, all in {file}. Mend them, or say in intended.rs why they stay:\n{}",
+        "{} new differences; {file} has these and the known ones. Mend them, or say in intended.rs why they stay:\n{}",
         unexplained.len(),
         unexplained[..unexplained.len().min(SHOWN_MAX)].join("\n")
     );
@@ -54,5 +55,6 @@ async fn bosun_answers_as_kubernetes_does() {
     for unused in intended::patterns().filter(|pattern| !needed.contains(pattern)) {
         eprintln!("intended.rs no longer needs the pattern {unused}");
     }
-    assert!(decisions >= 97.5 && answers >= 95.0, "the shares have fallen");
+    // A little below the shares in docs/conformance.md, for the same reason.
+    assert!(decisions >= 99.0 && answers >= 96.9, "the shares have fallen");
 }

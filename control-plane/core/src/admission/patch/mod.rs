@@ -3,6 +3,7 @@
 mod operations;
 mod strategic;
 mod string_data;
+mod tolerated;
 
 use bosun_proto::{Key, Object, request_size, schema};
 use serde_json::Value;
@@ -42,6 +43,8 @@ pub struct Patch<'a> {
     pub document: &'a [u8],
     /// What becomes of fields that the kind does not have.
     pub unknown_fields: UnknownFields,
+    /// Whether a patch for another uid is invalid, as controllers of Kubernetes expect. Otherwise it is a conflict.
+    pub other_uid_is_invalid: bool,
 }
 
 impl<'a> Patch<'a> {
@@ -51,6 +54,7 @@ impl<'a> Patch<'a> {
             patch_type,
             document,
             unknown_fields: UnknownFields::Refuse,
+            other_uid_is_invalid: false,
         }
     }
 }
@@ -58,6 +62,7 @@ impl<'a> Patch<'a> {
 /// The stored object with a patch applied, to be admitted as an update, and warnings.
 pub fn patched(stored: &Object, patch: &Patch<'_>) -> Result<(Object, Vec<String>), Refusal> {
     let mut document = stored.to_json();
+    let mut warnings = Vec::new();
     match patch.patch_type {
         PatchType::Merge => {
             let patch: Value = parse(patch.document)?;
@@ -76,6 +81,7 @@ pub fn patched(stored: &Object, patch: &Patch<'_>) -> Result<(Object, Vec<String
                     "a strategic merge patch must be a JSON object".into(),
                 ));
             };
+            warnings = tolerated::warnings(&patch, "");
             let removed = string_data::removed(stored, &patch);
             strategic::merge(&mut document, patch, schema::of_kind(stored.kind()))
                 .map_err(|problem| Refusal::BadRequest(format!("the patch does not apply: {problem}")))?;
@@ -84,12 +90,20 @@ pub fn patched(stored: &Object, patch: &Patch<'_>) -> Result<(Object, Vec<String
     }
     let (object, unknown) = Object::from_json(document)
         .map_err(|error| invalid_patch(&stored.key(), format!("the patched object: {error}")))?;
-    let warnings = patch.unknown_fields.warnings_or_error(&unknown);
-    let warnings = warnings.map_err(|problem| invalid_patch(&stored.key(), problem))?;
+    let of_unknown = patch.unknown_fields.warnings_or_error(&unknown);
+    warnings.extend(of_unknown.map_err(|problem| invalid_patch(&stored.key(), problem))?);
     if object.key() != stored.key() {
         return Err(Refusal::BadRequest(
             "a patch cannot change kind, metadata.name or metadata.namespace: create another object instead"
                 .into(),
+        ));
+    }
+    let (asked, is) = (&object.metadata().uid, &stored.metadata().uid);
+    if patch.other_uid_is_invalid && !asked.is_empty() && asked != is {
+        let message = format!("the patch means uid {asked}, the object of that name has uid {is}");
+        return Err(Refusal::Invalid(
+            stored.key(),
+            vec![FieldError::invalid("metadata.uid", message)],
         ));
     }
     Ok((object, warnings))

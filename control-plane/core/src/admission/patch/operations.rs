@@ -1,7 +1,7 @@
 //! JSON patches, with a bound on the work that one may make: a few operations can double a document again and again, or nest it
 //! deeper than any stack.
 
-use json_patch::PatchOperation;
+use json_patch::{AddOperation, PatchOperation, ReplaceOperation};
 use serde_json::Value;
 
 /// How many operations one patch may have. Source: Kubernetes.
@@ -25,6 +25,7 @@ pub(super) fn apply(document: &mut Value, operations: &[PatchOperation]) -> Resu
     }
     let mut work = 0;
     for (number, operation) in operations.iter().enumerate() {
+        let operation = &as_kubernetes_reads(document, operation);
         let (bytes, depth) = effort(document, operation);
         work += bytes;
         if work > WORK_MAX {
@@ -47,6 +48,47 @@ pub(super) fn apply(document: &mut Value, operations: &[PatchOperation]) -> Resu
         })?;
     }
     Ok(())
+}
+
+/// The operation as Kubernetes reads it, which is more lenient than RFC 6902. Scripts rely on that: `replace` sets a field that is
+/// missing, and an index below 0 counts from the end of the list.
+fn as_kubernetes_reads(document: &Value, operation: &PatchOperation) -> PatchOperation {
+    let mut operation = operation.clone();
+    // A list that grows has one more position, behind its last element.
+    let (path, more) = match &mut operation {
+        PatchOperation::Add(add) => (&mut add.path, 1),
+        PatchOperation::Copy(copy) => (&mut copy.path, 1),
+        PatchOperation::Move(moved) => {
+            let is_in_same_list = moved.from.parent() == moved.path.parent();
+            (&mut moved.path, isize::from(!is_in_same_list))
+        }
+        PatchOperation::Remove(remove) => (&mut remove.path, 0),
+        PatchOperation::Replace(replace) => (&mut replace.path, 0),
+        PatchOperation::Test(test) => (&mut test.path, 0),
+    };
+    let Some((parent, last)) = path.as_str().rsplit_once('/') else {
+        return operation;
+    };
+    match (document.pointer(parent), last.parse::<isize>()) {
+        (Some(Value::Array(list)), Ok(index)) => {
+            let start = if index < 0 {
+                list.len().saturating_add_signed(more)
+            } else {
+                0
+            };
+            if let Some(index) = start.checked_add_signed(index) {
+                path.pop_back();
+                path.push_back(index);
+            }
+        }
+        (Some(Value::Object(_)), _) => {
+            if let PatchOperation::Replace(ReplaceOperation { path, value }) = operation {
+                return PatchOperation::Add(AddOperation { path, value });
+            }
+        }
+        _ => {}
+    }
+    operation
 }
 
 /// How much memory an operation goes through, and how deep the document is afterwards where it has changed.

@@ -11,11 +11,11 @@ use serde_json::{Map, Value};
 
 /// In an object: `replace` puts the rest of it in the place of what is there, `delete` removes what is there, `merge` is what
 /// happens anyway. In an element of a list, `replace` is about the whole list.
-const PATCH: &str = "$patch";
+pub(super) const PATCH: &str = "$patch";
 /// In an object: all other fields are removed.
 const RETAIN_KEYS: &str = "$retainKeys";
 /// In front of the name of a list: the order in which its elements are to be.
-const ORDER: &str = "$setElementOrder/";
+pub(super) const ORDER: &str = "$setElementOrder/";
 /// In front of the name of a list of plain values: those to remove.
 const DELETE: &str = "$deleteFromPrimitiveList/";
 

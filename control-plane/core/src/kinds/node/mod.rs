@@ -27,7 +27,11 @@ const ROLE_LABEL: &str = "node-role.kubernetes.io/";
 
 impl Rules for Node {
     fn fill_defaults(&mut self) {
-        self.spec.get_or_insert_default();
+        let spec = self.spec.get_or_insert_default();
+        // Source: Kubernetes, where the older field wins.
+        if !spec.pod_cidr.is_empty() && spec.pod_cidrs.first() != Some(&spec.pod_cidr) {
+            spec.pod_cidrs = vec![spec.pod_cidr.clone()];
+        }
         let status = self.status.get_or_insert_default();
         if status.allocatable.is_empty() {
             status.allocatable.clone_from(&status.capacity);

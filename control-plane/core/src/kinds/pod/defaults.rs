@@ -8,12 +8,15 @@ use bosun_proto::core_v1::{
 };
 
 use super::DEFAULT_GRACE_SECONDS;
+use crate::kinds::names::SHA256_DIGITS;
 use crate::kinds::priority_class::DEFAULT_PREEMPTION;
 
 /// The default time for which a pod tolerates an unreachable node.
 const ABSENCE_TOLERATED_SECONDS: i64 = 300;
 /// The taints of nodes that are unreachable or not ready.
 const ABSENCE_TAINTS: [&str; 2] = ["node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable"];
+/// A repository has at most 255 letters, with the `library/` that Docker puts in front of a plain name.
+const IMAGE_NAME_MAX: usize = 255 - "library/".len();
 /// `rw-r--r--`: the mode of files in volumes.
 const FILE_MODE: i32 = 0o644;
 /// How long a projected token is valid.
@@ -31,12 +34,14 @@ pub(super) fn fill_pod(spec: &mut PodSpec) {
                 .or_insert_with(|| limit.clone());
         }
     }
-    // Source: Kubernetes, which still accepts the value. It once meant "at once".
-    if spec
-        .termination_grace_period_seconds
-        .is_some_and(|seconds| seconds < 0)
-    {
-        spec.termination_grace_period_seconds = Some(1);
+    if let Some(seconds) = &mut spec.termination_grace_period_seconds {
+        // Source: Kubernetes, which still accepts a value below 0. It once meant "at once". The limit, 68 years, keeps deadlines from
+        // overflowing.
+        *seconds = if *seconds < 0 {
+            1
+        } else {
+            (*seconds).min(i32::MAX.into())
+        };
     }
     request_limits_of_all(spec);
     spec.enable_service_links.get_or_insert(true);
@@ -128,15 +133,17 @@ fn fill_container(container: &mut Container, host_network: bool) {
 
 /// The tag `latest` may mean another image tomorrow, so it is pulled each time.
 fn pull_policy(image: &str) -> &'static str {
-    let last_step = image.rsplit('/').next().unwrap_or(image);
-    let moves = match (last_step.split_once(':'), last_step.contains('@')) {
-        (_, true) => false,
-        (Some((_, tag)), false) => tag == "latest",
-        (None, false) => !image.is_empty(),
+    let (tagged, digest) = image.split_once('@').unwrap_or((image, ""));
+    let last_step = tagged.rsplit('/').next().unwrap_or(tagged);
+    let (name, moves) = match last_step.split_once(':') {
+        Some((name, tag)) => (name, tag == "latest"),
+        None => (last_step, digest.is_empty()),
     };
     // Source: Kubernetes, which finds no tag in a name that it cannot read.
-    let name = last_step.split(':').next().unwrap_or_default();
+    let is_image_id = image.len() == SHA256_DIGITS && image.bytes().all(|byte| byte.is_ascii_hexdigit());
     let is_name = image.starts_with(|first: char| first.is_ascii_alphanumeric())
+        && !is_image_id
+        && name.len() <= IMAGE_NAME_MAX
         && name
             .bytes()
             .all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"._-".contains(&byte));

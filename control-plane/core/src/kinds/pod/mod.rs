@@ -17,7 +17,7 @@ use bosun_proto::core_v1::{
     ContainerStatus, Pod, PodCondition, PodSpec, PodStatus, PodTemplateSpec, ResourceRequirements,
 };
 use bosun_proto::meta_v1::{ObjectMeta, OwnerReference};
-use bosun_proto::scalars::Time;
+use bosun_proto::scalars::{Quantity, Time};
 
 pub use obstacle::obstacle;
 pub use output::{RunState, has_run, is_past_waiting, run_state, why_no_output};
@@ -82,8 +82,6 @@ impl Rules for Pod {
                 reason: "SchedulingGated".into(),
                 message: "waits until all of spec.schedulingGates are taken away".into(),
                 last_transition_time: Some(now),
-                // That of every new object.
-                observed_generation: 1,
                 ..PodCondition::default()
             };
             set_condition(self.status.get_or_insert_default(), gated);
@@ -341,15 +339,15 @@ pub fn container_status<'a>(pod: &'a Pod, name: &str) -> Option<&'a ContainerSta
 pub fn qos_class(spec: &PodSpec) -> &'static str {
     const RESOURCES: [&str; 2] = ["cpu", "memory"];
     let nothing = ResourceRequirements::default();
+    let is_some = |amount: &Quantity| amount.amount().is_ok_and(|amount| amount.nanos() > 0);
     let names_any = |resources: &ResourceRequirements| {
-        RESOURCES
-            .iter()
-            .any(|name| resources.requests.contains_key(*name) || resources.limits.contains_key(*name))
+        let amounts = |name: &&str| [resources.requests.get(*name), resources.limits.get(*name)];
+        RESOURCES.iter().flat_map(amounts).flatten().any(is_some)
     };
     let is_full = |resources: &ResourceRequirements| {
         RESOURCES.iter().all(|name| {
             let limit = resources.limits.get(*name);
-            limit.is_some() && resources.requests.get(*name).or(limit) == limit
+            limit.is_some_and(is_some) && resources.requests.get(*name).or(limit) == limit
         })
     };
     if let Some(of_all) = spec.resources.as_ref().filter(|resources| names_any(resources)) {

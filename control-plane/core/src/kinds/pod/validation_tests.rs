@@ -83,7 +83,7 @@ fn rules_by_which_a_container_restarts() {
         RULES = [{"action":"Stop","exitCodes":{"operator":"In","values":[1]}}] => PATH[0].action: RestartAllContainers
         RULES = [{"action":"Restart"}] => PATH[0].exitCodes: which exit codes
         RULES = [{"action":"Restart","exitCodes":{"operator":"Is","values":[1]}}] => PATH[0].exitCodes.operator: In, NotIn
-        RULES = [{"action":"Restart","exitCodes":{"operator":"In"}}] => PATH[0].exitCodes.values: at least one
+        RULES = [{"action":"Restart","exitCodes":{"operator":"NotIn"}}] => fine
         RULES = [{"action":"Restart","exitCodes":{"operator":"In","values":[CODES]}}] => PATH[0].exitCodes.values: 255 at most
         spec.initContainers[0].restartPolicy = "Always"; spec.initContainers[0].restartPolicyRules = [ONE] => spec.initContainers[0].restartPolicyRules: always restarted
         "#
@@ -253,7 +253,7 @@ fn volumes() {
         spec.volumes[1] = {"name":"x","secret":{"secretName":"s","items":[{"key":"k","path":"../x"}]}} => spec.volumes[1].secret.items[0].path: relative
         spec.volumes[1] = {"name":"x","downwardAPI":{"items":[{"path":"p"}]}} => spec.volumes[1].downwardAPI.items[0]: exactly one
         spec.containers[0].volumeMounts[0].mountPath = - => spec.containers[0].volumeMounts[0].mountPath: where
-        spec.containers[0].volumeMounts[0].mountPath = "/a:b" => spec.containers[0].volumeMounts[0].mountPath: ':'
+        spec.containers[0].volumeMounts[0].mountPath = "/a:b" => fine
         spec.containers[0].volumeMounts[1] = {"name":"v","mountPath":"/v"} => spec.containers[0].volumeMounts[1].mountPath: already
         spec.containers[0].volumeMounts[0].subPath = "/x" => spec.containers[0].volumeMounts[0].subPath: relative
         spec.containers[0].volumeDevices[0] = {"name":"v","devicePath":"/d"} => spec.containers[0].volumeDevices[0].name: persistentVolumeClaim
@@ -331,7 +331,7 @@ fn policies_and_times() {
         spec.activeDeadlineSeconds = 0 => spec.activeDeadlineSeconds: from 1
         spec.activeDeadlineSeconds = 9000000000000000000 => spec.activeDeadlineSeconds: 2147483647
         spec.terminationGracePeriodSeconds = -1 => fine
-        spec.terminationGracePeriodSeconds = 2147483648 => spec.terminationGracePeriodSeconds: from 0
+        spec.terminationGracePeriodSeconds = 2147483648 => fine
         spec.hostname = "a.b" => spec.hostname: DNS label
         spec.hostAliases[0].ip = "x" => spec.hostAliases[0].ip: IP address
         spec.priority = 1000000001 => spec.priority: 1000000000

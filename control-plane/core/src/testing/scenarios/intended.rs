@@ -72,10 +72,6 @@ pub(super) const BEHAVIOUR: Table = &[
             "daemonset_adopts_too_many | adopted | Pod a-? of v2 | count: 0 / 1",
         ],
     ),
-    (
-        "A defect: admission refuses the growth of a claim as invalid instead of forbidden.",
-        &["claims_grow | *| refusal: Some(403) / Some(422)"],
-    ),
 ];
 
 /// The patterns that every recording needs.

@@ -10,8 +10,6 @@ use crate::kinds::names;
 
 /// The numbers a port may have.
 pub(super) const PORTS: (i64, i64) = (1, 65_535);
-/// A mount path must not contain this: Docker's notation for mounts, `source:target:options`, separates its parts with it.
-const SEPARATOR: char = ':';
 /// The most restartPolicyRules of a container, and the most exit codes of one of them. Source: Kubernetes.
 const RESTART_RULES_MAX: usize = 20;
 const EXIT_CODES_MAX: usize = 255;
@@ -99,8 +97,6 @@ fn check_mounts(check: &mut Check, mounts: &[VolumeMount], volumes: &BTreeMap<&s
         }
         if mount.mount_path.is_empty() {
             check.required("mountPath", "say where in the container the volume appears");
-        } else if mount.mount_path.contains(SEPARATOR) {
-            check.invalid("mountPath", format!("must not contain '{SEPARATOR}'"));
         } else if !taken.insert(mount.mount_path.clone()) {
             check.duplicate(
                 "mountPath",
@@ -174,9 +170,6 @@ fn check_restart(check: &mut Check, container: &Container, is_init: bool) {
             Some(codes) => {
                 check.one_of("exitCodes.operator", &codes.operator, &["In", "NotIn"]);
                 check.at_most("exitCodes.values", &codes.values, EXIT_CODES_MAX);
-                if codes.values.is_empty() {
-                    check.required("exitCodes.values", "give at least one exit code");
-                }
             }
         }
     });

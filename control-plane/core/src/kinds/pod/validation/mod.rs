@@ -67,15 +67,6 @@ fn check_policies(check: &mut Check, spec: &PodSpec) {
     if let Some(seconds) = spec.active_deadline_seconds {
         check.in_range("activeDeadlineSeconds", seconds, 1, i32::MAX.into());
     }
-    if let Some(seconds) = spec.termination_grace_period_seconds {
-        // A value below 0 means 1.
-        check.in_range(
-            "terminationGracePeriodSeconds",
-            seconds.max(0),
-            0,
-            i32::MAX.into(),
-        );
-    }
     if let Some(os) = &spec.os {
         check.one_of("os.name", &os.name, &["linux", "windows"]);
     }

@@ -76,7 +76,7 @@ fn check_within_limit(check: &mut Check, name: &str, request: &Quantity, limit: 
     if unknown_resource(name).is_some() {
         return;
     }
-    let may_be_shared = BUILT_IN.contains(&name);
+    let may_be_shared = BUILT_IN.contains(&name) || name.contains("kubernetes.io/");
     let Some(limit) = limit else {
         if !may_be_shared {
             check.required(&place, "cannot be shared: give the same amount as a limit");

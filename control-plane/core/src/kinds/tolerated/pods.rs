@@ -1,0 +1,100 @@
+//! Values in the spec of a pod that Kubernetes refuses because of other values there.
+
+use bosun_proto::core_v1::{Container, PodSpec};
+
+use super::Problem;
+use crate::kinds::pod::DEFAULT_GRACE_SECONDS;
+
+/// A field of a container, whether it is wrong, and why.
+type Rule = (&'static str, fn(&PodSpec, &Container) -> bool, &'static str);
+
+const RULES: [Rule; 4] = [
+    (
+        "lifecycle",
+        sleeps_too_long,
+        "a hook may not sleep for longer than terminationGracePeriodSeconds",
+    ),
+    (
+        "volumeMounts.mountPropagation",
+        propagates_without_privilege,
+        "Bidirectional needs a privileged container",
+    ),
+    (
+        "resources.claims",
+        has_unknown_claim,
+        "each has to be one of the pod's resourceClaims",
+    ),
+    (
+        "resources",
+        has_only_huge_pages,
+        "huge pages need cpu or memory beside them",
+    ),
+];
+
+/// The paths begin below the spec.
+pub(super) fn problems(spec: &PodSpec) -> Vec<Problem> {
+    let mut found = Vec::new();
+    for (list, containers) in [
+        ("initContainers", &spec.init_containers),
+        ("containers", &spec.containers),
+    ] {
+        for (index, container) in containers.iter().enumerate() {
+            let broken = RULES.iter().filter(|(_, is_wrong, _)| is_wrong(spec, container));
+            found.extend(
+                broken.map(|(field, _, problem)| (format!("{list}[{index}].{field}"), (*problem).into())),
+            );
+        }
+    }
+    if spec
+        .resources
+        .as_ref()
+        .is_some_and(|resources| !resources.claims.is_empty())
+    {
+        found.push(("resources.claims".into(), "only containers have claims".into()));
+    }
+    let is_linux = spec.os.as_ref().is_some_and(|os| os.name == "linux");
+    if is_linux
+        && spec
+            .security_context
+            .as_ref()
+            .is_some_and(|context| context.windows_options.is_some())
+    {
+        found.push(("securityContext.windowsOptions".into(), "os.name is linux".into()));
+    }
+    found
+}
+
+fn sleeps_too_long(spec: &PodSpec, container: &Container) -> bool {
+    let grace = spec
+        .termination_grace_period_seconds
+        .unwrap_or(DEFAULT_GRACE_SECONDS);
+    let hooks = container
+        .lifecycle
+        .iter()
+        .flat_map(|hooks| hooks.post_start.iter().chain(&hooks.pre_stop));
+    hooks
+        .filter_map(|hook| hook.sleep.as_ref())
+        .any(|sleep| sleep.seconds > grace)
+}
+
+fn propagates_without_privilege(_: &PodSpec, container: &Container) -> bool {
+    let privileged = container
+        .security_context
+        .as_ref()
+        .and_then(|context| context.privileged);
+    let mut mounts = container.volume_mounts.iter();
+    privileged != Some(true)
+        && mounts.any(|mount| mount.mount_propagation.as_deref() == Some("Bidirectional"))
+}
+
+fn has_unknown_claim(spec: &PodSpec, container: &Container) -> bool {
+    let mut claims = container.resources.iter().flat_map(|resources| &resources.claims);
+    claims.any(|claim| spec.resource_claims.iter().all(|known| known.name != claim.name))
+}
+
+fn has_only_huge_pages(_: &PodSpec, container: &Container) -> bool {
+    let resources = container.resources.iter();
+    let mut names = resources.flat_map(|resources| resources.limits.keys().chain(resources.requests.keys()));
+    names.clone().any(|name| name.starts_with("hugepages-"))
+        && !names.any(|name| name == "cpu" || name == "memory")
+}

@@ -1,4 +1,4 @@
-# Three servers and three nodes on one machine. The log of `docker compose up` says how to use them, and docs/tour.md what to try.
+# Three servers and three nodes on one machine. The log of `docker compose up` says how to use them, and docs/start/tour.md what to try.
 # For Compose 1.29 and newer.
 
 x-machine: &machine

@@ -1,6 +1,6 @@
 //! Measures Bosun as a user meets it: real processes, real disks, real gRPC on loopback; and the machine's own limit beside it.
 //!
-//! Each figure and the command that made it belong into docs/benchmarks.md. None of this is a test.
+//! Each figure and the command that made it belong into docs/reference/benchmarks.md. None of this is a test.
 #![expect(clippy::print_stdout, reason = "the figures are the output")]
 #![expect(
     clippy::disallowed_methods,

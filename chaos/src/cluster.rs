@@ -26,7 +26,7 @@ const LOG_LINES: usize = 6;
 const GLANCE: Duration = Duration::from_millis(700);
 
 /// How long a fenced container may run after its node wakes up. The supervisor checks the lease within a quarter of a second, and the
-/// container dies within a second (docs/fencing.md).
+/// container dies within a second (docs/design/fencing.md).
 const AWAKENING: Duration = Duration::from_millis(1_250);
 
 /// A node went on whose containers nobody could hold back until Bosun had looked at its lease.

@@ -405,9 +405,13 @@ mod tests {
         let disk = Host::system().disk;
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs");
         let mut count = 0;
-        let names = disk.list(&folder).unwrap().into_iter();
-        for name in names.filter(|name| Path::new(name).extension() == Some("md".as_ref())) {
-            let page = disk.read(&folder.join(&name)).unwrap();
+        let is_page = |path: &PathBuf| path.extension() == Some("md".as_ref());
+        let entries = |folder: PathBuf| {
+            let names = disk.list(&folder).unwrap();
+            names.into_iter().map(move |name| folder.join(name))
+        };
+        for path in entries(folder).filter(|path| !is_page(path)).flat_map(entries).filter(is_page) {
+            let (name, page) = (path.display(), disk.read(&path).unwrap());
             let page = String::from_utf8(page).unwrap().replace("\\\n", " ");
             // Every second part is a code block.
             for line in page.split("```").skip(1).step_by(2).flat_map(str::lines) {

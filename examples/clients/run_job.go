@@ -1,7 +1,7 @@
 // Runs a command as a Job, and prints each line once, also if servers die.
 //
 // Usage: run_job CREDENTIALS KEY PROGRAM [ARGUMENT...]
-// docs/grpc.md says how to get the credentials and the module bosun.dev/proto.
+// docs/use/grpc.md says how to get the credentials and the module bosun.dev/proto.
 package main
 
 import (

@@ -1,7 +1,7 @@
 """Runs a command as a Job, and prints each line once, also if servers die.
 
 Usage: python3 run_job.py CREDENTIALS KEY PROGRAM [ARGUMENT...]
-docs/grpc.md says how to get the credentials and the package `bosun`.
+docs/use/grpc.md says how to get the credentials and the package `bosun`.
 """
 
 import itertools

@@ -1,4 +1,4 @@
-# Lets Prometheus read /metrics, and nothing else. docs/monitoring.md shows how it gets a token.
+# Lets Prometheus read /metrics, and nothing else. docs/operate/monitoring.md shows how it gets a token.
 #
 # Watch for:
 #   kubectl auth can-i get /metrics --as system:serviceaccount:default:prometheus     answers yes

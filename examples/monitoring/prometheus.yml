@@ -2,7 +2,7 @@
 #
 #   prometheus --config.file=examples/monitoring/prometheus.yml --storage.tsdb.path=/tmp/prometheus
 #
-# docs/monitoring.md says what to change for other servers and users.
+# docs/operate/monitoring.md says what to change for other servers and users.
 
 global:
   scrape_interval: 15s

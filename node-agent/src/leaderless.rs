@@ -1,6 +1,6 @@
 //! Extends the lease while the control plane has no leader, if a majority of the servers confirms that.
 //!
-//! Asks the servers in rounds, and decides which responses count together. docs/fencing.md explains why that is
+//! Asks the servers in rounds, and decides which responses count together. docs/design/fencing.md explains why that is
 //! safe.
 
 use std::collections::{BTreeMap, BTreeSet};

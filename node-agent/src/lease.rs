@@ -1,4 +1,4 @@
-//! The lease that allows the agent to run fenced pods, as pure functions. docs/fencing.md explains why it is
+//! The lease that allows the agent to run fenced pods, as pure functions. docs/design/fencing.md explains why it is
 //! enough.
 //!
 //! A lease counts from the time when the request was *sent* that a leader has answered. While it is valid, it can

@@ -2,7 +2,7 @@
 """Records what `kustomize build` makes of the cases of edges.yaml and generate.py.
 
 cli/src/manifest/kustomization/recorded_tests.rs compares Bosun with the recording.
-Needs kustomize on the PATH, and PyYAML. docs/kustomize.md has the commands.
+Needs kustomize on the PATH, and PyYAML. docs/use/kustomize.md has the commands.
 """
 
 import argparse

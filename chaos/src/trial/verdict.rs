@@ -316,7 +316,7 @@ fn of_fencing(history: &History, awakenings: &[Awakening]) -> Option<Finding> {
     let twice = history.overlaps.iter().find_map(|((earlier, later), times)| {
         let (earlier, later) = (&history.objects[earlier], &history.objects[later]);
         let node = &pod::spec(Pod::from_object(&earlier.object)?).node_name;
-        // Nothing can stop a pod that wakes up with its node before the node has looked at its lease (docs/fencing.md).
+        // Nothing can stop a pod that wakes up with its node before the node has looked at its lease (docs/design/fencing.md).
         let is_waking = |time: f64| {
             awakenings
                 .iter()

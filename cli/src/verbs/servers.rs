@@ -104,7 +104,7 @@ fn data_warning(server: &ServerEntry) -> Option<String> {
     if server.differs {
         return Some(format!(
             "the state of server {name} differs from that of the others, and it may have the only copy of acknowledged changes. Keep its \
-             data directory, and see \"Servers differ\" in docs/operations.md"
+             data directory, and see \"Servers differ\" in docs/operate/operations.md"
         ));
     }
     server.has_damaged_log.then(|| {

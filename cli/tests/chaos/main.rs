@@ -1,6 +1,6 @@
 //! Chaos: three servers and three agents as real processes with real data, clients that never stop, and faults drawn from a
 //! seed. Afterwards everything is healed, and what the clients and the containers recorded is held against the promises.
-//! docs/chaos.md says what is promised, how to run it for long and how to reproduce a failure.
+//! docs/use/chaos.md says what is promised, how to run it for long and how to reproduce a failure.
 #![expect(
     clippy::disallowed_methods,
     reason = "this test is about real processes, files and sockets"

@@ -54,7 +54,7 @@ fn a_directory_of_another_format_is_refused_and_left_as_it_is() {
     let segment = first_segment(&cluster.place);
     let mut bytes = std::fs::read(&segment).expect("a segment of the log");
     let original = bytes.clone();
-    // The head as docs/log-format.md has it: version at 8, checksum of the 64 bytes at 12.
+    // The head as docs/design/log-format.md has it: version at 8, checksum of the 64 bytes at 12.
     bytes[8] = 99;
     bytes[12..16].fill(0);
     let checksum = crc32fast::hash(&bytes[..64]);

@@ -1,4 +1,4 @@
-//! Containers, their supervisor and the agent, each killed in turn: what docs/fencing.md and `bosun agent --help` say of it.
+//! Containers, their supervisor and the agent, each killed in turn: what docs/design/fencing.md and `bosun agent --help` say of it.
 
 use std::path::Path;
 use std::process::Command;

@@ -2,7 +2,7 @@
 //! in a cluster.
 //!
 //! It contains the cluster of the log in the same directory, and the number under which this server has voted.
-//! docs/log-format.md describes the format.
+//! docs/design/log-format.md describes the format.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;

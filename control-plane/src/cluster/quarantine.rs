@@ -23,7 +23,7 @@ pub(super) async fn hold_if_marked(server: &StartingServer<'_>) -> Result<(), St
         evidence = evidence.trim_end(),
         directory = %startup::raft_directory(directory).display(),
         "the state of this server differs from that of its cluster, so it serves nothing. It may have the only copy of acknowledged \
-         changes: see \"Servers differ\" in docs/operations.md. To let it join again, stop it, move the directory to a safe place, and start it"
+         changes: see \"Servers differ\" in docs/operate/operations.md. To let it join again, stop it, move the directory to a safe place, and start it"
     );
     let description = api::DescribeResponse {
         differs: true,

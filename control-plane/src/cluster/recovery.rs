@@ -2,7 +2,7 @@
 //!
 //! The running server checks that the others are gone ([`recovery_rules`]), notes in its identity that it shall go on alone, and starts
 //! again. When it starts, [`go_on_alone`] forms a cluster of one server, which begins with everything that the old one had here. That
-//! can be interrupted and begins again. docs/fencing.md says why no pod runs twice.
+//! can be interrupted and begins again. docs/design/fencing.md says why no pod runs twice.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

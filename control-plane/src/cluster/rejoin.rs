@@ -39,7 +39,7 @@ pub(super) async fn join_again(
     if peers.is_empty() {
         return Err(format!(
             "{damage}. This server knows no other server that has the data. Check the disk; then restore the data directory from a copy, \
-             or move it away and begin with a backup (--restore). See \"A damaged disk\" in docs/operations.md"
+             or move it away and begin with a backup (--restore). See \"A damaged disk\" in docs/operate/operations.md"
         ));
     }
     tracing::error!(

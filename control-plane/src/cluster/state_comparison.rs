@@ -165,7 +165,7 @@ impl StateComparison {
                 tracing::error!(
                     server = %member.server,
                     index = round.own.index,
-                    "another server has a different state than this one; see \"Servers differ\" in docs/operations.md"
+                    "another server has a different state than this one; see \"Servers differ\" in docs/operate/operations.md"
                 );
             }
         }

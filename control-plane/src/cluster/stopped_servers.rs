@@ -41,7 +41,7 @@ pub(super) async fn watch_stopped_servers(replica: Replica, network: Arc<dyn Net
                 ServerFault::Differs => tracing::error!(
                     %server,
                     "a server has stopped because its state differs, and may have the only copy of acknowledged changes; see \"Servers \
-                     differ\" in docs/operations.md"
+                     differ\" in docs/operate/operations.md"
                 ),
             }
         }

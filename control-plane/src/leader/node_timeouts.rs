@@ -47,7 +47,7 @@ impl NodeTimeouts {
     /// Checks the conditions between the times. The error names those that violate one. `contact_timeout` is how long
     /// a leader may rely on an earlier answer of its majority.
     ///
-    /// Fencing depends on the last condition, which docs/fencing.md derives.
+    /// Fencing depends on the last condition, which docs/design/fencing.md derives.
     pub(crate) fn check(&self, contact_timeout: Duration) -> Result<(), String> {
         if self.not_ready_after < self.heartbeat_interval * 3 {
             return Err(format!(

@@ -1,7 +1,7 @@
 //! Answers heartbeats. The leader records them; any other server passes those of its agents on to the leader, in bundles.
 //!
 //! An answer extends the lease of an agent. So the leader looks whether it certainly leads when it has the heartbeat, and not before
-//! (docs/fencing.md).
+//! (docs/design/fencing.md).
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Who was in contact with whom, and when: what the fencing of nodes rests on. docs/fencing.md has the argument.
+//! Who was in contact with whom, and when: what the fencing of nodes rests on. docs/design/fencing.md has the argument.
 //!
 //! A leader remembers since when a majority has answered it without a break ([`QuorumContact`]). Every server remembers
 //! its last contact with a leader in office ([`LastContact`]), so that it can tell an agent that there is none.

@@ -2,7 +2,7 @@
 //!
 //! A leader is certain for 250 ms from the *sending* of a heartbeat. The library sends the next one only after the answer, so it leaves gaps
 //! from a round trip of 125 ms on. It also sends none while it waits for the leader's disk. Probes do not wait for each other or for the
-//! library. Each is a call of its own, so each answer counts from the sending of its own request (docs/fencing.md, rule 1).
+//! library. Each is a call of its own, so each answer counts from the sending of its own request (docs/design/fencing.md, rule 1).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

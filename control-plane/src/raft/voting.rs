@@ -2,7 +2,7 @@
 //!
 //! The library answers everything only after the writes before it are durable, and nothing at all while it writes a vote. With a slow
 //! disk, a leader would never be certain of its majority. The answers here go by the vote that is on the disk. That is enough for fencing,
-//! because a candidate gets the vote of this server only after it is there (docs/fencing.md).
+//! because a candidate gets the vote of this server only after it is there (docs/design/fencing.md).
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;

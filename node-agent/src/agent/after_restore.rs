@@ -1,5 +1,5 @@
 //! Tells servers that have gone back to an earlier state when nothing is left of the pods that they may have replaced without knowing it.
-//! Until then, no node starts a fenced container (docs/fencing.md, "After a restore").
+//! Until then, no node starts a fenced container (docs/design/fencing.md, "After a restore").
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,5 @@
 //! Pods whose containers the runtime has paused because the lease expired: when they go on, and what users learn of the pause.
-//! docs/fencing.md explains why a paused pod may be replaced.
+//! docs/design/fencing.md explains why a paused pod may be replaced.
 
 use bosun_host::WallTime;
 use bosun_proto::core_v1::PodCondition;

@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use super::exit::Expiry;
 use super::{ContainerSpec, StopSignal};
 
-/// How long the kernel may take to confirm a pause. docs/fencing.md gives a container 1 s to stop, and SIGKILL needs the rest.
+/// How long the kernel may take to confirm a pause. docs/design/fencing.md gives a container 1 s to stop, and SIGKILL needs the rest.
 const PAUSING_MAX: Duration = Duration::from_millis(500);
 /// The time between two checks whether it has.
 const PAUSING_INTERVAL: Duration = Duration::from_millis(2);

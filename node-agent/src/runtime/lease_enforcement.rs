@@ -1,5 +1,5 @@
 //! Enforces the lease on fenced containers: when it expires, they are paused or killed, whether or not an agent is
-//! connected. This is what keeps a Job from running twice (docs/fencing.md).
+//! connected. This is what keeps a Job from running twice (docs/design/fencing.md).
 //!
 //! Times are since the boot of the machine. They include the time for which it was suspended, and mean the same in
 //! every process.

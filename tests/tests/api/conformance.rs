@@ -1,4 +1,4 @@
-//! Tests of Kubernetes that are about the wire, each under its name (docs/conformance.md): the same situation, the same
+//! Tests of Kubernetes that are about the wire, each under its name (docs/reference/conformance.md): the same situation, the same
 //! assertions.
 
 use std::time::Duration;

@@ -1,5 +1,5 @@
 //! Events as events.k8s.io/v1 shows them: the same objects under other names. Two tests of Kubernetes, each under its name
-//! (docs/conformance.md), and what its newer clients for Go send.
+//! (docs/reference/conformance.md), and what its newer clients for Go send.
 
 use bosun_proto::events_v1;
 use bosun_proto::runtime::{TypeMeta, Unknown};

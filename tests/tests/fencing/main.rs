@@ -1,6 +1,6 @@
 //! Attacks fencing: servers that elect leaders and give a node up, and an agent with a lease, all with the decisions of the
 //! real program, in a world that delays and loses messages, stops processes and runs clocks apart. At no instant may a
-//! fenced pod live that has been replaced. docs/fencing.md has the argument that this tests.
+//! fenced pod live that has been replaced. docs/design/fencing.md has the argument that this tests.
 
 mod agent;
 mod server;

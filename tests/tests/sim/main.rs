@@ -1,4 +1,4 @@
-//! The whole cluster in one thread, under a seed that decides everything. docs/simulation.md says what it is for, how a
+//! The whole cluster in one thread, under a seed that decides everything. docs/design/simulation.md says what it is for, how a
 //! failing seed is looked at, and what it has found.
 #![expect(
     clippy::disallowed_methods,

@@ -1,5 +1,5 @@
 //! Leases: checks, columns. Only clients use them, for example to elect a leader; nodes do not, see
-//! docs/differences.md.
+//! docs/reference/differences.md.
 
 use bosun_proto::Resource;
 use bosun_proto::coordination_v1::Lease;

@@ -1,4 +1,4 @@
-//! Which component may write which fields: the table behind docs/field-owners.md, checked for every plan that a test
+//! Which component may write which fields: the table behind docs/design/field-owners.md, checked for every plan that a test
 //! carries out.
 
 use bosun_proto::{Kind, Object};

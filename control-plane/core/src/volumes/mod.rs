@@ -1,5 +1,5 @@
 //! Which volume a PersistentVolumeClaim gets, what the claims of a pod mean for its node, and when data may be deleted. Pure, for
-//! the scheduler, for admission and for the controller of volumes. docs/volumes.md says why no data is deleted by mistake.
+//! the scheduler, for admission and for the controller of volumes. docs/use/volumes.md says why no data is deleted by mistake.
 
 mod binding;
 mod classes;

@@ -1,4 +1,4 @@
-//! The bytes of a segment: a head of fixed size, then framed records. Pure; docs/log-format.md is its description.
+//! The bytes of a segment: a head of fixed size, then framed records. Pure; docs/design/log-format.md is its description.
 
 use bosun_proto::log::LogRecord;
 use prost::Message;

@@ -1,7 +1,7 @@
 //! The raft log on disk: segments of framed, checksummed records on the [`bosun_host::Disk`].
 //!
 //! Owns vote, entries, purge and commit marks of one server, and nothing of what they mean. An entry can be read as
-//! soon as `append` returns, and is reported when it is durable. docs/log-format.md describes the bytes and the rules.
+//! soon as `append` returns, and is reported when it is durable. docs/design/log-format.md describes the bytes and the rules.
 
 #[cfg(feature = "testing")]
 mod any_records;

@@ -1,4 +1,4 @@
-//! Where Bosun answers differently from Kubernetes. docs/differences.md has what users would notice.
+//! Where Bosun answers differently from Kubernetes. docs/reference/differences.md has what users would notice.
 //!
 //! Patterns are for lines of the form `level | case | Kubernetes / Bosun`. `*` stands for any text.
 

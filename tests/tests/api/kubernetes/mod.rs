@@ -55,6 +55,6 @@ async fn bosun_answers_as_kubernetes_does() {
     for unused in intended::patterns().filter(|pattern| !needed.contains(pattern)) {
         eprintln!("intended.rs no longer needs the pattern {unused}");
     }
-    // A little below the shares in docs/conformance.md, for the same reason.
+    // A little below the shares in docs/reference/conformance.md, for the same reason.
     assert!(decisions >= 99.0 && answers >= 96.9, "the shares have fallen");
 }

@@ -2,7 +2,7 @@
 //! a ReadWriteOnce claim on two nodes at once, even if it was deleted and created again.
 //!
 //! A claim keeps its name until all pods with it have finished. These pods are fenced. So if their node cannot be
-//! heard, they count as finished only when their containers have certainly ended: see docs/fencing.md.
+//! heard, they count as finished only when their containers have certainly ended: see docs/design/fencing.md.
 
 use std::collections::BTreeMap;
 

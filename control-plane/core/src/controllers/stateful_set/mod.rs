@@ -1,7 +1,7 @@
 //! The StatefulSet controller: keeps pods that each have a lasting name and claims of their own.
 //!
 //! Two pods of one name never run at the same time. A new pod is created only when the records of the old one are gone,
-//! and these go only when the node has stopped the pod, or is lost and has certainly stopped it: see docs/fencing.md.
+//! and these go only when the node has stopped the pod, or is lost and has certainly stopped it: see docs/design/fencing.md.
 //!
 //! A key is a StatefulSet. One transaction changes the pods, their claims, the revisions and the status. It fails if the
 //! StatefulSet has changed.

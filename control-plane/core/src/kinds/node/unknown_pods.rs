@@ -1,5 +1,5 @@
 //! The condition of a node that may run fenced pods which the state does not know, because the cluster has gone back to an earlier
-//! state. No agent starts a fenced container while any node has it. docs/fencing.md, "After a restore", has the reasons.
+//! state. No agent starts a fenced container while any node has it. docs/design/fencing.md, "After a restore", has the reasons.
 
 use bosun_proto::core_v1::{Node, NodeCondition};
 

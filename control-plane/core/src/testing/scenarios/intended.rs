@@ -1,4 +1,4 @@
-//! Where Bosun's controllers differ from those of Kubernetes on purpose. docs/differences.md has what users would notice.
+//! Where Bosun's controllers differ from those of Kubernetes on purpose. docs/reference/differences.md has what users would notice.
 //!
 //! Patterns are for lines of the form `scenario | step | object | field: Kubernetes / Bosun`. `*` stands for any text.
 

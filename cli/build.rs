@@ -1,4 +1,4 @@
-//! Sets what cargo does not: the version with the commit, and that the program has no names of functions.
+//! Sets the version, with the commit.
 
 #![expect(
     clippy::disallowed_methods,
@@ -8,20 +8,8 @@
 use std::path::Path;
 
 fn main() {
-    strip();
     println!("cargo::rustc-env=BOSUN_VERSION={}", version());
     println!("cargo::rerun-if-changed=build.rs");
-}
-
-/// Has the linker leave out the names of functions. `strip` in the profile would do it, but cargo forgets it for a crate whose
-/// profile has a section of its own, as this one has. For a profiler they stay with `CARGO_PROFILE_RELEASE_STRIP=none`.
-fn strip() {
-    const STRIP: &str = "CARGO_PROFILE_RELEASE_STRIP";
-    println!("cargo::rerun-if-env-changed={STRIP}");
-    let is_release = std::env::var("PROFILE").as_deref() == Ok("release");
-    if is_release && std::env::var(STRIP).as_deref() != Ok("none") {
-        println!("cargo::rustc-link-arg-bins=-Wl,--strip-all");
-    }
 }
 
 /// `0.1.0+COMMIT` for the builds that others get: those of `scripts/package`, which sets the variable, and of

@@ -284,7 +284,7 @@ mod tests {
     use super::{Args, ClusterUse, command};
     use bosun_host::Host;
     use clap::Parser as _;
-    use std::path::Path;
+    use std::path::{Path, PathBuf};
 
     #[test]
     fn the_command_line_is_consistent() {
@@ -410,7 +410,11 @@ mod tests {
             let names = disk.list(&folder).unwrap();
             names.into_iter().map(move |name| folder.join(name))
         };
-        for path in entries(folder).filter(|path| !is_page(path)).flat_map(entries).filter(is_page) {
+        for path in entries(folder)
+            .filter(|path| !is_page(path))
+            .flat_map(entries)
+            .filter(is_page)
+        {
             let (name, page) = (path.display(), disk.read(&path).unwrap());
             let page = String::from_utf8(page).unwrap().replace("\\\n", " ");
             // Every second part is a code block.

@@ -4,7 +4,7 @@ use crate::expect_none;
 use crate::repository::{files, read};
 
 /// Each crate of ours with the crates of ours it may use. The floors of ARCHITECTURE.md, spelled out.
-const ALLOWED: [(&str, &[&str]); 17] = [
+const ALLOWED: [(&str, &[&str]); 16] = [
     ("proto", &[]),
     ("proto/generator", &[]),
     ("host", &[]),
@@ -13,7 +13,6 @@ const ALLOWED: [(&str, &[&str]); 17] = [
     ("yaml", &[]),
     ("control-plane/core", &["bosun-proto"]),
     ("control-plane/raft-histogram", &[]),
-    ("control-plane/raft-time-zones", &[]),
     (
         "client",
         &[

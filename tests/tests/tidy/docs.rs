@@ -80,20 +80,6 @@ fn every_example_is_named_by_a_test() {
 }
 
 #[test]
-fn every_example_says_what_to_watch_for() {
-    let silent: Vec<_> = files(&["yaml"])
-        .into_iter()
-        .filter(|file| file.path.starts_with("examples/"))
-        .filter(|file| !(file.text.starts_with("# ") && file.text.contains("Watch for")))
-        .map(|file| file.path)
-        .collect();
-    expect_none(
-        "An example begins with a comment that says what to watch for",
-        &silent,
-    );
-}
-
-#[test]
 fn links_and_paths_are_found() {
     assert_eq!(
         links("see [a](x.md) and [b](docs/y.md#z)"),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bosun_proto::meta_v1::{ObjectMeta, OwnerReference};
 use bosun_proto::scalars::Time;
-use bosun_proto::{Kind, Object, Resource, for_each_kind, with_message, with_message_type};
+use bosun_proto::{Kind, Object, Resource, with_message, with_message_type};
 
 use crate::cron::TimeZones;
 use crate::refusal::FieldError;
@@ -31,15 +31,35 @@ mod unenforced;
 mod workload;
 pub(crate) mod wrong_time;
 
-macro_rules! declare_modules {
-    ($($number:literal $kind:ident $module:ident $group:ident::$version:ident $parts:ident $info:tt;)*) => {
-        $(pub mod $module;)*
-    };
-}
-
-// Declares a module for each line of the kind table: `pub mod cron_job;` and so on. `cargo fmt` does not find these
-// files by itself, see CONTRIBUTING.md.
-for_each_kind!(declare_modules);
+// One module for each line of the kind table.
+pub mod cluster_role;
+pub mod cluster_role_binding;
+pub mod config_map;
+pub mod controller_revision;
+pub mod credential;
+pub mod cron_job;
+pub mod daemon_set;
+pub mod deployment;
+pub mod event;
+pub mod invitation;
+pub mod job;
+pub mod lease;
+pub mod namespace;
+pub mod node;
+pub mod notification;
+pub mod persistent_volume;
+pub mod persistent_volume_claim;
+pub mod pod;
+pub mod pod_disruption_budget;
+pub mod priority_class;
+pub mod replica_set;
+pub mod role;
+pub mod role_binding;
+pub mod secret;
+pub mod service_account;
+pub mod stateful_set;
+pub mod storage_class;
+pub mod user;
 
 /// The rules of one kind. A kind without any of its own has `impl Rules for Lease {}` in its file.
 pub trait Rules: Resource {

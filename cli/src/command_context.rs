@@ -1,10 +1,10 @@
 //! What every command works with: client, namespace, terminal, host.
 
-use crate::args::{ClusterUse, Global, Selection, Verb};
 use crate::contexts::{Contexts, Login};
 use crate::environment::Environment;
 use crate::failure::{Advice, render, render_delay};
 use crate::manifest::{ManifestObject, Namespace, RejectedDocument};
+use crate::options::{ClusterUse, Global, Selection};
 use crate::output::terminal::Terminal;
 use anyhow::Result;
 pub(crate) use bosun_client::endpoint::DEFAULT_SERVER;
@@ -74,21 +74,19 @@ pub(crate) struct CommandContext {
 impl CommandContext {
     /// Chooses the cluster of a command. A context that the command line names comes first, then addresses, then a server of this
     /// user on this machine. Only if none answers there, the latest login counts.
-    pub(crate) async fn choose_cluster(&mut self, verb: &Verb) -> Result<()> {
-        let cluster_use = verb.cluster_use();
+    pub(crate) async fn choose_cluster(&mut self, cluster_use: ClusterUse) -> Result<()> {
         if let Some(name) = &self.global.context {
-            // `login` gives this name to the new context, and `logout` removes it even if it cannot be used.
-            if !matches!(verb, Verb::Login(_) | Verb::Logout(_)) {
+            if cluster_use != ClusterUse::Context {
                 self.login = Some(Contexts::read(self)?.login(&self.host, name)?);
             }
-        } else if cluster_use != ClusterUse::Unused {
+        } else if !matches!(cluster_use, ClusterUse::Unused | ClusterUse::Context) {
             self.login = self.latest_login().await?;
             if cluster_use == ClusterUse::Changed {
                 self.tell_choice().await;
             }
         }
         match cluster_use {
-            ClusterUse::Unused | ClusterUse::Read => Ok(()),
+            ClusterUse::Unused | ClusterUse::Context | ClusterUse::Read => Ok(()),
             ClusterUse::Streamed | ClusterUse::Changed => self.check_plain_text().await,
         }
     }
@@ -345,7 +343,7 @@ pub(crate) mod testing {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::args::Args;
+    use crate::command_line::Args;
     use bosun_client::ApiRefusal;
     use bosun_host_testing::Pipes;
     use clap::Parser as _;
@@ -378,7 +376,7 @@ mod tests {
             // Nobody answers there.
             context.host.network = Arc::new(Pipes::default());
             context.global.server = Some(server.to_owned());
-            context.choose_cluster(&verb).await.is_ok()
+            context.choose_cluster(verb.cluster_use()).await.is_ok()
         };
         for line in [
             "bosun create -f secret.yaml",

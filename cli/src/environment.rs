@@ -1,6 +1,6 @@
 //! The environment variables of the process. Read once, here and nowhere else; commands get values.
 
-use crate::args::ParsedInvitation;
+use crate::options::ParsedInvitation;
 use std::path::PathBuf;
 
 /// The variables that name a proxy for HTTP clients.

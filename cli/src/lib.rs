@@ -6,41 +6,30 @@
 //! It is a library beside a `main.rs` of a few lines, because cargo compiles a library while those below it are still being
 //! compiled. A program has to wait for them.
 
-mod agent_shutdown;
-mod archive;
-mod args;
-mod aws_profile;
 mod command_context;
+mod command_line;
 mod contexts;
+mod daemons;
 mod duration;
-mod early_invitation;
-mod embedded;
 mod environment;
 mod failure;
-mod habits;
-mod help;
-mod host_names;
-mod http_client;
 mod json_path;
 mod manifest;
-mod node_key;
+mod options;
 mod output;
 mod person_roles;
 mod pod_stream;
 mod raw_terminal;
-mod runtime;
 mod signals;
 mod spelling;
 mod target;
 mod three_way_merge;
-mod traces;
 mod tracing_setup;
-mod trusted_certificates;
 mod verbs;
-mod webhooks;
+mod version;
 
-use crate::args::Verb;
 use crate::command_context::CommandContext;
+use crate::command_line::Verb;
 use crate::environment::Environment;
 use crate::output::terminal::Terminal;
 use anyhow::{Context as _, Result};
@@ -55,7 +44,7 @@ pub fn main() -> ExitCode {
     // This process inherits what its caller has open, such as descriptor 9 of a script that uses flock(1). Supervisors and containers outlive
     // this process and would keep that lock. Close-on-exec is set here, before the first child, so that no child inherits anything.
     close_fds::set_fds_cloexec(FIRST_OTHER_DESCRIPTOR, &[]);
-    let args = args::read();
+    let args = command_line::read();
     let environment = Environment::read();
     let terminal = Terminal::detect(environment.colours);
     explain_panics();
@@ -86,7 +75,7 @@ fn run(mut context: CommandContext, verb: Verb) -> Result<()> {
         .build()
         .context("cannot start the threads of this program")?;
     runtime.block_on(async {
-        context.choose_cluster(&verb).await?;
+        context.choose_cluster(verb.cluster_use()).await?;
         // The future has room for that of each verb.
         match Box::pin(carry_out(&context, verb)).await {
             Ok(()) => Ok(()),
@@ -133,8 +122,8 @@ async fn carry_out(context: &CommandContext, verb: Verb) -> Result<()> {
         Verb::Supervisor(args) => verbs::supervisor::run(context, args).await,
         Verb::Config(args) => verbs::config::run(context, args).await,
         Verb::Explain(args) => verbs::explain::run(&args),
-        Verb::Completion(args) => verbs::completion::run(&args),
-        Verb::Manual => verbs::manual::run(),
+        Verb::Completion(args) => verbs::completion::run(&args, command_line::command()),
+        Verb::Manual => verbs::manual::run(command_line::command()),
         Verb::Invite(args) => verbs::invite::run(context, args).await,
         Verb::Login(args) => verbs::login::run(context, args).await,
         Verb::Logout(args) => verbs::logout::run(context, args).await,

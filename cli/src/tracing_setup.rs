@@ -1,6 +1,6 @@
 //! Owns what is logged to standard error: how much, and in which form.
 
-use crate::args::{Args, Verb};
+use crate::command_line::{Args, Verb};
 use crate::environment::Environment;
 use crate::output::terminal::Terminal;
 use tracing_subscriber::filter::{ParseError, Targets};

@@ -1,14 +1,14 @@
 //! Owns `bosun agent`: the agent of one node, with the containers of that machine.
 
-use crate::agent_shutdown::{ShutdownLimit, stop_pods};
-use crate::args::{ParsedInvitation, invitation_parser};
 use crate::command_context::CommandContext;
 use crate::contexts::with_tls;
-use crate::embedded::check_directory;
+use crate::daemons::agent_shutdown::{ShutdownLimit, stop_pods};
+use crate::daemons::embedded::check_directory;
+use crate::daemons::host_names;
+use crate::daemons::node_key;
+use crate::daemons::runtime::{self, RuntimeOption};
 use crate::failure::UsageError;
-use crate::host_names;
-use crate::node_key;
-use crate::runtime::{self, RuntimeOption};
+use crate::options::{ParsedInvitation, invitation_parser};
 use crate::signals::Stop;
 use anyhow::{Context as _, Result};
 use bosun_node_agent::runtime::supervisor::{Lifetime, SupervisedRuntime, own_program};

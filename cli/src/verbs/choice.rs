@@ -1,8 +1,8 @@
 //! Which existing objects a command is about: those that its words name, or those that a selector or `--all` finds.
 
-use crate::args::Selection;
 use crate::command_context::CommandContext;
 use crate::failure::UsageError;
+use crate::options::Selection;
 use crate::target::{self, Target};
 use anyhow::Result;
 use bosun_client::Client;

@@ -2,7 +2,7 @@
 
 use crate::output::terminal::print_bytes;
 use anyhow::Result;
-use clap::{Args as ClapArgs, CommandFactory as _, ValueEnum};
+use clap::{Args as ClapArgs, Command, ValueEnum};
 
 /// The arguments of `completion`.
 #[derive(Debug, ClapArgs)]
@@ -23,18 +23,18 @@ enum Shell {
 }
 
 /// Prints the script.
-pub(crate) fn run(args: &Args) -> Result<()> {
-    Ok(print_bytes(&script(args.shell))?)
+pub(crate) fn run(args: &Args, program: Command) -> Result<()> {
+    Ok(print_bytes(&script(args.shell, program))?)
 }
 
-fn script(shell: Shell) -> Vec<u8> {
+fn script(shell: Shell, mut program: Command) -> Vec<u8> {
     let shell = match shell {
         Shell::Bash => clap_complete::Shell::Bash,
         Shell::Zsh => clap_complete::Shell::Zsh,
         Shell::Fish => clap_complete::Shell::Fish,
     };
     let mut script = Vec::new();
-    clap_complete::generate(shell, &mut crate::args::Args::command(), "bosun", &mut script);
+    clap_complete::generate(shell, &mut program, "bosun", &mut script);
     script
 }
 
@@ -45,7 +45,11 @@ mod tests {
     #[test]
     fn every_shell_has_a_script() {
         for shell in [Shell::Bash, Shell::Zsh, Shell::Fish] {
-            assert!(String::from_utf8(script(shell)).unwrap().contains("bosun"));
+            assert!(
+                String::from_utf8(script(shell, crate::command_line::command()))
+                    .unwrap()
+                    .contains("bosun")
+            );
         }
     }
 }

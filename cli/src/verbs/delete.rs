@@ -1,10 +1,10 @@
 //! Owns `bosun delete`: by name, by file, by label; with the wait until what was deleted is really gone.
 
 use super::slow_deletion::{explain, explained};
-use crate::args::Selection;
 use crate::command_context::CommandContext;
 use crate::failure::{AlreadyReported, UsageError, render_api};
 use crate::manifest::{self, Purpose, RejectedDocument};
+use crate::options::Selection;
 use crate::output::terminal::print_line;
 use crate::target::{self, Target, qualified, reference};
 use anyhow::{Result, bail};

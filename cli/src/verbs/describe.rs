@@ -1,8 +1,8 @@
 //! Owns `bosun describe`: one object in full, with what it owns and what happened to it.
 
 use super::ownership::controlled_by;
-use crate::args::Selection;
 use crate::command_context::CommandContext;
+use crate::options::Selection;
 use crate::output::age;
 use crate::output::format::readable;
 use crate::output::rows::{self, Columns};

@@ -1,9 +1,9 @@
 //! Owns `bosun get`: objects as rows, whole, or by name; once, or again with each change.
 
-use crate::args::Selection;
 use crate::command_context::CommandContext;
 use crate::failure::{AlreadyReported, UsageError, render_api};
 use crate::json_path::{Path, text};
+use crate::options::Selection;
 use crate::output::format::{self, Format};
 use crate::output::rows::{Columns, last_seen};
 use crate::output::terminal::{print_line, print_lines};

@@ -2,8 +2,8 @@
 
 use super::invite_program::{self, Program};
 use crate::command_context::CommandContext;
+use crate::daemons::early_invitation;
 use crate::duration;
-use crate::early_invitation;
 use crate::failure::UsageError;
 use crate::output::terminal::print_line;
 use crate::person_roles;

@@ -1,10 +1,10 @@
 //! Owns `bosun login`: accepts an invitation to a cluster.
 
-use crate::args::{ParsedInvitation, invitation_parser};
 use crate::command_context::CommandContext;
 use crate::contexts::{self, Contexts, NewContext};
+use crate::daemons::host_names::hostname;
 use crate::failure::UsageError;
-use crate::host_names::hostname;
+use crate::options::{ParsedInvitation, invitation_parser};
 use crate::output::terminal::print_line;
 use crate::raw_terminal::RawTerminal;
 use anyhow::{Context as _, Result, anyhow, bail};

@@ -1,8 +1,7 @@
 //! Owns `bosun manual`: the page for man(1). It has the texts of `--help`, so that it lacks no command.
 
-use super::version::VERSION;
-use crate::args;
 use crate::output::terminal::print_bytes;
+use crate::version::VERSION;
 use anyhow::Result;
 use clap::Command;
 
@@ -10,12 +9,11 @@ use clap::Command;
 pub(crate) const WIDTH: usize = 72;
 
 /// Prints the page.
-pub(crate) fn run() -> Result<()> {
-    Ok(print_bytes(page().as_bytes())?)
+pub(crate) fn run(program: Command) -> Result<()> {
+    Ok(print_bytes(page(program).as_bytes())?)
 }
 
-fn page() -> String {
-    let mut program = args::command();
+fn page(mut program: Command) -> String {
     // Gives each command its full name.
     program.build();
     let about = program.get_about().map(ToString::to_string).unwrap_or_default();
@@ -80,7 +78,7 @@ mod tests {
 
     #[test]
     fn the_page_has_each_command_and_the_global_options_once() {
-        let page = page();
+        let page = page(crate::command_line::command());
         for name in ["bosun run", "bosun servers remove", "bosun port\\-forward"] {
             assert!(page.contains(&format!("\n.SS \\&{name}\n")), "{name}: {page}");
         }

@@ -1,14 +1,14 @@
 //! Owns `bosun server`: one server of the control plane.
 
 use crate::command_context::{CommandContext, DEFAULT_SERVER};
-use crate::embedded::{check_directory, parse_listen};
-use crate::host_names::{self, parse_host_name};
+use crate::daemons::embedded::{check_directory, parse_listen};
+use crate::daemons::host_names::{self, parse_host_name};
+use crate::daemons::traces;
+use crate::daemons::webhooks::WebhooksOption;
 use crate::signals::Stop;
-use crate::traces;
 use crate::verbs::backup::key_file_of;
 use crate::verbs::shared_options::LocalUsersOption;
-use crate::verbs::version::VERSION;
-use crate::webhooks::WebhooksOption;
+use crate::version::VERSION;
 use anyhow::{Result, anyhow};
 use bosun_client::endpoint;
 use bosun_control_plane::{Config, Keys, NodeTimeouts, RestoreFrom, Retention, Server};
@@ -67,7 +67,7 @@ pub(crate) struct Args {
     keep_logs_size: u64,
     /// Where the whole output of ended containers is kept, beyond pods and nodes: a folder that all servers share, or s3://BUCKET/FOLDER with
     /// the variables and profiles of the AWS tools. Nothing is removed there
-    #[arg(long, value_name = "URL", value_parser = crate::archive::parse)]
+    #[arg(long, value_name = "URL", value_parser = crate::daemons::archive::parse)]
     archive_logs: Option<Url>,
     #[command(flatten)]
     webhooks: WebhooksOption,
@@ -123,7 +123,8 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
         .as_ref()
         .map(|home| home.join("server"));
     let archive = args.archive_logs.as_ref();
-    let archive = archive.map(|url| crate::archive::open(url, &context.environment, &*context.host.disk));
+    let archive =
+        archive.map(|url| crate::daemons::archive::open(url, &context.environment, &*context.host.disk));
     let own_names = host_names::names(&*context.host.disk, args.insecure_plaintext);
     let mut config = Config {
         version: VERSION.to_owned(),

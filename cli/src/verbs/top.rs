@@ -1,8 +1,8 @@
 //! Owns `bosun top`: what nodes and pods take of processor and memory at the moment.
 
-use crate::args::Selection;
 use crate::command_context::CommandContext;
 use crate::failure::UsageError;
+use crate::options::Selection;
 use crate::output::table::Table;
 use crate::output::terminal::print_lines;
 use anyhow::{Result, bail};

@@ -1,16 +1,16 @@
 //! Owns `bosun up`: runs the embedded cluster or a cluster of processes until a signal arrives. The cluster keeps its objects for the next
 //! start.
 
-use crate::agent_shutdown::ShutdownLimit;
 use crate::command_context::{CommandContext, DEFAULT_SERVER};
-use crate::embedded::{self, Embedded, Settings};
-use crate::host_names::{self, parse_host_name};
+use crate::daemons::agent_shutdown::ShutdownLimit;
+use crate::daemons::embedded::{self, Embedded, Settings};
+use crate::daemons::host_names::{self, parse_host_name};
+use crate::daemons::runtime::{self, RuntimeOption};
+use crate::daemons::traces;
+use crate::daemons::webhooks::WebhooksOption;
 use crate::output::terminal::print_line;
-use crate::runtime::{self, RuntimeOption};
 use crate::signals::Stop;
-use crate::traces;
 use crate::verbs::shared_options::LocalUsersOption;
-use crate::webhooks::WebhooksOption;
 use anyhow::Result;
 use bosun_chaos::Layout;
 use bosun_node_agent::runtime::supervisor::Lifetime;

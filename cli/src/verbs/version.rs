@@ -2,11 +2,9 @@
 
 use crate::command_context::CommandContext;
 use crate::output::terminal::print_line;
+use crate::version::VERSION;
 use anyhow::Result;
 use clap::Args as ClapArgs;
-
-/// The version of this program. Behind a + is the commit from which it was built, if that is known (build.rs).
-pub(crate) const VERSION: &str = env!("BOSUN_VERSION");
 
 /// The arguments of `version`.
 #[derive(Debug, ClapArgs)]

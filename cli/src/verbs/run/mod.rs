@@ -12,14 +12,14 @@ mod progress;
 mod runner;
 mod summary;
 
-use crate::agent_shutdown::ShutdownLimit;
 use crate::command_context::CommandContext;
-use crate::embedded::{Embedded, Settings};
+use crate::daemons::agent_shutdown::ShutdownLimit;
+use crate::daemons::embedded::{Embedded, Settings};
+use crate::daemons::runtime::{self, RuntimeOption};
+use crate::daemons::traces;
 use crate::failure::AlreadyReported;
 use crate::manifest::{self, Manifests, Purpose};
-use crate::runtime::{self, RuntimeOption};
 use crate::signals::Stop;
-use crate::traces;
 use crate::verbs::shared_options::LocalUsersOption;
 use anyhow::{Context as _, Result};
 use bosun_client::{Client, RetryTimeout};

@@ -99,7 +99,7 @@ fn is_marked_as_ca(error: &Error) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::http_client::provider;
+    use crate::daemons::http_client::provider;
     use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, date_time_ymd};
     use std::time::Duration;
 

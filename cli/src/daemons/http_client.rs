@@ -1,6 +1,6 @@
 //! What the HTTP clients for webhooks and for the collector of traces have in common.
 
-use crate::trusted_certificates::TrustedCertificates;
+use crate::daemons::trusted_certificates::TrustedCertificates;
 use bosun_client::innermost_cause;
 use chrono::DateTime;
 use reqwest::header::{DATE, HeaderMap, RETRY_AFTER};

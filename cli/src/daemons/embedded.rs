@@ -1,11 +1,11 @@
 //! Owns the embedded cluster: one server and one agent in this process, the same code as `bosun server` and `bosun agent`,
 //! joined by real connections on loopback.
 
-use crate::agent_shutdown::{ShutdownLimit, stop_pods};
+use crate::daemons::agent_shutdown::{ShutdownLimit, stop_pods};
+use crate::daemons::runtime::{self, RuntimeOption};
 use crate::output::terminal::Terminal;
-use crate::runtime::{self, RuntimeOption};
 use crate::signals::Stop;
-use crate::verbs::version::VERSION;
+use crate::version::VERSION;
 use anyhow::{Context as _, Result, anyhow, bail};
 use bosun_client::{Client, Follow, Query, RetryTimeout};
 use bosun_control_plane::{Keys, LocalUsers, Server, TraceSettings, WebhookClient};

@@ -82,7 +82,7 @@ fn grouped(command: &Command) -> Vec<(&'static str, Vec<&Command>)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::args::command;
+    use crate::command_line::command;
     use crate::verbs::manual::WIDTH;
 
     #[test]

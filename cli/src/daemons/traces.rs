@@ -2,9 +2,9 @@
 //!
 //! Only the operator of the server can set them. So, unlike the addresses of webhooks, this one may be on the same machine.
 
+use crate::daemons::http_client::{self, cause};
 use crate::environment::Environment;
-use crate::http_client::{self, cause};
-use crate::verbs::version::VERSION;
+use crate::version::VERSION;
 use bosun_control_plane::{CollectorError, TraceCollector, TraceSampler, TraceSettings};
 use bosun_host::Disk;
 use bytes::Bytes;

@@ -1,8 +1,8 @@
 //! The option `--archive-logs`: the object store for the whole output of containers.
 
-use crate::aws_profile;
+use crate::daemons::aws_profile;
+use crate::daemons::http_client;
 use crate::environment::Environment;
-use crate::http_client;
 use anyhow::{Context as _, Result, bail};
 use bosun_control_plane::Archive;
 use bosun_host::Disk;

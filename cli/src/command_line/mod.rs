@@ -1,15 +1,16 @@
-//! Owns the command line: the verbs and what they have in common. Each verb's own arguments are declared beside the verb.
+//! Owns the command line: the list of verbs, their help, and hints for users of kubectl. Each verb's own arguments are declared beside the verb.
 
-use crate::{habits, help, verbs};
-use bosun_identity::{InvitationText, InvitationTextError};
-use clap::builder::{StringValueParser, TypedValueParser};
-use clap::{
-    ArgAction, Args as ClapArgs, Command, CommandFactory as _, FromArgMatches as _, Parser, Subcommand,
-};
+mod help;
+mod kubectl_hints;
+
+use crate::options::{ClusterUse, Global};
+use crate::verbs;
+use crate::version::VERSION;
+use clap::{Command, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 /// Runs containers and jobs on many machines, in the language of Kubernetes manifests.
 #[derive(Debug, Parser)]
-#[command(name = "bosun", version = verbs::version::VERSION, disable_help_subcommand = true, max_term_width = 110)]
+#[command(name = "bosun", version = VERSION, disable_help_subcommand = true, max_term_width = 110)]
 #[command(after_help = "Try it: bosun run examples/job.yaml")]
 pub(crate) struct Args {
     #[command(flatten)]
@@ -27,46 +28,17 @@ pub(crate) fn command() -> Command {
 
 /// Reads the command line of this process. Ends the process if the line asks for help or cannot be understood.
 pub(crate) fn read() -> Args {
-    let words = habits::without_help_word(std::env::args_os().collect());
+    let words = kubectl_hints::without_help_word(std::env::args_os().collect());
     let read = command()
         .try_get_matches_from(&words)
         .and_then(|matches| Args::from_arg_matches(&matches));
     read.unwrap_or_else(|error| {
-        let error: clap::Error = match habits::advice(&error, &words) {
+        let error: clap::Error = match kubectl_hints::advice(&error, &words) {
             Some(advice) => clap::Error::raw(error.kind(), advice + "\n"),
             None => error,
         };
         error.exit()
     })
-}
-
-/// What every verb understands.
-#[derive(Clone, Debug, ClapArgs)]
-pub(crate) struct Global {
-    /// The namespace to work in [default: default]
-    #[arg(
-        short,
-        long,
-        global = true,
-        value_name = "NAME",
-        help_heading = "Global options"
-    )]
-    pub(crate) namespace: Option<String>,
-    /// Where the servers are, HOST:PORT, several separated by commas [env: BOSUN_SERVER, except for run] [default: 127.0.0.1:7600]
-    #[arg(
-        long,
-        global = true,
-        value_name = "ADDRESSES",
-        help_heading = "Global options"
-    )]
-    pub(crate) server: Option<String>,
-    /// Which of the clusters to use that `bosun login` has joined [default: your server on this machine or, if there is none, the latest
-    /// login]
-    #[arg(long, global = true, value_name = "NAME", help_heading = "Global options")]
-    pub(crate) context: Option<String>,
-    /// Log more to standard error; -vv logs even more [env: BOSUN_LOG, RUST_LOG]
-    #[arg(short, long, global = true, action = ArgAction::Count, help_heading = "Global options")]
-    pub(crate) verbose: u8,
 }
 
 /// What to do.
@@ -102,13 +74,13 @@ pub(crate) enum Verb {
     Logs(verbs::logs::Args),
     /// Show past runs of CronJobs and Jobs, also deleted ones
     History(verbs::history::Args),
-    /// Show what nodes and pods take of processor and memory
+    /// Show the CPU and memory usage of nodes and pods
     Top(verbs::top::Args),
-    /// Run a command beside a container
+    /// Run a command in a container
     Exec(verbs::exec::Args),
-    /// Talk with what a container runs
+    /// Attach to the main process of a container
     Attach(verbs::attach::Args),
-    /// Reach ports of a pod from this machine
+    /// Forward local ports to a pod
     PortForward(verbs::port_forward::Args),
     /// Delete objects
     Delete(verbs::delete::Args),
@@ -116,7 +88,7 @@ pub(crate) enum Verb {
     Scale(verbs::scale::Args),
     /// Follow a rollout, undo it, or restart all pods
     Rollout(verbs::rollout::Args),
-    /// Run again what has failed of a Job
+    /// Run the failed part of a Job again
     Retry(verbs::retry::Args),
     /// Pause Jobs, and keep CronJobs from starting any
     Suspend(verbs::suspend::Args),
@@ -136,7 +108,7 @@ pub(crate) enum Verb {
     Ui(verbs::ui::Args),
     /// Run a server of the control plane
     Server(verbs::server::Args),
-    /// Show servers; remove one, hand the lead over, or recover
+    /// List or remove servers, transfer leadership, or recover
     Servers(verbs::servers::Args),
     /// Let a person or new nodes into the cluster
     Invite(verbs::invite::Args),
@@ -144,7 +116,7 @@ pub(crate) enum Verb {
     Login(verbs::login::Args),
     /// Leave a cluster that `bosun login` has joined
     Logout(verbs::logout::Args),
-    /// Make the keys of a cluster, or replace that of its data
+    /// Create a cluster's keyring, or rotate its data key
     Keys(verbs::keys::Args),
     /// Save all that is needed to restore a lost cluster
     Backup(verbs::backup::Args),
@@ -166,19 +138,6 @@ pub(crate) enum Verb {
     Manual,
     /// Show the versions of client and server
     Version(verbs::version::Args),
-}
-
-/// How a verb uses a cluster that is there already.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ClusterUse {
-    /// Not at all, or only one that its own options name.
-    Unused,
-    /// It only reads.
-    Read,
-    /// It opens a stream to a pod, and sends a command or data that may be secret.
-    Streamed,
-    /// It changes objects or servers, or sends objects to ask what would change.
-    Changed,
 }
 
 impl Verb {
@@ -229,13 +188,12 @@ impl Verb {
             | Self::Wait(_)
             | Self::Ui(_)
             | Self::Version(_) => ClusterUse::Read,
+            Self::Login(_) | Self::Logout(_) => ClusterUse::Context,
             Self::Run(_)
             | Self::Up(_)
             | Self::Chaos(_)
             | Self::Server(_)
             | Self::Invite(_)
-            | Self::Login(_)
-            | Self::Logout(_)
             | Self::Keys(_)
             | Self::Backup(_)
             | Self::Agent(_)
@@ -248,35 +206,6 @@ impl Verb {
             | Self::Manual => ClusterUse::Unused,
         }
     }
-}
-
-/// Which objects of a kind, in the verbs that take several.
-#[derive(Clone, Debug, Default, ClapArgs)]
-pub(crate) struct Selection {
-    /// Only objects with these labels, for example app=web,tier!=front
-    #[arg(short = 'l', long = "selector", value_name = "LABELS")]
-    pub(crate) selector: Option<String>,
-    /// Only objects with these fields, for example status.phase!=Succeeded
-    #[arg(long, value_name = "FIELDS")]
-    pub(crate) field_selector: Option<String>,
-    /// In all namespaces
-    #[arg(short = 'A', long, conflicts_with = "namespace")]
-    pub(crate) all_namespaces: bool,
-}
-
-impl Selection {
-    /// Whether it selects by labels or fields.
-    pub(crate) fn has_selector(&self) -> bool {
-        self.selector.is_some() || self.field_selector.is_some()
-    }
-}
-
-/// An invitation that the user has given. Verbs report an error in it, because clap would repeat the text, and with it the secret.
-pub(crate) type ParsedInvitation = Result<InvitationText, InvitationTextError>;
-
-/// Reads a [`ParsedInvitation`].
-pub(crate) fn invitation_parser() -> impl TypedValueParser<Value = ParsedInvitation> {
-    StringValueParser::new().map(|text: String| text.parse::<InvitationText>())
 }
 
 #[cfg(test)]

@@ -3,8 +3,8 @@
 //! Users of the cluster choose these addresses, and a server connects to them. Programs on its own machine may trust programs that connect from
 //! there, and at link-local addresses clouds hand out credentials of the machine. So the server refuses both, unless its operator allows them.
 
+use crate::daemons::http_client::{self, cause};
 use crate::environment::Environment;
-use crate::http_client::{self, cause};
 use bosun_control_plane::{WebhookClient, WebhookError};
 use bosun_core::notifications::WebhookRequest;
 use clap::Args as ClapArgs;

@@ -1,0 +1,14 @@
+//! What `bosun server`, `bosun agent` and the embedded cluster take from their machine: options, keys, and HTTP clients.
+
+pub(crate) mod agent_shutdown;
+pub(crate) mod archive;
+mod aws_profile;
+pub(crate) mod early_invitation;
+pub(crate) mod embedded;
+pub(crate) mod host_names;
+mod http_client;
+pub(crate) mod node_key;
+pub(crate) mod runtime;
+pub(crate) mod traces;
+mod trusted_certificates;
+pub(crate) mod webhooks;

@@ -18,9 +18,9 @@ use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use crate::known_servers::ServerList;
 use crate::runtime::address_for_pod;
 use crate::session::Sessions;
+use crate::session::known_servers::ServerList;
 
 /// The port on which agents listen, unless another program has it. It stays the same, so that a firewall can allow it.
 const PORT: u16 = 7690;
@@ -214,8 +214,8 @@ mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     use super::*;
-    use crate::known_servers::KnownServers;
     use crate::pod_network::host_for_pods;
+    use crate::session::known_servers::KnownServers;
 
     #[tokio::test]
     async fn connections_reach_a_server_that_answers_and_are_known_as_those_of_pods() {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bosun_host::{Connection, Host, Network};
 use tokio::sync::watch;
 
-use crate::known_servers::{KnownServers, ServerList};
+use crate::session::known_servers::{KnownServers, ServerList};
 
 struct PodNetwork {
     network: Arc<dyn Network>,

@@ -15,11 +15,11 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Agent;
-use crate::lease::Lease;
-use crate::nfs_exports::{Export, NfsExports};
 use crate::pod::claimed_volumes::{VolumeData, exports_for, locate};
 use crate::runtime::{HostPathKind, MountSource, Runtime};
-use crate::volume_directories::{Removal, VolumeDirectories, WantedDirectory};
+use crate::session::lease::Lease;
+use crate::volumes::directories::{Removal, VolumeDirectories, WantedDirectory};
+use crate::volumes::nfs_exports::{Export, NfsExports};
 
 /// How many results may wait for the agent before the workers wait.
 const RESULTS_MAX: usize = 64;

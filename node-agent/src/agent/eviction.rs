@@ -8,9 +8,9 @@ use bosun_host::WallTime;
 use chrono::TimeDelta;
 
 use super::{Agent, report_event};
+use crate::node::pressure::Shortage;
 use crate::pod::eviction::{ScarceResource, pod_to_evict, requested};
 use crate::pod::lifecycle;
-use crate::pressure::Shortage;
 use crate::runtime::{Cleanup, Runtime};
 
 /// How long the output of finished pods is kept on the node.

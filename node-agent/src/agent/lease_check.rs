@@ -13,9 +13,9 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::{Agent, IDLE};
-use crate::lease::{FencingAction, SharedLease};
 use crate::pod::lifecycle;
 use crate::runtime::Runtime;
+use crate::session::lease::{FencingAction, SharedLease};
 
 /// The lease of the agent. Each change is passed on to the runtime. One of these tasks notices when the machine was suspended.
 pub(super) fn shared_lease<R: Runtime>(

@@ -6,7 +6,7 @@ use bosun_host::WallTime;
 use bosun_proto::node::{OpenDialogue, OpenLogs};
 
 use super::Agent;
-use crate::log_requests::{self, log_request};
+use crate::logs::requests::{self, log_request};
 use crate::runtime::Runtime;
 use crate::streams::{self, target};
 
@@ -19,7 +19,7 @@ impl<R: Runtime> Agent<R> {
         let request = log_request(&open, record, now);
         bosun_host::spawn_in(
             &mut self.request_tasks,
-            log_requests::serve(
+            requests::serve(
                 self.host.clone(),
                 session,
                 open.relay_id,

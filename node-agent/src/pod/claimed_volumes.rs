@@ -9,9 +9,9 @@ use super::NodeFacts;
 use super::container_spec::SpecError;
 use super::settings::KnownSettings;
 use super::status::CONTAINER_CREATING;
-use crate::nfs_exports::Export;
 use crate::runtime::{HostPathKind, MountSource};
-use crate::volume_directories::WantedDirectory;
+use crate::volumes::directories::WantedDirectory;
+use crate::volumes::nfs_exports::Export;
 
 /// Where the data of a volume is.
 #[derive(Clone, Debug, PartialEq, Eq)]

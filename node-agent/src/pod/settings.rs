@@ -10,7 +10,7 @@ use bosun_proto::node::{self as wire, Settings};
 use bytes::Bytes;
 
 use super::claimed_volumes::VolumeData;
-use crate::nfs_exports::Export;
+use crate::volumes::nfs_exports::Export;
 
 /// The kind of an object with settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

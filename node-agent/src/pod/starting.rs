@@ -10,8 +10,8 @@ use super::lifecycle::{Advance, Note, Step};
 use super::status::CONTAINER_CREATING;
 use super::volumes::files;
 use super::{ContainerRecord, ContainerState, NodeFacts, PodRecord, api_access, enforcement};
-use crate::nfs_exports::is_in_export;
 use crate::runtime::{ContainerId, ContainerSpec, Ended, Mount, MountSource};
+use crate::volumes::nfs_exports::is_in_export;
 
 /// The pause before a container that could not be prepared is tried again.
 pub const RETRY_AFTER: TimeDelta = TimeDelta::seconds(2);

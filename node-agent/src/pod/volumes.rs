@@ -1,4 +1,4 @@
-//! The volumes of a pod: their files, and where containers mount them. [`crate::volume_files`] writes the files,
+//! The volumes of a pod: their files, and where containers mount them. [`crate::volumes::files`] writes the files,
 //! and the runtime mounts the volumes.
 
 use std::collections::BTreeMap;

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use bosun_node_agent::leaderless::{ROUND_MAX, majority_knows_no_leader};
-use bosun_node_agent::lease::{FencingState, Lease};
+use bosun_node_agent::session::leaderless::{ROUND_MAX, majority_knows_no_leader};
+use bosun_node_agent::session::lease::{FencingState, Lease};
 use bosun_proto::node::LeaderContactResponse;
 use tokio::time::Instant;
 

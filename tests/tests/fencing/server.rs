@@ -110,7 +110,7 @@ impl Server {
             voters: vec![voters.clone()],
         };
         let knows_no_leader = if ask_for_silence {
-            contact.knows_no_leader(bosun_node_agent::leaderless::ROUND_MAX)
+            contact.knows_no_leader(bosun_node_agent::session::leaderless::ROUND_MAX)
         } else {
             self.office.is_none()
         };

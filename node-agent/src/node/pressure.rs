@@ -13,10 +13,10 @@ use bosun_proto::core_v1::NodeCondition;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
-use crate::health::Health;
 use crate::linux::machine::{self, possible_processes, running_processes};
-use crate::outbox::Outbox;
+use crate::node::health::Health;
 use crate::pod::eviction::ScarceResource;
+use crate::reports::outbox::Outbox;
 use crate::runtime::Runtime;
 use crate::session::Sessions;
 

@@ -8,7 +8,7 @@ use bosun_proto::node::ReportRequest;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::outbox::{Batch, LastAnswer, Outbox};
+use crate::reports::outbox::{Batch, LastAnswer, Outbox};
 use crate::session::{Sessions, StreamSource, next_session};
 
 /// How long a server may take to store a report.

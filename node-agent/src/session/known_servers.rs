@@ -22,7 +22,7 @@ pub(crate) struct KnownServers {
     /// Whether to connect to servers on other machines.
     may_leave_machine: bool,
     known: watch::Sender<ServerList>,
-    /// The one that leads to the standby server first ([`crate::standby`]).
+    /// The one that leads to the standby server first ([`crate::session::standby`]).
     direction: Mutex<Direction>,
 }
 

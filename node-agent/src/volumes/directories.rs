@@ -185,5 +185,5 @@ fn owner(uid: &str, claim_uid: &str) -> String {
 }
 
 #[cfg(test)]
-#[path = "volume_directories_tests.rs"]
+#[path = "directories_tests.rs"]
 mod tests;

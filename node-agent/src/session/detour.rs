@@ -16,14 +16,14 @@ use futures::FutureExt;
 use tokio::time::{Instant, sleep, sleep_until};
 use tonic::transport::Channel;
 
-use crate::attempt::Attempt;
-use crate::heartbeat::HeartbeatConnection;
-use crate::join_attempts::{JoinAttempts, ServerHealth};
-use crate::known_servers::KnownServers;
-use crate::lease::SharedLease;
-use crate::server_clients::{ServerClients, answer_within, health_of_server};
+use crate::session::attempt::Attempt;
+use crate::session::heartbeat::HeartbeatConnection;
+use crate::session::join_attempts::{JoinAttempts, ServerHealth};
+use crate::session::known_servers::KnownServers;
+use crate::session::lease::SharedLease;
+use crate::session::server_clients::{ServerClients, answer_within, health_of_server};
+use crate::session::standby::Standby;
 use crate::session::{ServerSession, ends_session};
-use crate::standby::Standby;
 
 /// How long another server may take for a heartbeat once it is connected: it waits a second for the leader's answer.
 const ANSWER_MAX: Duration = Duration::from_secs(1);

@@ -22,17 +22,17 @@ use tonic::transport::Channel;
 use tonic::{Code, Response, Status, Streaming};
 
 use crate::AgentError;
-use crate::attempt::{Attempt, NextServer, Warnings};
-use crate::detour::Detour;
-use crate::join_attempts::{JoinAttempts, PAUSE_MAX, ServerHealth, part};
-use crate::known_servers::KnownServers;
-use crate::lease::SharedLease;
-use crate::node_object::set_address;
-use crate::own_address::OwnAddress;
-use crate::server_clients::{ServerClients, answer_within, health_of_server};
-use crate::server_user::ServerUser;
+use crate::node::object::set_address;
+use crate::node::own_address::OwnAddress;
+use crate::session::attempt::{Attempt, NextServer, Warnings};
+use crate::session::detour::Detour;
+use crate::session::join_attempts::{JoinAttempts, PAUSE_MAX, ServerHealth, part};
+use crate::session::known_servers::KnownServers;
+use crate::session::lease::SharedLease;
+use crate::session::server_clients::{ServerClients, answer_within, health_of_server};
+use crate::session::server_user::ServerUser;
+use crate::session::standby::Standby;
 use crate::session::{ServerMessage, ServerSession, SessionEnd, StreamSource, milliseconds};
-use crate::standby::Standby;
 
 /// The heartbeat interval if the server sends none.
 const HEARTBEAT_DEFAULT: Duration = Duration::from_millis(500);

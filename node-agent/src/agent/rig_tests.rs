@@ -28,16 +28,11 @@ use crate::runtime::{
     ContainerId, ContainerSpec, Ended, LogRequest, LogStream, Recovery, RuntimeError, StopSignal,
 };
 
-#[path = "agent_detour_tests.rs"]
-mod detours;
-#[path = "agent_fencing_tests.rs"]
-mod fencing;
-#[path = "agent_pause_tests.rs"]
-mod pauses;
-#[path = "agent_standby_tests.rs"]
-mod standby;
-#[path = "agent_takeover_tests.rs"]
-mod takeovers;
+mod detour_tests;
+mod fencing_tests;
+mod pause_tests;
+mod standby_tests;
+mod takeover_tests;
 
 const STATE_VERSION: u64 = 17;
 

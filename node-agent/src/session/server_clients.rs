@@ -13,8 +13,8 @@ use tokio::time::timeout;
 use tonic::Status;
 use tonic::transport::Channel;
 
-use crate::join_attempts::ServerHealth;
 use crate::session::ServerSession;
+use crate::session::join_attempts::ServerHealth;
 
 /// A server that has sent nothing for this long during a call gets a ping. That happens while the agent waits for its turn to join,
 /// and while the server is late with the answer to a heartbeat.

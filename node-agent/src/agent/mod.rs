@@ -7,6 +7,7 @@ mod claimed_volumes;
 mod disk_checks;
 mod eviction;
 mod lease_check;
+mod requeue;
 mod server_requests;
 mod start;
 mod stopping;
@@ -28,18 +29,18 @@ use self::claimed_volumes::{ClaimedVolumes, DirectoryResult};
 use self::disk_checks::{DiskCheck, DiskChecks};
 pub use self::start::{run, run_supervised};
 use self::stopping::Stopping;
+use crate::agent::requeue::RequeueTimes;
 use crate::container_tasks::{ContainerTasks, TaskResult};
-use crate::lease::{FencingState, Lease};
-use crate::log_uploads::LogUploads;
-use crate::outbox::Outbox;
+use crate::logs::uploads::LogUploads;
+use crate::node::pressure::Shortage;
 use crate::pod::{NodeFacts, PodRecord, lifecycle};
-use crate::pressure::Shortage;
-use crate::report::Acknowledged;
-use crate::requeue::RequeueTimes;
+use crate::reports::outbox::Outbox;
+use crate::reports::sender::Acknowledged;
 use crate::runtime::{Cleanup, Runtime, RuntimeEvent, StopSignal};
+use crate::session::lease::{FencingState, Lease};
 use crate::session::{ServerMessage, Sessions};
 use crate::sync::{Changes, Pods};
-use crate::volume_files::VolumeWriter;
+use crate::volumes::files::VolumeWriter;
 
 /// How many messages and events are handled at most before pods are advanced. A higher limit would delay the first of
 /// these pods.
@@ -313,13 +314,11 @@ fn report_event(outbox: &Outbox, record: &PodRecord, note: lifecycle::Note, now:
 }
 
 #[cfg(test)]
-#[path = "agent_tests.rs"]
 mod tests;
 
 #[cfg(test)]
-#[path = "conformance/pod_tests.rs"]
+#[path = "../conformance/pod_tests.rs"]
 mod conformance;
 
 #[cfg(test)]
-#[path = "agent_rig_tests.rs"]
 mod rig_tests;

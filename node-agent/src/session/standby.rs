@@ -12,12 +12,12 @@ use bosun_proto::node::LeaderContactResponse;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use crate::join_attempts::part;
-use crate::known_servers::{Direction, KnownServers};
-use crate::leaderless::ask_server;
-use crate::lease::SharedLease;
-use crate::server_clients::ServerClients;
 use crate::session::ServerSession;
+use crate::session::join_attempts::part;
+use crate::session::known_servers::{Direction, KnownServers};
+use crate::session::leaderless::ask_server;
+use crate::session::lease::SharedLease;
+use crate::session::server_clients::ServerClients;
 
 /// How long a session is open before the agent connects. If many sessions have begun together, the servers are busy until then.
 const FIRST_CHECK_AFTER: Duration = Duration::from_secs(10);

@@ -1,4 +1,17 @@
-//! The agent's session with the control plane, as its other tasks use it. [`crate::session_client`] opens it.
+//! The agent's session with the control plane, as its other tasks use it. [`crate::session::client`] opens it.
+
+pub(crate) mod attempt;
+pub(crate) mod client;
+pub(crate) mod detour;
+pub(crate) mod heartbeat;
+pub(crate) mod join_attempts;
+pub(crate) mod known_servers;
+pub mod leaderless;
+pub mod lease;
+pub(crate) mod paused_pods;
+pub(crate) mod server_clients;
+pub(crate) mod server_user;
+pub(crate) mod standby;
 
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64};
@@ -16,8 +29,8 @@ use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-use crate::lease::SharedLease;
-use crate::server_clients::{dial, open_channel};
+use crate::session::lease::SharedLease;
+use crate::session::server_clients::{dial, open_channel};
 
 /// While thousands of agents start, the server gets busier between the join of an early one and its first heartbeat.
 const PATIENCE_PER_OPENING: u32 = 3;

@@ -15,10 +15,10 @@ use bosun_proto::{KUBERNETES_RELEASE, POD_ISOLATION};
 use crate::config::Config;
 use crate::linux::machine::{kernel_release, memory, possible_processes};
 use crate::linux::proc::{boot_id, read_proc};
-use crate::own_address::OwnAddress;
+use crate::node::own_address::OwnAddress;
+use crate::node::pressure;
 use crate::pod::NodeFacts;
 use crate::pod::settings::KnownSettings;
-use crate::pressure;
 use crate::runtime::Recovery;
 
 /// The type of the address by which others reach the node.

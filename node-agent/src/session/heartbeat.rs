@@ -14,14 +14,14 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Code, Response, Status, Streaming};
 
-use crate::join_attempts::ServerHealth;
-use crate::known_servers::KnownServers;
-use crate::lease::SharedLease;
-use crate::meter::Measured;
-use crate::server_clients::health_of_server;
+use crate::node::meter::Measured;
+use crate::session::join_attempts::ServerHealth;
+use crate::session::known_servers::KnownServers;
+use crate::session::lease::SharedLease;
+use crate::session::server_clients::health_of_server;
 use crate::session::{ServerSession, SessionEnd, Sessions, milliseconds, next_session};
 
-/// A server is late after this many intervals without a response. Then the agent tries others, too ([`crate::detour`]).
+/// A server is late after this many intervals without a response. Then the agent tries others, too ([`crate::session::detour`]).
 const UNANSWERED_INTERVALS_MAX: u32 = 3;
 /// But not before this time, even if the intervals are shorter.
 const UNANSWERED_MIN: Duration = Duration::from_secs(1);

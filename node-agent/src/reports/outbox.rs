@@ -1,4 +1,4 @@
-//! Collects what the agent has to report, with the latest status of each pod, and decides when a report is due. [`crate::report`] sends it.
+//! Collects what the agent has to report, with the latest status of each pod, and decides when a report is due. [`crate::reports::sender`] sends it.
 //!
 //! Each report costs the servers a commit and a turn of the controllers. Each status in it costs a write. So the outbox holds back a status
 //! that is about to be outdated, and collects the ends of pods while the node has enough others to start.

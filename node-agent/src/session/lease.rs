@@ -2,7 +2,7 @@
 //! enough.
 //!
 //! A lease counts from the time when the request was *sent* that a leader has answered. While it is valid, it can
-//! also be extended without a leader ([`crate::leaderless`]). All times are of a clock that continues while the
+//! also be extended without a leader ([`crate::session::leaderless`]). All times are of a clock that continues while the
 //! machine is suspended ([`bosun_host::Clock::boot_instant`]).
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use tonic::{Code, Status};
 
-use crate::join_attempts::{PAUSE_MAX, ServerHealth};
-use crate::server_clients::health_of_server;
 use crate::session::SessionEnd;
+use crate::session::join_attempts::{PAUSE_MAX, ServerHealth};
+use crate::session::server_clients::health_of_server;
 
 /// The result of an attempt.
 pub(crate) enum Attempt {

@@ -15,11 +15,11 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Channel;
 
-use crate::known_servers::{KnownServers, ServerList};
-use crate::lease::SharedLease;
-use crate::paused_pods::PausedPods;
-use crate::server_clients::{ClientsByAddress, ServerClients, dial};
 use crate::session::Sessions;
+use crate::session::known_servers::{KnownServers, ServerList};
+use crate::session::lease::SharedLease;
+use crate::session::paused_pods::PausedPods;
+use crate::session::server_clients::{ClientsByAddress, ServerClients, dial};
 
 /// How long one round takes. Later responses do not count.
 pub const ROUND_MAX: Duration = Duration::from_secs(1);

@@ -31,14 +31,11 @@ use crate::runtime::supervisor::Lifetime;
 use crate::runtime::supervisor::testing::InProcess;
 use crate::{AgentError, Config, Shutdown, ShutdownMode};
 
-#[path = "agent_session_tests.rs"]
-mod sessions;
+mod session_tests;
 
-#[path = "agent_survival_tests.rs"]
-mod survival;
+mod survival_tests;
 
-#[path = "agent_volume_tests.rs"]
-mod volumes;
+mod volume_tests;
 
 /// The agent's calls, in order.
 #[derive(Debug)]

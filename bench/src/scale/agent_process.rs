@@ -2,9 +2,10 @@
 
 use std::io::{BufRead, BufReader};
 use std::process::{ChildStdin, Command, Stdio};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use anyhow::Context;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::agents::{Contact, INVITATION, Report};
 use crate::process::Process;
@@ -73,7 +74,7 @@ impl AgentProcess {
 }
 
 fn lock(reported: &Mutex<Report>) -> MutexGuard<'_, Report> {
-    reported.lock().unwrap_or_else(PoisonError::into_inner)
+    reported.lock()
 }
 
 fn add(sum: &mut Report, next: Report) {

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::io::Read;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_identity::{ClientKey, InvitationText};
@@ -12,6 +12,7 @@ use bosun_node_agent::{AgentError, Config};
 use bosun_proto::api::InvitationProof;
 use bosun_proto::scalars::Amount;
 use clap::Args;
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval};
@@ -78,7 +79,7 @@ struct Sessions {
 }
 
 fn lock(sessions: &Mutex<Sessions>) -> MutexGuard<'_, Sessions> {
-    sessions.lock().unwrap_or_else(PoisonError::into_inner)
+    sessions.lock()
 }
 
 /// Runs the agents until standard input ends.

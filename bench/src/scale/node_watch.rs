@@ -1,13 +1,14 @@
 //! Watches all nodes all the time, and counts how often one of them stops being Ready.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_client::{Client, Query, Step};
 use bosun_core::kinds::node;
 use bosun_proto::core_v1::Node;
 use bosun_proto::{Kind, Resource, Time};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
@@ -53,7 +54,7 @@ impl NodeWatch {
 }
 
 fn lock(seen: &Mutex<Seen>) -> MutexGuard<'_, Seen> {
-    seen.lock().unwrap_or_else(PoisonError::into_inner)
+    seen.lock()
 }
 
 async fn watch(client: Client, seen: Arc<Mutex<Seen>>) {

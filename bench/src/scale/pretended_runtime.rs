@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bosun_host::Clock;
@@ -13,6 +13,7 @@ use bosun_node_agent::runtime::{
     Cleanup, ContainerId, ContainerSpec, Ended, LogRequest, LogStream, Recovery, Runtime, RuntimeError,
     RuntimeEvent, StopSignal, Usage,
 };
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep};
 
@@ -56,12 +57,12 @@ impl<F> PretendedRuntime<F> {
     }
 
     fn lease_end(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.lease_end.lock().unwrap_or_else(PoisonError::into_inner)
+        self.lease_end.lock()
     }
 }
 
 fn lock(running: &Running) -> MutexGuard<'_, BTreeMap<ContainerId, oneshot::Sender<StopSignal>>> {
-    running.lock().unwrap_or_else(PoisonError::into_inner)
+    running.lock()
 }
 
 /// How long a command runs: `true`, or `sleep SECONDS`. Others are not found.

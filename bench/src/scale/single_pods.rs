@@ -1,7 +1,7 @@
 //! Jobs of one pod: how many per second, and how long each waits for a node.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
@@ -9,6 +9,7 @@ use bosun_client::{Client, Query, Step};
 use bosun_core::kinds::controller_of;
 use bosun_proto::core_v1::Pod;
 use bosun_proto::{Kind, Resource};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -31,7 +32,7 @@ const BOUND_MAX: Duration = Duration::from_mins(1);
 type Waiting = Arc<Mutex<BTreeMap<String, oneshot::Sender<Instant>>>>;
 
 fn lock(waiting: &Waiting) -> MutexGuard<'_, BTreeMap<String, oneshot::Sender<Instant>>> {
-    waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    waiting.lock()
 }
 
 /// Has many clients submit Jobs, each as soon as the pod of its last one is bound.

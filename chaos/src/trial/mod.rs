@@ -12,13 +12,14 @@ mod verdict_tests;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
 use bosun_client::{Client, Query, Step};
 use bosun_proto::api::FindJobRecordsRequest;
 use bosun_proto::{Kind, Time};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
@@ -76,7 +77,7 @@ struct SharedHistory(Arc<Mutex<History>>);
 impl SharedHistory {
     /// The history, with its clock at the present.
     fn now(&self) -> MutexGuard<'_, History> {
-        let mut history = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut history = self.0.lock();
         history.set_clock(uptime_seconds().unwrap_or_default());
         history
     }

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::Ipv4Addr;
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
 
 use async_trait::async_trait;
 use bosun_host::{ByteStream, Connection, Network, Peer};
 use futures::stream::{self, Stream};
+use parking_lot::Mutex;
 use tokio::io::DuplexStream;
 use tokio::sync::mpsc;
 
@@ -23,7 +23,7 @@ impl Pipes {
     /// The connections that are made to `address` from now on, as a server takes them in.
     pub fn serve(&self, address: &str) -> impl Stream<Item = io::Result<DuplexStream>> + use<> {
         let (sender, mut receiver) = mpsc::unbounded_channel();
-        let mut servers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut servers = self.0.lock();
         servers.insert(address.to_owned(), sender);
         stream::poll_fn(move |context| receiver.poll_recv(context).map(|near| near.map(Ok)))
     }
@@ -32,7 +32,7 @@ impl Pipes {
 #[async_trait]
 impl Network for Pipes {
     async fn connect(&self, address: &str) -> io::Result<Connection> {
-        let servers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let servers = self.0.lock();
         let server = servers.get(address).ok_or(io::ErrorKind::ConnectionRefused)?;
         let (near, far) = tokio::io::duplex(PIPE_BYTES);
         let refused = |_| io::Error::from(io::ErrorKind::ConnectionRefused);

@@ -2,10 +2,11 @@
 //! or to the nearest subreaper, which the supervisor is. Processes of containers are reaped where they are watched.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_host::Host;
+use parking_lot::{Mutex, MutexGuard};
 use rustix::process::{Pid, WaitId, WaitIdOptions, WaitOptions, waitid, waitpid};
 use tokio::time::sleep;
 
@@ -42,7 +43,7 @@ impl AwaitedChildren {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeSet<ProcessKey>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

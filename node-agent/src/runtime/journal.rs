@@ -9,9 +9,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use bosun_host::{Disk, DiskFile, Host, OpenMode};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::{ContainerId, Ended, Inventory, RunState, RuntimeError};
@@ -268,8 +269,8 @@ impl Journal {
         }
     }
 
-    fn state(&self) -> std::sync::MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    fn state(&self) -> parking_lot::MutexGuard<'_, State> {
+        self.state.lock()
     }
 
     fn append(&self, line: Line) {

@@ -4,9 +4,10 @@ use std::ffi::CString;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use bosun_host::{Disk, Host};
+use parking_lot::Mutex;
 use rustix::fs::{Mode, OFlags, chmod, open, stat};
 use rustix::mount::{MountFlags, UnmountFlags, mount, unmount};
 
@@ -50,7 +51,7 @@ impl Volumes {
                     group,
                 } => {
                     let path = directory.join(name);
-                    let _alone = self.making.lock().unwrap_or_else(PoisonError::into_inner);
+                    let _alone = self.making.lock();
                     let made = create_volume(disk, &path, *memory, *size_limit, *group);
                     made.map_err(|error| format!("volume {name:?} cannot be created: {error}"))?;
                     share_volume(&path, mount.propagation).map_err(|error| {

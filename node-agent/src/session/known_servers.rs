@@ -1,8 +1,9 @@
 //! The servers that an agent knows, and to which of them it connects.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bosun_client::endpoint::{is_loopback, parse_addresses};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
 /// The addresses of the servers.
@@ -122,7 +123,7 @@ impl KnownServers {
     }
 
     fn direction(&self) -> MutexGuard<'_, Direction> {
-        self.direction.lock().unwrap_or_else(PoisonError::into_inner)
+        self.direction.lock()
     }
 }
 

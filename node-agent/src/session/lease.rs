@@ -5,10 +5,11 @@
 //! also be extended without a leader ([`crate::session::leaderless`]). All times are of a clock that continues while the
 //! machine is suspended ([`bosun_host::Clock::boot_instant`]).
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_host::Clock;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
@@ -206,9 +207,7 @@ impl SharedLease {
     }
 
     fn reasons_to_wait(&self) -> MutexGuard<'_, ReasonsToWait> {
-        self.reasons_to_wait
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.reasons_to_wait.lock()
     }
 
     /// When to try to extend this lease without a leader. While there is one, that cannot succeed, and the questions of thousands of

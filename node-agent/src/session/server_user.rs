@@ -7,9 +7,10 @@
 use std::io;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bosun_host::{Connection, Host, Network, PeerIdentity};
+use parking_lot::{Mutex, MutexGuard};
 
 /// The file in the agent's data directory that has the number of the user.
 const FILE_NAME: &str = "server-user";
@@ -114,7 +115,7 @@ impl ServerUser {
     }
 
     fn seen(&self) -> MutexGuard<'_, Seen> {
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
+        self.seen.lock()
     }
 }
 

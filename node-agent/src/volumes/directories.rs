@@ -3,10 +3,11 @@
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use bosun_host::{Clock, Disk, Host, OpenMode, read_fully};
 use bosun_proto::node::VolumeRemoval;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// What a volume holds, within its directory.
@@ -66,7 +67,7 @@ impl VolumeDirectories {
 
     /// The files of a volume. Creates the directory if the servers have never heard that it exists. The error is a sentence for users.
     pub(crate) fn provide(&self, wanted: &WantedDirectory) -> Result<PathBuf, String> {
-        let _alone = self.changing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _alone = self.changing.lock();
         let directory = self.directory(&wanted.name)?;
         let files = directory.join(FILES);
         let owner = owner(&wanted.uid, &wanted.claim_uid);
@@ -92,7 +93,7 @@ impl VolumeDirectories {
 
     /// Moves a directory out of the way, if it still belongs to this volume and claim, and if it is not later than `until`.
     pub(crate) fn remove(&self, removal: &VolumeRemoval, until: Instant) -> Removal {
-        let _alone = self.changing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _alone = self.changing.lock();
         // Only now, because waiting takes time.
         if self.clock.boot_instant() >= until {
             return Removal::TooLate;

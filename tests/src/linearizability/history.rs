@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::Mutex;
+
+use parking_lot::{Mutex, MutexGuard};
 
 /// What a register holds. Each write of a history has a value of its own, so that a read names the write it saw.
 pub type Value = u64;
@@ -129,10 +130,8 @@ impl History {
         self.lock().registers.clone()
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, Inner> {
+    fn lock(&self) -> MutexGuard<'_, Inner> {
         // A client that panicked has left whole operations behind: the record is good.
-        self.inner
-            .lock()
-            .unwrap_or_else(std::sync::PoisonError::into_inner)
+        self.inner.lock()
     }
 }

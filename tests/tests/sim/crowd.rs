@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -24,6 +24,7 @@ use bosun_proto::batch_v1::Job;
 use bosun_proto::core_v1::Node;
 use bosun_proto::scalars::Amount;
 use bosun_proto::{Kind, Object, Resource, Time};
+use parking_lot::{Mutex, MutexGuard};
 use serde_json::json;
 use tokio::io::{AsyncBufRead, AsyncRead, BufReader, ReadBuf, ReadHalf};
 use tokio::sync::mpsc;
@@ -268,7 +269,7 @@ struct Contact {
 
 impl Contacts {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Arc<str>, Contact>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     fn change(&self, node: &Arc<str>, change: impl FnOnce(&mut Contact)) {
@@ -369,7 +370,7 @@ struct Workload {
 
 impl Processor {
     fn lock(&self) -> MutexGuard<'_, Workload> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     fn overload(&self) {

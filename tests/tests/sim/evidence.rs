@@ -2,12 +2,13 @@
 //! what really ran.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_proto::core_v1::PersistentVolume;
 use bosun_proto::{Key, Kind, Object, Resource};
 use bosun_tests::linearizability::History;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::world::{Life, VolumeData};
 
@@ -97,7 +98,7 @@ pub(crate) struct Evidence {
 
 impl Evidence {
     pub(crate) fn notes(&self) -> MutexGuard<'_, Notes> {
-        self.notes.lock().unwrap_or_else(PoisonError::into_inner)
+        self.notes.lock()
     }
 }
 

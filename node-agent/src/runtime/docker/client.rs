@@ -8,7 +8,7 @@
 //! about 400 lines. Here a response is a JSON value of which a few fields are read.
 
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_host::{ByteStream, Host};
@@ -19,6 +19,7 @@ use hyper::body::Incoming;
 use hyper::client::conn::http1;
 use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::time::timeout;
 
@@ -204,12 +205,12 @@ impl DockerClient {
         let oldest = version.get("MinAPIVersion").and_then(Value::as_str);
         let oldest = oldest.and_then(|oldest| oldest.parse().ok());
         let agreed = api_version::negotiate(newest, oldest).map_err(EngineError::Refused)?;
-        *self.version.lock().unwrap_or_else(PoisonError::into_inner) = Some(agreed);
+        *self.version.lock() = Some(agreed);
         Ok(version)
     }
 
     fn chosen_version(&self) -> Option<ApiVersion> {
-        *self.version.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.version.lock()
     }
 
     async fn send(&self, call: &Call<'_>, patience: Duration) -> Result<Response<Incoming>, EngineError> {

@@ -86,7 +86,15 @@ mod tests {
         std::fs::write(&path, program(CODE)).unwrap();
         std::fs::set_permissions(&path, PermissionsExt::from_mode(0o755)).unwrap();
         let mut child = std::process::Command::new(&path).spawn().unwrap();
-        assert!(child.try_wait().unwrap().is_none());
+        // The program sleeps only in its system call. One that ends instead becomes a zombie, with the state Z.
+        let state = loop {
+            let stat = std::fs::read_to_string(format!("/proc/{}/stat", child.id())).unwrap();
+            match stat.split(' ').nth(2).unwrap() {
+                "R" | "D" => std::thread::yield_now(),
+                state => break state.to_owned(),
+            }
+        };
+        assert_eq!(state, "S");
         child.kill().unwrap();
         let ended = std::os::unix::process::ExitStatusExt::signal(&child.wait().unwrap());
         assert_eq!(ended, Some(9));

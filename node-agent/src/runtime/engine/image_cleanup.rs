@@ -3,7 +3,6 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::sync::PoisonError;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -42,10 +41,7 @@ impl<E: Engine> Shared<E> {
 
     /// Changes the list. Writes it to disk only if `change` returns true.
     fn change_pulled(&self, change: impl FnOnce(&mut BTreeSet<String>) -> bool) {
-        let _lock = self
-            .pulled_list_lock
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let _lock = self.pulled_list_lock.lock();
         let mut pulled = self.pulled_images();
         if !change(&mut pulled) {
             return;

@@ -21,10 +21,11 @@ mod start;
 mod text;
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bosun_host::Host;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{RwLock, Semaphore, mpsc};
 use tokio::time::{Instant, timeout};
 
@@ -294,7 +295,7 @@ impl<E: Engine> Runtime for EngineRuntime<E> {
 
 impl<E: Engine> Shared<E> {
     fn contents(&self) -> MutexGuard<'_, EngineContents> {
-        self.contents.lock().unwrap_or_else(PoisonError::into_inner)
+        self.contents.lock()
     }
 
     /// Where parts of volumes are mounted.

@@ -1,9 +1,10 @@
 //! Clients that are attached to a container. They get its output as it is written. A client that does not read
 //! blocks the container for a moment, as a terminal would, and is then disconnected.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
 
@@ -98,7 +99,7 @@ impl AttachedClients {
     }
 
     fn lock(&self) -> MutexGuard<'_, Clients> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

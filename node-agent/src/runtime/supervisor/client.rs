@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bosun_host::Host;
@@ -13,6 +13,7 @@ use bosun_proto::supervisor::{
     AttachQuery, DiskQuery, FreeImages, HealthQuery, ResumeContainer, Retain, SignalContainer, StopAll,
     UsageQuery,
 };
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{mpsc, watch};
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout};
@@ -87,7 +88,7 @@ pub(super) struct RequestedContainer {
 
 impl Shared {
     pub(super) fn requested(&self) -> MutexGuard<'_, BTreeMap<ContainerId, RequestedContainer>> {
-        self.requested.lock().unwrap_or_else(PoisonError::into_inner)
+        self.requested.lock()
     }
 }
 
@@ -147,7 +148,7 @@ impl Drop for SupervisedRuntime {
 impl Runtime for SupervisedRuntime {
     async fn recover(&self, events: mpsc::Sender<RuntimeEvent>) -> Result<Recovery, RuntimeError> {
         let shared = &self.shared;
-        let queue = self.queue.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let queue = self.queue.lock().take();
         let queue = queue.ok_or_else(|| RuntimeError::Unfit("the runtime is in use already".to_owned()))?;
         orphans::reap_if_init(&shared.host);
         let end_with_agent = shared.lifetime == Lifetime::WithAgent;

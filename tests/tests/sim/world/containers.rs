@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::future::Future;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_host::Host;
@@ -14,6 +14,7 @@ use bosun_node_agent::runtime::{
     Cleanup, ContainerId, ContainerSpec, Ended, HostPathKind, Inventory, LEASE_EXPIRED, LogRequest,
     LogStream, Mount, MountSource, Recovery, RunState, Runtime, RuntimeError, RuntimeEvent, StopSignal,
 };
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep};
 
@@ -135,7 +136,7 @@ impl Containers {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     fn end(&self, id: &ContainerId, container: &mut Container, end: End) {

@@ -5,9 +5,10 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use bosun_host::{Encryption, KeyDigest, Peer, PeerIdentity};
+use parking_lot::Mutex;
 
 /// Says who a machine is at the moment.
 type Identify = Arc<dyn Fn() -> PeerIdentity + Send + Sync>;
@@ -23,11 +24,11 @@ impl Identity {
     }
 
     pub(super) fn set(&self, identify: impl Fn() -> PeerIdentity + Send + Sync + 'static) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(identify);
+        *self.0.lock() = Arc::new(identify);
     }
 
     pub(super) fn current(&self) -> PeerIdentity {
-        let identify = Arc::clone(&self.0.lock().unwrap_or_else(PoisonError::into_inner));
+        let identify = Arc::clone(&self.0.lock());
         identify()
     }
 }
@@ -39,13 +40,13 @@ pub(super) struct Identities(Arc<Mutex<BTreeMap<IpAddr, PeerIdentity>>>);
 impl Identities {
     /// A machine connects.
     pub(super) fn note(&self, ip: IpAddr, identity: PeerIdentity) {
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.0.lock();
         known.insert(ip, identity);
     }
 
     /// The other end of a connection from `address`, as the listener sees it.
     pub(super) fn peer(&self, address: SocketAddr) -> Peer {
-        let known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = self.0.lock();
         let identity = known.get(&address.ip()).cloned().unwrap_or(PeerIdentity::Unknown);
         Peer {
             address,

@@ -2,7 +2,9 @@
 //! in the world it waits.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 /// The links that are cut, each by the names of sender and receiver. Clones share them.
 #[derive(Clone, Default)]
@@ -13,12 +15,12 @@ pub(crate) struct Links {
 impl Links {
     /// Replaces all cuts.
     pub(crate) fn set(&self, cut: BTreeSet<(String, String)>) {
-        *self.cut.lock().unwrap_or_else(PoisonError::into_inner) = cut;
+        *self.cut.lock() = cut;
     }
 
     /// Whether a connection between the two can be made: it takes both ways.
     pub(crate) fn joins(&self, one: &str, other: &str) -> bool {
-        let cut = self.cut.lock().unwrap_or_else(PoisonError::into_inner);
+        let cut = self.cut.lock();
         !cut.iter()
             .any(|(from, to)| (from == one && to == other) || (from == other && to == one))
     }

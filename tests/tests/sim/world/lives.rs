@@ -2,10 +2,11 @@
 //! invariants do.
 
 use std::ffi::OsString;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_node_agent::runtime::ContainerId;
+use parking_lot::Mutex;
 
 /// The environment variable of a container with the name of the Job it belongs to.
 pub(crate) const JOB: &str = "SIM_JOB";
@@ -64,17 +65,17 @@ pub(crate) struct Lives(Arc<Mutex<Vec<Life>>>);
 
 impl Lives {
     pub(super) fn begun(&self, life: Life) -> usize {
-        let mut lives = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut lives = self.0.lock();
         lives.push(life);
         lives.len() - 1
     }
 
     pub(super) fn ended(&self, life: usize, at: Duration, exit_code: i32) {
-        let mut lives = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut lives = self.0.lock();
         lives[life].end = Some((at, exit_code));
     }
 
     pub(crate) fn all(&self) -> Vec<Life> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.lock().clone()
     }
 }

@@ -3,12 +3,13 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bosun_host::{Disk, Entropy, Host, PeerIdentity};
 use bosun_host_testing::{Crash, SeededEntropy, SimulatedDisk, TaskWorkers};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::clock::{Pace, SimulatedClock, Skew};
@@ -159,21 +160,18 @@ impl Machine {
 
     /// Takes the copy to which the disk may go back.
     pub(crate) fn copy_disk(&self) {
-        *self.copy.lock().unwrap_or_else(PoisonError::into_inner) = self.disk.fork();
+        *self.copy.lock() = self.disk.fork();
     }
 
     /// Damages the data of the server, which is down.
     pub(crate) fn damage_disk(&self, damage: DiskDamage) {
-        let copy = self.copy.lock().unwrap_or_else(PoisonError::into_inner);
+        let copy = self.copy.lock();
         damage.apply(&self.disk, &copy, &SeededEntropy::new(self.seed ^ 3));
     }
 
     /// Whether somebody has still to look after the machine.
     pub(crate) fn has_call(&self) -> bool {
-        self.needs
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .is_some()
+        self.needs.lock().is_some()
     }
 
     /// Leaves so many bytes free on the disk; `None` for as many as anyone wants.
@@ -183,12 +181,12 @@ impl Machine {
 
     /// Has somebody look after the machine.
     pub(crate) fn call_for(&self, care: Care) {
-        *self.needs.lock().unwrap_or_else(PoisonError::into_inner) = Some(care);
+        *self.needs.lock() = Some(care);
     }
 
     /// What somebody has to do here, once.
     pub(crate) fn take_call(&self) -> Option<Care> {
-        self.needs.lock().unwrap_or_else(PoisonError::into_inner).take()
+        self.needs.lock().take()
     }
 
     /// Has each sync take so much longer; 0 for a disk that is well.

@@ -3,12 +3,13 @@
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bosun_host::{Connection, Listener, Network, Peer};
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use turmoil::net::{TcpListener, TcpStream};
 
@@ -94,12 +95,12 @@ pub(super) struct LostAnswer(Arc<Mutex<Option<String>>>);
 impl LostAnswer {
     /// Loses the next answer that has this text in it.
     pub(super) fn set(&self, text: String) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(text);
+        *self.0.lock() = Some(text);
     }
 
     /// Whether these bytes are lost.
     fn is_in(&self, received: &[u8]) -> bool {
-        let mut text = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut text = self.0.lock();
         let has = |text: &String| received.windows(text.len()).any(|part| part == text.as_bytes());
         text.take_if(|text| has(text)).is_some()
     }

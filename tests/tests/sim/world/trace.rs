@@ -5,7 +5,9 @@ use std::fmt::{self, Write as _};
 use std::fs::File;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::{BufWriter, Write as _};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
 
 use super::elapsed;
 
@@ -51,7 +53,7 @@ impl Trace {
     /// Something happened on a machine, now.
     pub(crate) fn note(&self, machine: &str, what: &str, detail: &[u8]) {
         let now = elapsed();
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         (now, machine, what, detail).hash(&mut state.hash);
         state.events += 1;
         if let Some(file) = &mut state.file {
@@ -70,7 +72,7 @@ impl Trace {
 
     /// All of it as a number.
     pub(crate) fn sum(&self) -> Sum {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         if let Some(file) = &mut state.file {
             file.flush().expect("the trace is written");
         }

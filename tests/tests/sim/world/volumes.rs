@@ -3,10 +3,11 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_host::Disk;
+use parking_lot::{Mutex, MutexGuard};
 
 /// The file in each volume that grows by a byte with each container that starts.
 const STARTS: &str = "starts";
@@ -73,6 +74,6 @@ impl Volumes {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<(String, String), VolumeData>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

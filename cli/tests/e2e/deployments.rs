@@ -101,4 +101,13 @@ fn apply_gives_what_the_manifest_says_after_an_undo_and_keeps_what_a_patch_has_s
         with(plain)[0]["securityContext"],
         serde_json::json!({"runAsNonRoot": true})
     );
+
+    // Kubernetes takes a nodeSelector as one value, which belongs to the last writer that changed it.
+    let mut manifest = deployment("web", 0, "one");
+    manifest["spec"]["template"]["spec"]["nodeSelector"] = serde_json::json!({"a": "b"});
+    cluster.apply(manifest);
+    cluster.ok(r#"patch deploy/web -p {"spec":{"template":{"spec":{"nodeSelector":{"c":"d"}}}}}"#);
+    cluster.apply(deployment("web", 0, "one"));
+    let selector = cluster.get("deploy/web")["spec"]["template"]["spec"]["nodeSelector"].take();
+    assert_eq!(selector, serde_json::json!({"a": "b", "c": "d"}));
 }

@@ -41,6 +41,14 @@ impl WriteOptions {
         }
     }
 
+    /// The options for a change of the object itself. Without a manager, a later apply would remove values that this write has changed.
+    fn at_object(&self) -> Self {
+        Self {
+            dry_run: self.dry_run,
+            manager: Some(self.manager.clone().unwrap_or_default()),
+        }
+    }
+
     /// The object with the manager's fields recorded in it.
     fn tracked(&self, snapshot: &Snapshot, object: Object, now: Time) -> Object {
         match &self.manager {
@@ -111,6 +119,7 @@ impl Operations {
         object: Object,
         options: &WriteOptions,
     ) -> Result<Written, Refusal> {
+        let options = options.at_object();
         self.write(request_id, options.dry_run, is_stale, |snapshot, now| {
             let admitted = admission::update(snapshot, options.tracked(snapshot, object.clone(), now), now);
             self.permit().check_write(snapshot, admitted?)
@@ -160,7 +169,7 @@ impl Operations {
         let options = if status {
             options.at_status()
         } else {
-            options.clone()
+            options.at_object()
         };
         let decide = |snapshot: &Snapshot, now| {
             let stored = snapshot.get(key).ok_or_else(|| Refusal::NotFound(key.clone()))?;

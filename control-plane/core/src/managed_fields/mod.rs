@@ -1,7 +1,7 @@
 //! Who has set which fields of an object, and what follows from it: server-side apply. Source of the rules: Kubernetes'
 //! documentation of server-side apply, and its library structured-merge-diff where that is silent.
 //!
-//! Only writes that name a manager are tracked. Controllers, scheduler and nodes name none, so their writes have no
+//! Only the writes of clients are tracked. Those of controllers, scheduler and nodes have no
 //! manager and cost nothing. An object that was created without a manager has none until someone applies to it.
 
 mod apply;
@@ -32,7 +32,7 @@ const NAME_MAX: usize = 128;
 /// A field manager: a program that writes to objects.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FieldManager {
-    /// The name that it gives.
+    /// The name that it gives. A writer without a name takes the fields that it changes away from their managers, and is not recorded.
     pub name: String,
     /// The subresource it writes to, such as `status` or `scale`; empty for the object itself. Its fields are kept apart for
     /// each.
@@ -106,7 +106,7 @@ pub(crate) fn track(stored: Option<&Object>, object: &mut Object, manager: &Fiel
             share.fields.remove(&difference.set);
         }
     }
-    if !difference.set.is_empty() {
+    if !difference.set.is_empty() && !manager.name.is_empty() {
         let api_version = object.kind().api_version();
         let share = share_of(&mut shares, manager, Operation::Update, api_version);
         share.fields.add(&difference.set);

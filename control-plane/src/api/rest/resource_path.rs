@@ -127,6 +127,10 @@ impl ResourcePath {
     /// Parses a path; `None` when it names nothing that exists.
     pub(crate) fn parse(path: &str) -> Option<Self> {
         let (group, version, rest) = group_version(path)?;
+        // A script with an empty variable sends `namespaces//secrets`, and does not mean the namespace `secrets`.
+        if rest.trim_matches('/').contains("//") {
+            return None;
+        }
         let segments: Vec<String> = rest
             .split('/')
             .filter(|segment| !segment.is_empty())
@@ -283,6 +287,8 @@ mod tests {
             "/api/v1",
             "/api/v1/",
             "/api/v2/pods",
+            "/api/v1/namespaces//secrets",
+            "/api/v1/namespaces/a/pods//status",
             "/api/v1/jobs",
             "/api/v1/namespaces/a/nodes",
             "/api/v1/namespaces/a/pods/b/scale",

@@ -1,8 +1,7 @@
 //! Which nodes are alive, as the leader sees it: when it last got a heartbeat from each, on its own monotonic clock.
 //!
 //! Pure and never stored. It reports which nodes changed their health; [`crate::controllers::node_lifecycle`] decides
-//! what is written then. Times are durations since an arbitrary start, the same for all calls. How fast a dead node
-//! is noticed does not depend on the number of nodes.
+//! what is written then. Times are durations since an arbitrary start, the same for all calls.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,5 +1,5 @@
 //! What a backup contains, and whether this version can restore it. The bytes of the file belong to [`crate::raft`], making a
-//! backup to `api/backups.rs`, and starting a cluster from one to `cluster/restore.rs`.
+//! backup to `cluster/backups.rs`, and starting a cluster from one to `cluster/restore.rs`.
 
 use std::io;
 use std::path::Path;

@@ -5,24 +5,33 @@
 mod api;
 mod audit;
 mod backup;
+mod caller;
 mod cluster;
 mod config;
 #[cfg(feature = "testing")]
 pub mod decoders;
+mod duration_counts;
 mod headers;
+mod health_warnings;
 mod job_records;
 mod leader;
+mod leader_channel;
 mod limited_connection;
 mod metrics;
 mod nodes;
 mod notifications;
 pub mod raft;
 mod record_files;
+mod refusals;
+mod registration;
 mod replica;
 mod retained_logs;
 mod server;
 mod server_channel;
 mod serving;
+mod shared_value;
+#[cfg(test)]
+mod test_leadership;
 #[cfg(test)]
 mod test_network;
 mod time_zones;

@@ -23,9 +23,8 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
-use crate::api::caller::deliver;
 use crate::api::forward::{Forwarder, Forwarding};
-use crate::api::grpc::ObjectsService;
+use crate::api::grpc::{JobRecordsService, ObjectsService, RetainedLogsService};
 use crate::api::guard::Guard;
 use crate::api::jobs::JobsService;
 use crate::api::logs::Logs;
@@ -33,23 +32,26 @@ use crate::api::operations::{Api, Parts};
 use crate::api::pod_streams::PodStreams;
 use crate::api::rest::{self, RestServer};
 use crate::audit::AuditLog;
+use crate::caller::deliver;
 use crate::cluster::data_keys::ServerDataKeys;
-use crate::cluster::keys;
 use crate::cluster::membership_loop::{MembershipLoop, ServerStop};
-use crate::cluster::restore;
+use crate::cluster::service::ClusterService;
 use crate::cluster::start_raft::start_as_member;
 use crate::cluster::startup::StartingServer;
+use crate::cluster::{keys, restore};
 use crate::config::{Config, ServerError};
-use crate::job_records::{JobRecords, JobRecordsService};
+use crate::health_warnings::HealthWarnings;
+use crate::job_records::JobRecords;
 use crate::leader;
 use crate::nodes::{PodKeys, Sessions};
 use crate::raft::RaftSettings;
 use crate::replica::Replica;
-use crate::retained_logs::{PeerServers, RetainedLogsService};
+use crate::retained_logs::PeerServers;
 use crate::serving::serve;
 use crate::traces::{Traces, traced};
 use services::{
-    cluster, health_service, invitations, metrics, node_agents, reflection, retained_logs, with_forwarding,
+    cluster, health_service, invitations, metrics, node_agents, reflection, retained_logs, traces,
+    with_forwarding,
 };
 
 /// The largest message accepted on any service, in bytes.
@@ -113,7 +115,7 @@ impl Server {
         };
         let sessions = Sessions::default();
         let stop = CancellationToken::new();
-        let traces = Traces::start(&config, &host, &replica, &membership_loop.server.name, &stop);
+        let traces = traces(&replica, &host, &config, &membership_loop, &stop);
         let forwarder = forwarder(&replica, &host);
         let (api, routes) = routes(RouteParts {
             replica: &replica,
@@ -371,14 +373,15 @@ async fn routes(
         objects_service: Forwarding::new(forwarder, deliver(objects.clone())),
         sessions: sessions.clone(),
         metrics: metrics(replica, sessions, host, config, membership_loop, traces),
-        cluster: Arc::clone(&cluster),
+        cluster: Arc::<ClusterService>::clone(&cluster),
         page_sessions: guard.page_sessions().clone(),
         token_key: pod_keys.map(|keys| keys.token_key),
         host: host.clone(),
         end,
     };
-    rest.metrics.watch_disk(&rest.objects_service, &rest.end);
-    rest.metrics.watch_health(&rest.objects_service, &rest.end);
+    let warnings = HealthWarnings::new(rest.metrics.server());
+    warnings.watch_disk(&rest.objects_service, &rest.end);
+    warnings.watch_health(&rest.objects_service, &rest.end);
     let mut routes = Routes::builder();
     routes
         .add_service(objects)

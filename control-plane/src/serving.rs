@@ -21,9 +21,9 @@ use tonic::body::Body;
 use tower::util::BoxCloneService;
 use tower::{Service, ServiceExt};
 
-use crate::api::caller::CallerRequest;
 use crate::api::guard::{Guard, UNKNOWN_STREAMS_MAX, UnknownClient};
 use crate::api::standard_errors::StandardErrors;
+use crate::caller::CallerRequest;
 use crate::limited_connection::LimitedConnection;
 
 /// The pause after accepting a connection has failed, for example because there are no free file descriptors.

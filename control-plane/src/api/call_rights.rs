@@ -6,12 +6,11 @@ use std::ops::ControlFlow;
 use bosun_core::access::rights::{AccessRequest, AccessTarget};
 use tower::ServiceExt;
 
-use super::caller::CallerRequest;
 use super::guard::is_decided_by_path;
 use super::interceptor::{CallerRoutes, Interceptor, PendingResponse};
 use super::operations::Api;
 use super::protocol::Protocol;
-use super::requester::Requester;
+use crate::caller::{CallerRequest, Requester};
 
 /// Makes these decisions in front of the routes, which decide about all other requests themselves.
 #[derive(Clone)]

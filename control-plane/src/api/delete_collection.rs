@@ -9,10 +9,10 @@ use bosun_proto::Object;
 use bosun_proto::meta_v1::{DeleteOptions, Preconditions};
 use futures::future::join_all;
 
-use super::freshness::Freshness;
 use super::list::{self, PageStart, Selection};
 use super::object_operations::Written;
 use super::operations::Operations;
+use crate::replica::Freshness;
 
 /// How many objects are deleted at the same time. Their commands share few entries of the log.
 const DELETED_AT_ONCE_MAX: usize = 500;

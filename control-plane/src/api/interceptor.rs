@@ -9,7 +9,7 @@ use http::Response;
 use tonic::body::Body;
 use tower::Service;
 
-use super::caller::CallerRequest;
+use crate::caller::CallerRequest;
 
 /// Routes for requests whose callers are known.
 pub(crate) trait CallerRoutes:

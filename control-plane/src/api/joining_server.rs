@@ -14,10 +14,10 @@ use tonic::{Request, Response, Status};
 use tower::ServiceExt;
 use tower::util::BoxCloneService;
 
-use super::caller::{CallerRequest, deliver};
-use super::grpc::status_of;
 use super::protocol::Protocol;
 use super::rest;
+use crate::caller::{CallerRequest, deliver};
+use crate::refusals::status_of;
 
 /// The services of a server with this description.
 pub(crate) fn service(
@@ -140,8 +140,8 @@ mod tests {
     use http::StatusCode;
 
     use super::*;
-    use crate::api::caller::Caller;
     use crate::audit::AuditedRequest;
+    use crate::caller::Caller;
     use crate::headers::NOT_LED;
 
     async fn ask(path: &str) -> HttpResponse<Body> {

@@ -14,8 +14,8 @@ use futures::{StreamExt, stream};
 use tonic::Status;
 
 use super::requested_pod::RequestedPod;
-use crate::api::grpc::status_of;
 use crate::nodes::{AgentRequests, LogRelays};
+use crate::refusals::status_of;
 use crate::replica::Replica;
 use crate::retained_logs::RetainedLogs;
 

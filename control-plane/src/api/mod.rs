@@ -1,16 +1,13 @@
 //! The API for clients.
 //!
-//! Every request first passes [`guard`], which also says who the [`caller`] is. [`forward`] passes on to the leader
+//! Every request first passes [`guard`], which also says who the [`caller`](crate::caller) is. [`forward`] passes on to the leader
 //! what only the leader can do. [`grpc`] and [`rest`] translate between their protocol and [`operations`], which does
-//! not depend on one, and can only be reached for a request that the roles of its [`requester`] allow.
+//! not depend on one, and can only be reached for a request that the roles of its [`Requester`](crate::caller::Requester) allow.
 
-pub(crate) mod backups;
 pub(crate) mod call_rights;
-pub(crate) mod caller;
 pub(crate) mod delete_collection;
 mod ended_stream;
 pub(crate) mod forward;
-pub(crate) mod freshness;
 pub(crate) mod grpc;
 pub(crate) mod guard;
 pub(crate) mod interceptor;
@@ -20,13 +17,10 @@ pub(crate) mod list;
 pub(crate) mod logs;
 pub(crate) mod object_operations;
 pub(crate) mod operations;
-pub(crate) mod owned_request;
 mod permit;
 pub(crate) mod pod_streams;
 mod protocol;
-pub(crate) mod registration;
 mod requested_pod;
-pub(crate) mod requester;
 pub(crate) mod rest;
 pub(crate) mod standard_errors;
 pub(crate) mod watch;

@@ -8,9 +8,9 @@ use bosun_core::stamp::Stamp;
 use bosun_core::state::{Change, CompletedRequest, Outcome, Reason, RequestId, Snapshot, Write};
 use bosun_proto::{Key, Object, Time};
 
-use super::freshness::{Freshness, refusal_of as stale};
 use super::operations::Operations;
-use crate::raft::ProposeError;
+use crate::refusals::{refusal_of_proposal, refusal_of_read};
+use crate::replica::Freshness;
 
 /// How often a request is decided again because the state has changed. Each time, another request has succeeded.
 const DECISIONS_MAX: usize = 32;
@@ -284,7 +284,7 @@ impl Operations {
             // `apply` checks what is proposed. Any other answer depends on this snapshot alone, which may be outdated:
             // another server may have become the leader.
             if !proposes && !is_current {
-                snapshot = self.replica().current().await.map_err(stale)?;
+                snapshot = self.replica().current().await.map_err(refusal_of_read)?;
                 is_current = true;
                 continue;
             }
@@ -314,7 +314,7 @@ impl Operations {
                 .replica()
                 .propose_for(request_id, writes)
                 .await
-                .map_err(refusal_of)?
+                .map_err(refusal_of_proposal)?
             {
                 Outcome::Applied(versions) => {
                     let version = position
@@ -420,39 +420,4 @@ fn at_version(mut object: Object, version: u64) -> Object {
         object.metadata_mut().resource_version = version.to_string();
     }
     object
-}
-
-/// Why raft did not take a proposal, in the terms of the API.
-pub(crate) fn refusal_of(error: ProposeError) -> Refusal {
-    match error {
-        ProposeError::TooLarge { .. } | ProposeError::KindTooNew { .. } => {
-            Refusal::BadRequest(error.to_string())
-        }
-        ProposeError::ForwardToLeader(_) | ProposeError::NoLeader | ProposeError::ClusterForming => {
-            Refusal::NotLed(error.to_string())
-        }
-        ProposeError::Unknown | ProposeError::Stopped { .. } => Refusal::Undecided(error.to_string()),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_what_was_surely_not_done_is_told_so_that_clients_repeat_it() {
-        assert_eq!(refusal_of(ProposeError::NoLeader).reason(), "ServiceUnavailable");
-        assert_eq!(
-            refusal_of(ProposeError::ClusterForming).reason(),
-            "ServiceUnavailable"
-        );
-        assert_eq!(refusal_of(ProposeError::Unknown).reason(), "Timeout");
-        let reason = "the disk is full".to_owned();
-        assert_eq!(refusal_of(ProposeError::Stopped { reason }).reason(), "Timeout");
-        let (bytes, most) = (2, 1);
-        assert_eq!(
-            refusal_of(ProposeError::TooLarge { bytes, most }).reason(),
-            "BadRequest"
-        );
-    }
 }

@@ -12,16 +12,16 @@ use futures::StreamExt;
 use futures::stream::BoxStream;
 use tonic::Status;
 
-use super::freshness::Freshness;
 use super::list::Selection;
 use super::logs::{Chunks, Logs};
 use super::permit::Permit;
 use super::pod_streams::{PodStreams, StreamKind};
-use super::requester::Requester;
 use super::watch::Watch;
 use crate::audit::AuditedRequest;
+use crate::caller::Requester;
 use crate::job_records::JobRecords;
-use crate::replica::{Replica, SharedValue};
+use crate::replica::{Freshness, Replica};
+use crate::shared_value::SharedValue;
 
 /// What the operations of a server need.
 pub(crate) struct Parts {

@@ -13,11 +13,10 @@ use futures::stream::{self, BoxStream};
 use tokio::time::{Instant, sleep_until};
 use tonic::Status;
 
-use super::freshness::Freshness;
-use super::grpc::status_of;
-use super::owned_request::OwnedRequest;
-use super::requester::Requester;
-use crate::replica::Replica;
+use crate::audit::OwnedRequest;
+use crate::caller::Requester;
+use crate::refusals::status_of;
+use crate::replica::{Freshness, Replica};
 use crate::traces::name_request;
 
 /// How often the objects are looked up on which an open connection or stream depends.

@@ -11,10 +11,9 @@ use futures::stream::BoxStream;
 use futures::{Stream, StreamExt};
 use tonic::Status;
 
-use super::freshness::Freshness;
 use super::requested_pod::RequestedPod;
 use crate::nodes::{AgentRequests, Rendezvous};
-use crate::replica::Replica;
+use crate::replica::{Freshness, Replica};
 
 /// What a client wants to be connected with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

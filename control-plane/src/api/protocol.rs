@@ -4,8 +4,8 @@ use bosun_core::refusal::Refusal;
 use http::Response;
 use tonic::body::Body;
 
-use super::grpc::status_of;
 use super::rest;
+use crate::refusals::status_of;
 
 /// The protocol of a request. It decides the form of the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -11,10 +11,10 @@ use bosun_proto::Object;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::freshness::Freshness;
 use super::list::Selection;
 use super::permit::Revocation;
-use crate::replica::{Replica, SharedValue};
+use crate::replica::{Freshness, Replica};
+use crate::shared_value::SharedValue;
 
 /// How often a watch sends a bookmark when there are no events.
 pub(crate) const BOOKMARK_INTERVAL: Duration = Duration::from_mins(1);

@@ -20,10 +20,10 @@ use tokio_util::sync::CancellationToken;
 use tonic::body::Body;
 use tower::ServiceExt;
 
-use super::caller::CallerRequest;
 use super::interceptor::{CallerRoutes, Interceptor, PendingResponse};
 use super::protocol::Protocol;
 use super::rest;
+use crate::caller::CallerRequest;
 
 /// How long a client may take to close its side. A connection that is closed with unread data could lose the last messages.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);

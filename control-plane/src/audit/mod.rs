@@ -11,6 +11,7 @@ mod client;
 mod event;
 mod line_writer;
 mod log_file;
+mod owned_request;
 mod request;
 
 use std::collections::BTreeMap;
@@ -26,10 +27,11 @@ use tonic::body::Body;
 pub(crate) use client::AuditedClient;
 use event::Stage;
 use line_writer::LineWriter;
+pub(crate) use owned_request::OwnedRequest;
 use request::AuditRecord;
 pub(crate) use request::{AuditedRequest, Identity, code_of};
 
-use crate::replica::SharedValue;
+use crate::shared_value::SharedValue;
 
 /// The folder in the data directory.
 const DIRECTORY: &str = "audit";

@@ -19,11 +19,10 @@ use serde_json::json;
 use tonic::body::Body;
 use tonic::{Code, Status};
 
-use super::AuditLog;
 use super::client::AuditedClient;
 use super::event::Stage;
-use crate::api::owned_request::OwnedRequest;
-use crate::replica::SharedValue;
+use super::{AuditLog, OwnedRequest};
+use crate::shared_value::SharedValue;
 
 /// Whether the request was allowed, and why. Source of both names: Kubernetes.
 const DECISION: &str = "authorization.k8s.io/decision";

@@ -219,7 +219,7 @@ async fn a_client_that_leaves_early_has_a_line_and_another_server_writes_its_own
 /// gRPC has its own codes, in other headers.
 #[test]
 fn every_answer_has_an_http_status() {
-    let refused = crate::api::grpc::status_of(bosun_core::refusal::Refusal::Expired(String::new()));
+    let refused = crate::refusals::status_of(bosun_core::refusal::Refusal::Expired(String::new()));
     for (status, expected) in [
         (refused, 410),
         (Status::permission_denied("no"), 403),

@@ -15,14 +15,13 @@ use super::data_keys::ServerDataKeys;
 use super::identity::{ServerIdentity, Stage};
 use super::left_cluster::{find_revival, yielded_message};
 use super::membership_changes::{self, JoinOutcome};
-use super::membership_rules;
 use super::outage_watch::watch_outages;
 use super::replaced_cluster::{find_replacement, replaced_message};
 use super::server_client::{self, JoinError};
 use super::silent_servers::SilentServers;
 use super::state_comparison::StateComparison;
 use super::stopped_servers::watch_stopped_servers;
-use super::{peers, quarantine, rejoin, startup, text_file};
+use super::{membership_rules, peers, quarantine, rejoin, startup, text_file};
 use crate::raft::{LogFault, ServerAddress};
 use crate::replica::Replica;
 

@@ -11,7 +11,10 @@
 //!
 //! A server that has lost a part of its log joins again ([`rejoin`]), through the servers in [`peers`]. [`state_comparison`] finds servers
 //! whose state differs, [`quarantine`] keeps them from serving, and [`stopped_servers`] lets the leader know of both kinds.
+//!
+//! [`service`] answers the calls of clients and other servers about all this, and [`backups`] sends the state to `bosun backup`.
 
+pub(crate) mod backups;
 pub(crate) mod data_keys;
 mod formation;
 pub(crate) mod identity;
@@ -30,6 +33,7 @@ mod rejoin;
 mod replaced_cluster;
 pub(crate) mod restore;
 pub(crate) mod server_client;
+pub(crate) mod service;
 mod silent_servers;
 pub(crate) mod start_raft;
 pub(crate) mod startup;

@@ -6,7 +6,6 @@
 
 mod catch_up;
 mod selection;
-mod service;
 #[cfg(test)]
 mod tests;
 
@@ -26,7 +25,6 @@ use tokio_util::sync::CancellationToken;
 use crate::record_files::{FileRecord, RecordStore, Retention, hash};
 use crate::replica::Replica;
 use crate::retained_logs::PeerServers;
-pub(crate) use service::JobRecordsService;
 
 /// How much a server keeps of the Jobs of CronJobs, and as much again of all others.
 const LIMITS: Retention = Retention {

@@ -2,10 +2,7 @@
 //! agents have measured, so somebody who asks all servers gets them once.
 
 mod about_server;
-mod disk_space;
-mod duration_counts;
 mod process;
-mod server_health;
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -15,9 +12,8 @@ use bytes::Bytes;
 use tokio::sync::{Semaphore, mpsc};
 
 pub(crate) use about_server::AboutServer;
-pub(crate) use duration_counts::DurationCounts;
 
-use crate::replica::SharedValue;
+use crate::shared_value::SharedValue;
 
 /// Answers that are written at once. Each has a worker, and a list of all objects.
 const ANSWERS_MAX: usize = 4;
@@ -40,6 +36,11 @@ impl Metrics {
             server: SharedValue::new(server),
             turns: Arc::new(Semaphore::new(ANSWERS_MAX)),
         }
+    }
+
+    /// Where the metrics come from.
+    pub(crate) fn server(&self) -> SharedValue<AboutServer> {
+        self.server.clone()
     }
 
     /// Starts to write the metrics with these names, or all if there are none. A worker writes them as fast as the client reads, so that

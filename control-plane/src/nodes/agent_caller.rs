@@ -4,8 +4,8 @@ use bosun_core::access::{AgentMessage, check_message};
 use bosun_core::state::Snapshot;
 use tonic::{Request, Status};
 
-use crate::api::caller::{Caller, caller_of};
-use crate::api::registration::unknown_agent;
+use crate::caller::{Caller, caller_of};
+use crate::registration::unknown_agent;
 use crate::replica::Replica;
 
 /// Somebody who may send the messages of agents.

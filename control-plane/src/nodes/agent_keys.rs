@@ -11,7 +11,7 @@ use bosun_proto::Name;
 use tonic::Status;
 
 use super::agent_caller::AgentCaller;
-use crate::api::caller::Caller;
+use crate::caller::Caller;
 
 /// The keys of agents that have sent heartbeats. There are no more of them than Credentials.
 #[derive(Default)]

@@ -23,15 +23,15 @@ use tonic::{Request, Response, Status, Streaming};
 use super::agent_caller::AgentCaller;
 use super::agent_keys::AgentKeys;
 use super::agent_timeouts::AgentTimeouts;
+use super::heartbeat_relay::{HeartbeatRelay, LeaderAnswer};
 use super::lasting_streams::LastingStreams;
 use super::rejoining::agent_patience;
 use super::service::{BOOT_ID_BYTES_MAX, milliseconds};
 use super::sessions::{ReceivedHeartbeat, Sessions};
 use super::spreading::{Loads, Moves, ServerLoad, Spreading};
-use crate::api::caller::{Caller, caller_of};
-use crate::api::forward::{HeartbeatRelay, LeaderAnswer};
-use crate::api::registration::unknown_agent;
+use crate::caller::{Caller, caller_of};
 use crate::raft::NodeId;
+use crate::registration::unknown_agent;
 use crate::replica::Replica;
 
 /// No agent is asked to move to a server that has not answered the leader for this long.

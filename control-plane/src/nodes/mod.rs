@@ -13,6 +13,7 @@ mod agent_requests;
 mod agent_timeouts;
 mod assignments;
 mod claimed_volumes;
+mod heartbeat_relay;
 mod heartbeats;
 mod lasting_streams;
 mod log_relay;

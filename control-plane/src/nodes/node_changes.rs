@@ -14,7 +14,8 @@ use bosun_proto::{Key, Kind, Resource};
 use tokio::sync::{Notify, watch};
 
 use super::assignments::{AssignmentChange, assignment_change, has_ended_by_itself};
-use crate::replica::{HistoryMark, SharedValue};
+use crate::replica::HistoryMark;
+use crate::shared_value::SharedValue;
 
 /// The most changes of pods that wait for a session while its agent reads slowly. Beyond that, they are dropped and the
 /// session sends the full set again.

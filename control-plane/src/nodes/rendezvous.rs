@@ -17,7 +17,7 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 use tonic::Status;
 
-use crate::api::grpc::status_of;
+use crate::refusals::status_of;
 
 /// How long to wait for the agent to connect. After that, it will not.
 const AGENT_TIMEOUT: Duration = Duration::from_secs(10);

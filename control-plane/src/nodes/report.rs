@@ -14,8 +14,7 @@ use futures::{StreamExt, stream};
 use tonic::Status;
 
 use super::agent_caller::AgentCaller;
-use crate::api::grpc::status_of;
-use crate::api::object_operations::refusal_of;
+use crate::refusals::{refusal_of_proposal, status_of};
 use crate::replica::Replica;
 
 /// How often a decision about a report is repeated because the objects have changed.
@@ -131,7 +130,7 @@ async fn apply<T>(
         if writes.is_empty() {
             return Ok(result);
         }
-        let proposed = replica.propose(writes).await.map_err(refusal_of);
+        let proposed = replica.propose(writes).await.map_err(refusal_of_proposal);
         if let Outcome::Applied(_) = proposed.map_err(status_of)? {
             return Ok(result);
         }

@@ -35,11 +35,10 @@ use super::report;
 use super::request_queue::Requests;
 use super::session_events::SessionEvents;
 use super::sessions::{ReceivedHeartbeat, Sessions};
-use crate::api::caller::{Caller, caller_of};
-use crate::api::freshness::Freshness;
-use crate::api::grpc::status_of;
-use crate::api::registration::Registration;
-use crate::replica::Replica;
+use crate::caller::{Caller, caller_of};
+use crate::refusals::status_of;
+use crate::registration::Registration;
+use crate::replica::{Freshness, Replica};
 
 /// An agent that has missed this many heartbeats no longer reserves the name of its node.
 const HEARTBEATS_MISSED_MAX: u32 = 3;

@@ -6,9 +6,9 @@ use openraft::metrics::WaitError;
 use openraft::rt::WatchReceiver;
 
 use super::StateMachine;
+use super::election::leadership::Leader;
 use super::error::ReadError;
-use super::leadership::Leader;
-use super::log_check::LogFault;
+use super::network::log_check::LogFault;
 use super::node::RaftNode;
 use super::types::NodeId;
 

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::io;
 
-use super::leadership::Leader;
+use super::election::leadership::Leader;
 
 /// Why an entry was not (known to be) agreed on.
 #[derive(Clone, Debug, thiserror::Error)]

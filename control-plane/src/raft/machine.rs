@@ -12,8 +12,9 @@ use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{OptionalSend, RaftSnapshotBuilder, Snapshot};
 
 use super::apply_thread::ApplyThread;
-use super::encryption::{self, Encryption};
-use super::snapshots::{SnapshotFile, Snapshots};
+use super::storage::encryption;
+use super::storage::encryption::Encryption;
+use super::storage::snapshots::{SnapshotFile, Snapshots};
 use super::types::{
     Entry, LeaderId, LogId, NodeId, Outcomes, Payload, ServerAddress, SnapshotMeta, StoredMembership, Types,
 };

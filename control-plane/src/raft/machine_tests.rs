@@ -14,9 +14,9 @@ use openraft::vote::RaftLeaderId;
 use prost::Message as _;
 use tokio::time::{Instant, timeout};
 
-use super::encryption::Encryption;
 use super::machine::OpenraftMachine;
-use super::snapshots::Snapshots;
+use super::storage::encryption::Encryption;
+use super::storage::snapshots::Snapshots;
 use super::test_machine::{TestMachine, UNREADABLE, entry};
 use super::types::{self, LeaderId, LogId, Payload, SnapshotMeta};
 use super::{ProposeError, RaftNode, RaftSettings, ServerAddress, SnapshotEncoder, StateMachine};

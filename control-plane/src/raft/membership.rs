@@ -13,7 +13,7 @@ use openraft::rt::WatchReceiver;
 use openraft::{ChangeMembers, Instant};
 
 use super::StateMachine;
-use super::leadership::Leader;
+use super::election::leadership::Leader;
 use super::node::{RaftNode, leader};
 use super::types::{LogId, NodeId, RaftMetrics, ServerAddress, ServerMetricsWatch};
 

@@ -5,34 +5,16 @@
 //! sees [`RaftNode`]: propose an entry, watch who leads, wait until reads are current.
 //!
 //! ```text
-//! propose ─▶ raft library ─▶ log/ (fsync, group commit) ─▶ machine.rs ─▶ StateMachine::apply ─▶ outcomes
-//!                 │                                            └─▶ snapshots/
-//!                 └─▶ network.rs ─▶ (gRPC) ─▶ service.rs of another server
+//! propose ─▶ raft library ─▶ storage/log/ (fsync, group commit) ─▶ machine.rs ─▶ StateMachine::apply ─▶ outcomes
+//!                 │                                                    └─▶ storage/snapshots/
+//!                 └─▶ network/ ─▶ (gRPC) ─▶ network/service.rs of another server
 //! ```
 
 mod apply_thread;
-mod backup_file;
-#[cfg(test)]
-mod backup_file_tests;
-mod candidacy;
 mod catch_up;
 mod clocks;
-mod cluster_id;
-mod damage;
-#[cfg(test)]
-mod damage_tests;
-mod encryption;
-#[cfg(test)]
-mod encryption_tests;
-mod entry_format;
+mod election;
 mod error;
-mod heartbeats;
-mod housekeeping;
-mod leader_contact;
-mod leadership;
-mod log;
-mod log_check;
-mod log_evidence;
 mod machine;
 #[cfg(test)]
 mod machine_tests;
@@ -42,61 +24,45 @@ mod network;
 mod node;
 #[cfg(test)]
 mod node_tests;
-mod opening;
-mod pacing;
-mod peer_silence;
-mod probes;
-mod progress_timeout;
-mod recovering;
-mod renewal;
-mod restoring;
-mod rpc_messages;
 mod runtime;
-mod service;
 mod settings;
-mod snapshots;
-#[cfg(test)]
-mod storage_suite_tests;
-mod stored_servers;
-mod sync_times;
+mod storage;
 #[cfg(test)]
 mod test_machine;
-mod timing;
 mod types;
-mod voting;
 
 use std::fmt::Debug;
 use std::io::{self, Read, Write};
 
 use bosun_proto::log::Entry;
 
-pub use backup_file::BackupWriter;
-pub(crate) use backup_file::{StoredState, has_wrong_key, open_backup};
 pub use clocks::{ClockVerdict, Clocks};
-pub(crate) use damage::{damage, is_damage};
-pub use error::{ProposeError, ReadError, StartError};
-pub use leader_contact::{
+pub use election::leader_contact::{
     CLOCK_DRIFT_PERCENT, ClockReadings, LastContact, LeaderContact, QuorumContact, Seen as SeenQuorum,
 };
-pub(crate) use leadership::change_before;
-pub use leadership::{Leader, Leadership};
-#[cfg(feature = "testing")]
-pub use log::recovered;
-pub use log_check::LogFault;
+pub(crate) use election::leadership::change_before;
+pub use election::leadership::{Leader, Leadership};
+pub use error::{ProposeError, ReadError, StartError};
 pub use membership::{ChangeError, Member, Members, MembershipChange};
+pub use network::log_check::LogFault;
+pub use network::service::RaftService;
 pub use node::{RaftNode, RaftStatus};
-pub(crate) use opening::holds_log;
-pub(crate) use recovering::{LogEnd, begin_alone, replay_all};
-pub(crate) use restoring::create_with_state;
-pub use service::RaftService;
 pub use settings::{RaftSettings, StorageLimits};
-pub use snapshots::{read_message, write_message};
-pub(crate) use stored_servers::{stored_members, stored_servers};
-pub(crate) use sync_times::SLOW_SYNC;
+pub use storage::backup_file::BackupWriter;
+pub(crate) use storage::backup_file::{StoredState, has_wrong_key, open_backup};
+pub(crate) use storage::damage::{damage, is_damage};
+#[cfg(feature = "testing")]
+pub use storage::log::recovered;
+pub(crate) use storage::opening::holds_log;
+pub(crate) use storage::recovering::{LogEnd, begin_alone, replay_all};
+pub(crate) use storage::restoring::create_with_state;
+pub use storage::snapshots::{read_message, write_message};
+pub(crate) use storage::stored_servers::{stored_members, stored_servers};
+pub(crate) use storage::sync_times::SLOW_SYNC;
 pub use types::{NodeId, ServerAddress};
 
 /// The largest entry that may be proposed, in bytes: the log would write a larger one and could not read it back.
-pub const ENTRY_BYTES_MAX: usize = log::RECORD_BYTES_MAX - (1 << 20);
+pub const ENTRY_BYTES_MAX: usize = storage::log::RECORD_BYTES_MAX - (1 << 20);
 
 /// Writes one state, taken at one moment, to a snapshot. Runs later and elsewhere than the moment it was taken, so that
 /// encoding never holds up `apply`.

@@ -16,26 +16,25 @@ use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tonic::service::interceptor::InterceptedService;
 
-use super::cluster_id::CheckClusterId;
-use super::encryption::Encryption;
+use super::election::leader_contact::{LastContact, LeaderContact, QuorumContact};
+use super::election::leadership::{Leader, Leadership};
+use super::election::timing::{Timing, confirmed_read};
 use super::error::{ProposeError, ReadError, StartError, reason_of};
-use super::housekeeping::{Housekeeping, SnapshotDue};
-use super::leader_contact::{LastContact, LeaderContact, QuorumContact};
-use super::leadership::{Leader, Leadership};
-use super::log::Log;
-use super::log_check::LogCheck;
-use super::log_evidence::LogEvidence;
 use super::machine::OpenraftMachine;
-use super::membership;
 use super::network::Peers;
-use super::opening::open;
+use super::network::cluster_id::CheckClusterId;
+use super::network::log_check::LogCheck;
+use super::network::log_evidence::LogEvidence;
+use super::network::service::RaftService;
 use super::runtime::HostRuntime;
-use super::service::RaftService;
 use super::settings::RaftSettings;
-use super::snapshots::Snapshots;
-use super::timing::{Timing, confirmed_read};
+use super::storage::encryption::Encryption;
+use super::storage::housekeeping::{Housekeeping, SnapshotDue};
+use super::storage::log::Log;
+use super::storage::opening::open;
+use super::storage::snapshots::Snapshots;
 use super::types::{NodeId, Outcomes, ServerAddress, Types};
-use super::{ENTRY_BYTES_MAX, StateMachine};
+use super::{ENTRY_BYTES_MAX, StateMachine, membership};
 
 /// How long a leader may be silent, or lack its majority, before the cluster counts as one without a leader. Several elections on a busy
 /// machine.

@@ -15,14 +15,10 @@ use tonic::transport::server::TcpIncoming;
 use super::test_machine::{HeldMachine, Seen, TestMachine, entry};
 use super::{Leadership, ProposeError, RaftNode, RaftSettings, ReadError, ServerAddress, StorageLimits};
 
-#[path = "candidacy_tests.rs"]
-mod candidacy;
-#[path = "dead_peer_tests.rs"]
-mod dead_peer;
-#[path = "stalled_tests.rs"]
-mod stalled;
-#[path = "suspended_tests.rs"]
-mod suspended;
+mod candidacy_tests;
+mod dead_peer_tests;
+mod stalled_tests;
+mod suspended_tests;
 
 /// Long enough for a loaded machine; a test that waits this long fails.
 const PATIENCE: Duration = Duration::from_mins(1);

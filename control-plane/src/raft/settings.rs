@@ -9,7 +9,7 @@ use openraft::SnapshotPolicy;
 use tokio::sync::watch;
 
 use super::error::StartError;
-use super::log::LogLimits;
+use super::storage::log::LogLimits;
 use super::types::{NodeId, ServerAddress};
 
 /// How long a disk or a vote may take before the server counts as failed. Several times as long as the slowest fsync that is supported.

@@ -41,7 +41,7 @@ const KEPT_BYTES_MAX: usize = 1 << 20;
 type KeptCommands = Box<dyn FnOnce() -> log::Entry + Send>;
 
 /// Encoded commands, encrypted or not: encoded once where they are proposed; the same bytes go to disk, to the followers and
-/// to their state machines. See [`super::encryption`].
+/// to their state machines. See [`super::storage::encryption`].
 #[derive(Clone)]
 pub(super) struct Proposal {
     /// What is stored and sent.

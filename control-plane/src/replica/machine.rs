@@ -7,8 +7,9 @@ use bosun_core::state::{Machine, Outcome, Snapshot, encode_snapshot};
 use bosun_proto::log::Entry;
 use tokio::sync::watch;
 
-use super::{Comparison, HistoryMark, SharedValue};
+use super::{Comparison, HistoryMark};
 use crate::raft::{SnapshotEncoder, StateMachine};
+use crate::shared_value::SharedValue;
 
 /// Core's state machine, driven by raft.
 pub(crate) struct ReplicatedState {

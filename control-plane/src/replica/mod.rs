@@ -5,12 +5,12 @@
 //! to disk share the next one.
 
 mod comparison;
+mod freshness;
 mod history_mark;
 mod machine;
 mod outage;
 mod proposer;
 mod reads;
-mod shared_value;
 #[cfg(test)]
 pub(crate) mod test_replica;
 
@@ -23,15 +23,16 @@ use bosun_proto::Time;
 use tokio::sync::watch;
 
 pub(crate) use comparison::{Comparison, ServerFault};
+pub(crate) use freshness::Freshness;
 pub(crate) use history_mark::HistoryMark;
 pub(crate) use machine::ReplicatedState;
 pub(crate) use outage::{LATE_TIMER, Outage, Voter};
 use proposer::Proposer;
 use reads::Reads;
-pub(crate) use shared_value::SharedValue;
 
-use crate::metrics::DurationCounts;
+use crate::duration_counts::DurationCounts;
 use crate::raft::{Leadership, ProposeError, RaftNode, RaftSettings, ReadError, StartError};
+use crate::shared_value::SharedValue;
 use crate::time_zones;
 use crate::traces::timed;
 

@@ -7,9 +7,10 @@ use bosun_proto::log;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::time::Instant;
 
-use super::{ReplicatedState, SharedValue};
-use crate::metrics::DurationCounts;
+use super::ReplicatedState;
+use crate::duration_counts::DurationCounts;
 use crate::raft::{ENTRY_BYTES_MAX, ProposeError, RaftNode};
+use crate::shared_value::SharedValue;
 
 /// The most commands in one entry.
 const COMMANDS_PER_ENTRY_MAX: usize = 256;

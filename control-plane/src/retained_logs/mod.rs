@@ -10,7 +10,6 @@ mod archive;
 mod log_files;
 mod peer_servers;
 mod selection;
-mod service;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -26,8 +25,7 @@ use tonic::Status;
 
 pub use archive::Archive;
 pub(crate) use peer_servers::PeerServers;
-use selection::FOUND_BYTES_MAX;
-pub(crate) use service::RetainedLogsService;
+pub(crate) use selection::FOUND_BYTES_MAX;
 
 use crate::record_files::{RecordStore, Retention};
 
@@ -93,7 +91,7 @@ impl RetainedLogs {
     }
 
     /// Waits until another whole output may be received. Dropping the result makes room for the next one.
-    async fn whole_turn(&self) -> Option<SemaphorePermit<'_>> {
+    pub(crate) async fn whole_turn(&self) -> Option<SemaphorePermit<'_>> {
         self.whole_turns.acquire().await.ok()
     }
 

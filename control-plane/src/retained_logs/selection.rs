@@ -9,7 +9,7 @@ use bosun_proto::api::{FindTailsRequest, FindTailsResponse, LogsRequest, Tail};
 use bytes::Bytes;
 
 /// The most output in one answer, in bytes.
-pub(super) const FOUND_BYTES_MAX: usize = 32 << 20;
+pub(crate) const FOUND_BYTES_MAX: usize = 32 << 20;
 
 /// Whether a run belongs to the requested pod or owner.
 pub(super) fn is_selected(tail: &Tail, wanted: &FindTailsRequest) -> bool {

@@ -18,28 +18,29 @@ use tonic::service::Routes;
 use tonic_health::pb::health_server::{Health, HealthServer};
 use tower::util::BoxCloneService;
 
-use crate::api::backups::Backups;
 use crate::api::call_rights::CallRights;
-use crate::api::caller::{CallerRequest, deliver};
 use crate::api::forward::{Forwarder, Forwarding};
-use crate::api::grpc::{ClusterService, InvitationsService, ObjectsService};
+use crate::api::grpc::{InvitationsService, ObjectsService};
 use crate::api::guard::Guard;
 use crate::api::interceptor::Intercepted;
 use crate::api::jobs::JobsService;
 use crate::api::operations::Api;
-use crate::api::registration::Registration;
 use crate::api::web_sockets::StreamsByWebSocket;
+use crate::caller::{CallerRequest, deliver};
+use crate::cluster::backups::Backups;
 use crate::cluster::membership_loop::MembershipLoop;
 use crate::cluster::recovery::ServerRecovery;
+use crate::cluster::service::ClusterService;
 use crate::config::Config;
 use crate::metrics::{AboutServer, Metrics};
 use crate::nodes::{
     AgentRequests, AgentTimeouts, Heartbeats, JoinQueue, LastingStreams, LogRelays, NodeAgentsService,
     NodeChanges, PodKeys, Rendezvous, Sessions,
 };
+use crate::registration::Registration;
 use crate::replica::Replica;
 use crate::retained_logs::{PeerServers, RetainedLogs};
-use crate::traces::Traces;
+use crate::traces::{StateChanges, Traces};
 
 /// The routes as [`crate::serving::serve`] takes them. What needs the leader is passed on to it, and the server that carries a request out
 /// decides it.
@@ -171,4 +172,20 @@ pub(super) async fn health_service() -> HealthServer<impl Health> {
         .set_serving::<NodeAgentsServer<NodeAgentsService>>()
         .await;
     service
+}
+
+/// Begins to trace until `end`, if the configuration names a collector.
+pub(super) fn traces(
+    replica: &Replica,
+    host: &Host,
+    config: &Config,
+    membership_loop: &MembershipLoop,
+    end: &CancellationToken,
+) -> Option<Traces> {
+    let changes = StateChanges {
+        leadership: replica.leadership(),
+        snapshots: replica.subscribe(),
+    };
+    let name = &membership_loop.server.name;
+    Traces::start(config.traces.as_ref(), host, changes, name, end)
 }

@@ -10,15 +10,21 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::Traces;
-use crate::replica::{Replica, SharedValue};
+use crate::raft::Leadership;
+use crate::shared_value::SharedValue;
 
 /// The least time between two looks at the state, so that a busy leader spends little on them.
 const LOOK_INTERVAL: Duration = Duration::from_millis(100);
 
+/// The channels by which the replica announces a new leader and a new state.
+pub(crate) struct StateChanges {
+    pub(crate) leadership: watch::Receiver<Leadership>,
+    pub(crate) snapshots: watch::Receiver<SharedValue<Snapshot>>,
+}
+
 /// Returns after `end`, when everything is traced that has ended before.
-pub(super) async fn follow(traces: &Traces, replica: &Replica, end: &CancellationToken) {
-    let mut leadership = replica.leadership();
-    let mut snapshots = replica.subscribe();
+pub(super) async fn follow(traces: &Traces, changes: StateChanges, end: &CancellationToken) {
+    let (mut leadership, mut snapshots) = (changes.leadership, changes.snapshots);
     loop {
         // Until then, a server that was started again reads old changes from its log.
         tokio::select! {

@@ -26,11 +26,11 @@ use tokio_util::sync::CancellationToken;
 
 pub use collector::{CollectorError, TraceCollector};
 use exporter::Exporter;
+pub(crate) use lifecycles::StateChanges;
 pub(crate) use requests::{continue_trace, name_request, timed, traced};
 pub use sampler::TraceSampler;
 
-use crate::config::Config;
-use crate::replica::{Replica, SharedValue};
+use crate::shared_value::SharedValue;
 
 /// How many spans may wait for the collector: about 10 MB.
 const SPANS_WAITING_MAX: usize = 16_384;
@@ -65,20 +65,20 @@ struct Parts {
 }
 
 impl Traces {
-    /// Begins to trace until `end`, if the configuration wants it. `server` is the name of this server.
+    /// Begins to trace until `end`, if there are settings. `server` is the name of this server.
     pub(crate) fn start(
-        config: &Config,
+        settings: Option<&TraceSettings>,
         host: &Host,
-        replica: &Replica,
+        changes: StateChanges,
         server: &str,
         end: &CancellationToken,
     ) -> Option<Self> {
-        let mut settings = config.traces.clone()?;
+        let mut settings = settings?.clone();
         if settings.resource.iter().all(|(name, _)| name != INSTANCE) {
             settings.resource.push((INSTANCE.to_owned(), server.to_owned()));
         }
         let traces = Self::new(settings, host);
-        bosun_host::spawn(traces.clone().run(replica.clone(), end.clone()));
+        bosun_host::spawn(traces.clone().run(changes, end.clone()));
         Some(traces)
     }
 
@@ -94,12 +94,12 @@ impl Traces {
         }))
     }
 
-    async fn run(self, replica: Replica, end: CancellationToken) {
+    async fn run(self, changes: StateChanges, end: CancellationToken) {
         // Also after a panic, so that the server can stop.
         let _finished = self.0.finished.clone().drop_guard();
         let mut exporter = Exporter::new(self.clone());
         tokio::select! {
-            () = lifecycles::follow(&self, &replica, &end) => {}
+            () = lifecycles::follow(&self, changes, &end) => {}
             () = exporter.run() => {}
         }
         exporter.finish().await;

@@ -22,9 +22,9 @@ use tower::util::BoxCloneService;
 
 use super::Traces;
 use super::trace_parent::{TRACE_PARENT, TraceParent};
-use crate::api::caller::CallerRequest;
 use crate::audit::code_of;
-use crate::replica::SharedValue;
+use crate::caller::CallerRequest;
+use crate::shared_value::SharedValue;
 
 /// How many parts the span of a request may have. A request that deletes thousands of objects commits thousands of changes.
 pub(super) const PARTS_MAX: usize = 100;

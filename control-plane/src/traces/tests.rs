@@ -18,8 +18,8 @@ use tower::util::BoxCloneService;
 
 use super::requests::PARTS_MAX;
 use super::*;
-use crate::api::caller::{Caller, CallerRequest};
 use crate::audit::AuditedRequest;
+use crate::caller::{Caller, CallerRequest};
 
 /// A collector that gives these answers, and takes everything after them.
 #[derive(Debug)]

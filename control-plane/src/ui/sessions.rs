@@ -14,7 +14,7 @@ use bosun_host::Entropy;
 use bosun_identity::Secret;
 use tokio::time::Instant;
 
-use crate::api::caller::Caller;
+use crate::caller::Caller;
 
 /// How the token of a session begins, so that people and scanners for secrets recognise it.
 pub(crate) const TOKEN_PREFIX: &str = "bosun-ui-";

@@ -3,6 +3,7 @@
 
 mod crates;
 mod docs;
+mod floors;
 mod repository;
 mod sources;
 

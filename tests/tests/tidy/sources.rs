@@ -92,7 +92,7 @@ fn inline_tests(text: &str) -> Vec<std::ops::Range<usize>> {
 }
 
 /// The lines of a file with their numbers (from 1): those of tests, or those that are no tests.
-fn lines(file: &TextFile, of_tests: bool) -> Vec<(usize, &str)> {
+pub(crate) fn lines(file: &TextFile, of_tests: bool) -> Vec<(usize, &str)> {
     let inline = inline_tests(&file.text);
     let all_are_tests = is_test_file(&file.path);
     let is_test = |number: usize| all_are_tests || inline.iter().any(|range| range.contains(&number));
@@ -104,7 +104,7 @@ fn lines(file: &TextFile, of_tests: bool) -> Vec<(usize, &str)> {
 }
 
 /// The part of a line that is not a comment. A `//` inside a text hides the rest of the line, which does no harm here.
-fn code(line: &str) -> &str {
+pub(crate) fn code(line: &str) -> &str {
     line.split("//").next().unwrap_or_default()
 }
 

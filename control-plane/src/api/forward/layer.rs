@@ -4,8 +4,8 @@ use std::ops::ControlFlow;
 
 use super::Forwarder;
 use super::leader_calls::leader_call;
-use crate::api::caller::CallerRequest;
 use crate::api::interceptor::{CallerRoutes, Intercepted, Interceptor, PendingResponse};
+use crate::caller::CallerRequest;
 
 /// Routes that pass requests on to the leader if only the leader can answer them.
 pub(crate) type Forwarding<S> = Intercepted<Forwarder, S>;

@@ -5,15 +5,13 @@
 //! in both directions pass through, and a client that disconnects ends the request on the leader, too. [`leader_calls`]
 //! says which requests need the leader.
 //!
-//! Heartbeats of agents are the exception: a server bundles them ([`heartbeat_relay`]).
+//! Heartbeats of agents are the exception: a server bundles them (`nodes/heartbeat_relay.rs`).
 //!
 //! Without a leader, a request waits about as long as an election takes. It is only sent again if the first attempt did
 //! nothing (the leader was unreachable, or said that it no longer leads), or if repeating it does no harm.
 
-mod heartbeat_relay;
 mod layer;
 mod leader_calls;
-mod leader_channel;
 mod replayable_body;
 mod send;
 #[cfg(test)]
@@ -32,16 +30,15 @@ use tonic::body::Body;
 use tonic::{Code, Status};
 use tower::{Service, ServiceExt};
 
-pub(crate) use heartbeat_relay::{HeartbeatRelay, LeaderAnswer};
 pub(crate) use layer::Forwarding;
 use leader_calls::{Flood, LeaderCall, flood_of};
-use leader_channel::LeaderChannel;
 use replayable_body::ReplayableBody;
 use turns::Turns;
 
-use super::caller::CallerRequest;
 use super::protocol::Protocol;
+use crate::caller::CallerRequest;
 use crate::headers::{FORWARDED_BY, NOT_LED, REQUEST_ID, UNDECIDED};
+use crate::leader_channel::{Destination, LeaderChannel};
 use crate::raft::{Leader, Leadership, NodeId, change_before};
 use crate::replica::Outage;
 
@@ -61,14 +58,6 @@ pub(crate) struct Forwarder {
     report_turns: Turns,
     /// Their own, so that an agent that needs a lease does not wait behind the reports of all others.
     join_turns: Turns,
-}
-
-/// Which server answers a request.
-enum Destination {
-    ThisServer,
-    Leader(Leader),
-    /// There is no leader at the moment.
-    NoLeader,
 }
 
 /// The result of sending a request once.
@@ -130,7 +119,7 @@ impl Forwarder {
         let mut in_doubt = None;
         loop {
             let seen = leadership.borrow_and_update().clone();
-            let refused = match self.destination(&seen) {
+            let refused = match Destination::of(&seen, self.node_id) {
                 Destination::NoLeader => no_leader(protocol),
                 Destination::Leader(leader) if was_forwarded => not_leader(protocol, &leader),
                 destination => {
@@ -209,19 +198,10 @@ impl Forwarder {
         HeaderValue::from_str(&id).expect("a UUID is ASCII")
     }
 
-    fn destination(&self, seen: &Leadership) -> Destination {
-        match &seen.current {
-            _ if seen.leader => Destination::ThisServer,
-            Some(leader) if leader.node_id != self.node_id => Destination::Leader(leader.clone()),
-            // This server is elected, but has not yet applied all earlier entries, or has lost its majority.
-            Some(_) | None => Destination::NoLeader,
-        }
-    }
-
     /// The pause before the next attempt. If there was no leader to send the request to, only a change of leader helps.
     /// Thousands of heartbeats may wait for that, so they do not wake up again and again.
     fn pause(&self, seen: &Leadership) -> Duration {
-        match self.destination(seen) {
+        match Destination::of(seen, self.node_id) {
             Destination::NoLeader => LEADER_SEARCH_MAX,
             Destination::Leader(_) | Destination::ThisServer => RETRY_PAUSE,
         }

@@ -10,13 +10,14 @@ use tower::ServiceExt;
 use super::leader_calls::LeaderCall;
 use super::replayable_body::SendGuard;
 use super::{Attempt, Forwarder, classify};
-use crate::api::caller::CallerRequest;
 use crate::api::ended_stream::end_when;
-use crate::api::grpc::status_of;
 use crate::api::guard::remove_checked_headers;
 use crate::api::protocol::Protocol;
+use crate::caller::CallerRequest;
 use crate::headers::{CALLER, CLIENT, FORWARDED_BY};
-use crate::raft::{Leader, NodeId};
+use crate::leader_channel::leader_changed;
+use crate::raft::Leader;
+use crate::refusals::status_of;
 use crate::traces::continue_trace;
 
 impl Forwarder {
@@ -62,7 +63,7 @@ impl Forwarder {
         };
         let sent = tokio::select! {
             answer = channel.oneshot(request) => answer,
-            () = self.leader_changed(leader.node_id, term) => {
+            () = leader_changed(&self.leadership, leader.node_id, term) => {
                 return failed_attempt(protocol, leader, "it no longer leads", &guard, call);
             }
         };
@@ -80,7 +81,7 @@ impl Forwarder {
                 let forwarder = self.clone();
                 let node_id = leader.node_id;
                 let over = async move {
-                    forwarder.leader_changed(node_id, term).await;
+                    leader_changed(&forwarder.leadership, node_id, term).await;
                     status_of(Refusal::NotLed("the lead has changed: ask again".into()))
                 };
                 let broken = |error: &Status| {
@@ -92,20 +93,6 @@ impl Forwarder {
                 response.map(|body| end_when(protocol, body, over, broken))
             }
         })
-    }
-
-    /// Returns when that server no longer leads this term, as far as is known here.
-    pub(super) async fn leader_changed(&self, node_id: NodeId, term: u64) {
-        let mut leadership = self.leadership.clone();
-        let changed = leadership.wait_for(|seen| {
-            let still = seen
-                .current
-                .as_ref()
-                .is_some_and(|leader| leader.node_id == node_id);
-            !still || seen.term != term
-        });
-        // It fails when raft has stopped on this server. Then nothing is known about leaders.
-        drop(changed.await);
     }
 }
 

@@ -14,11 +14,10 @@ use tokio::sync::oneshot;
 use tower::service_fn;
 
 use super::*;
-use crate::api::caller::{Caller, CallsFor};
-use crate::api::grpc::status_of;
-use crate::api::requester::Requester;
 use crate::audit::AuditedRequest;
-use crate::raft::ServerAddress;
+use crate::caller::{Caller, CallsFor, Requester};
+use crate::refusals::status_of;
+use crate::test_leadership::{led_by, server};
 
 const CREATE: &str = "/bosun.api.v1.Objects/Create";
 const CHANGE: &str = "/bosun.api.v1.Cluster/JoinServer";
@@ -63,26 +62,6 @@ fn request(path: &str) -> Request<Body> {
         .header("grpc-timeout", "90S")
         .body(Body::new(Full::new(Bytes::from_static(b"question"))))
         .unwrap()
-}
-
-pub(super) fn server(node_id: u64) -> Leader {
-    let server = ServerAddress {
-        name: format!("s{node_id}"),
-        address: format!("s{node_id}:1"),
-        ..ServerAddress::default()
-    };
-    Leader { node_id, server }
-}
-
-/// What server `here` thinks when `leader` leads.
-pub(super) fn led_by(here: u64, leader: Option<u64>) -> Leadership {
-    Leadership {
-        elected: leader == Some(here),
-        leader: leader == Some(here),
-        term: leader.unwrap_or(0),
-        since: None,
-        current: leader.map(server),
-    }
 }
 
 /// A server that answers what reaches its routes with `answer`.

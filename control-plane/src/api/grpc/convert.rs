@@ -1,55 +1,7 @@
-//! Converts gRPC messages for the operations, and refusals into statuses.
+//! Converts gRPC messages for the operations.
 
 use bosun_core::refusal::Refusal;
 use bosun_proto::{Key, Kind, Object, api};
-use prost::Message;
-use tonic::metadata::{MetadataMap, MetadataValue};
-use tonic::{Code, Status};
-
-use crate::headers::{NOT_LED, UNDECIDED};
-
-/// A refusal as a gRPC status; its details are the encoded Kubernetes Status.
-pub(crate) fn status_of(refusal: Refusal) -> Status {
-    let code = match &refusal {
-        Refusal::NotFound(_) => Code::NotFound,
-        Refusal::AlreadyExists(_) => Code::AlreadyExists,
-        Refusal::Conflict(..) | Refusal::Managed(_) => Code::Aborted,
-        Refusal::Invalid(..) | Refusal::BadRequest(_) => Code::InvalidArgument,
-        Refusal::Forbidden(..) => Code::FailedPrecondition,
-        Refusal::Denied(_) => Code::PermissionDenied,
-        Refusal::Blocked { .. } | Refusal::Overloaded(_) => Code::ResourceExhausted,
-        Refusal::Expired(_) => Code::OutOfRange,
-        Refusal::Unavailable(_) | Refusal::NotLed(_) => Code::Unavailable,
-        Refusal::Undecided(_) | Refusal::TooNew { .. } => Code::DeadlineExceeded,
-    };
-    let mut metadata = MetadataMap::new();
-    let marked = match &refusal {
-        Refusal::NotLed(_) => Some(NOT_LED),
-        Refusal::Undecided(_) => Some(UNDECIDED),
-        Refusal::NotFound(_)
-        | Refusal::AlreadyExists(_)
-        | Refusal::Conflict(..)
-        | Refusal::Managed(_)
-        | Refusal::Invalid(..)
-        | Refusal::Forbidden(..)
-        | Refusal::Denied(_)
-        | Refusal::Blocked { .. }
-        | Refusal::BadRequest(_)
-        | Refusal::Expired(_)
-        | Refusal::TooNew { .. }
-        | Refusal::Overloaded(_)
-        | Refusal::Unavailable(_) => None,
-    };
-    if let Some(mark) = marked {
-        metadata.insert(mark, MetadataValue::from_static("true"));
-    }
-    Status::with_details_and_metadata(
-        code,
-        refusal.to_string(),
-        refusal.to_status().encode_to_vec().into(),
-        metadata,
-    )
-}
 
 /// The kind a request names.
 pub(super) fn kind_of(wire: i32) -> Result<Kind, Refusal> {

@@ -11,10 +11,10 @@ use bosun_proto::api::{
 use bosun_proto::{Key, Kind};
 use tonic::{Request, Response, Status};
 
-use crate::api::caller::{Caller, caller_of};
 use crate::api::guard::Guard;
-use crate::api::registration::Registration;
 use crate::audit::{AuditedRequest, Identity};
+use crate::caller::{Caller, caller_of};
+use crate::registration::Registration;
 use crate::replica::Replica;
 
 /// Why somebody may register a key, for the audit log.

@@ -1,12 +1,13 @@
 //! The gRPC services for clients. Like [`super::rest`], they only translate.
 
-mod cluster;
 mod convert;
 mod invitations;
+mod job_records;
 mod objects;
+mod retained_logs;
 mod watch_stream;
 
-pub(crate) use cluster::ClusterService;
-pub(crate) use convert::status_of;
 pub(crate) use invitations::InvitationsService;
+pub(crate) use job_records::JobRecordsService;
 pub(crate) use objects::ObjectsService;
+pub(crate) use retained_logs::RetainedLogsService;

@@ -12,15 +12,16 @@ use bosun_proto::{Key, Name, Object, api};
 use futures::{Stream, StreamExt};
 use tonic::{Request, Response, Status, Streaming};
 
-use super::convert::{key_of, kind_of, object_of, status_of};
+use super::convert::{key_of, kind_of, object_of};
 use super::watch_stream::watch_stream;
-use crate::api::freshness::Freshness;
 use crate::api::list::{self, Page, PageStart, Selection};
 use crate::api::object_operations::{WriteOptions, Written};
 use crate::api::operations::{Api, Operations};
 use crate::api::pod_streams::{StreamKind, first_message};
 use crate::api::requested_pod::pod_key;
-use crate::api::requester::Requester;
+use crate::caller::Requester;
+use crate::refusals::status_of;
+use crate::replica::Freshness;
 
 type Streamed<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 type StreamResponse = Result<Response<Streamed<api::DialogueOutput>>, Status>;

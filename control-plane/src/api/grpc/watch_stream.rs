@@ -4,8 +4,8 @@ use bosun_proto::api;
 use futures::{Stream, StreamExt, stream};
 use tonic::Status;
 
-use super::convert::status_of;
 use crate::api::watch::{BOOKMARK_INTERVAL, Batch, Event, Watch};
+use crate::refusals::status_of;
 
 /// The events of a watch, and bookmarks if the client wants them.
 pub(super) fn watch_stream(

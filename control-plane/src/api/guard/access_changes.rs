@@ -8,7 +8,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use crate::api::permit::CHECK_INTERVAL;
-use crate::replica::SharedValue;
+use crate::shared_value::SharedValue;
 
 /// Wakes when some key may have lost its owner. Clones share the task, which ends with the last of them.
 #[derive(Clone)]

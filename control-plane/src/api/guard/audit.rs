@@ -8,8 +8,8 @@ use tonic::body::Body;
 use super::routes::{is_for_everybody, is_for_programs};
 use super::rules::BlockReason;
 use super::{Guard, answer};
-use crate::api::caller::Caller;
 use crate::audit::{AuditedClient, AuditedRequest, Identity};
+use crate::caller::Caller;
 use crate::headers::{CLIENT, FORWARDED_BY};
 
 impl Guard {
@@ -95,8 +95,8 @@ mod tests {
     use tower::ServiceExt;
 
     use super::*;
-    use crate::api::caller::CallerRequest;
     use crate::audit::AuditLog;
+    use crate::caller::CallerRequest;
     use crate::config::Config;
     use crate::headers::CALLER;
 

@@ -9,8 +9,8 @@ use bosun_identity::TokenKey;
 use http::{HeaderMap, Request, header};
 
 use super::rules::BlockReason;
-use crate::api::caller::Caller;
 use crate::api::protocol::Protocol;
+use crate::caller::Caller;
 use crate::replica::Replica;
 use crate::ui::{PageSessions, TOKEN_PREFIX};
 

@@ -10,7 +10,7 @@ use bosun_host::{Encryption, POD_SOURCE, Peer, PeerIdentity};
 use http::{HeaderMap, HeaderName, HeaderValue, Request, Version, header};
 
 use super::rules::{BlockReason, SEC_FETCH_SITE};
-use crate::api::caller::Caller;
+use crate::caller::Caller;
 use crate::config::Answered;
 use crate::headers::{CALLER, FORWARDED_BY};
 

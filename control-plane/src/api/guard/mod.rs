@@ -40,15 +40,14 @@ use rules::{BlockReason, check_request, is_from_pod, is_grpc};
 use unknown_clients::UnknownClients;
 pub(crate) use unknown_clients::{UNKNOWN_STREAMS_MAX, UnknownClient};
 
-use super::caller::{Caller, CallerRequest};
-use super::freshness::Freshness;
 use super::joining_server::not_yet;
 use super::permit::CHECK_INTERVAL;
 use super::protocol::Protocol;
 use super::rest;
 use crate::audit::AuditLog;
+use crate::caller::{Caller, CallerRequest};
 use crate::config::{Answered, Config};
-use crate::replica::Replica;
+use crate::replica::{Freshness, Replica};
 use crate::ui::{PageSessions, SESSION_PATH};
 
 /// How long the connection of a person may outlive their access. Streams notice its end by themselves within a second, and

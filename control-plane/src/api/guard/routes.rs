@@ -11,9 +11,8 @@ use bosun_proto::node::{node_agents_server, relayed_heartbeats_server, relayed_r
 use bosun_proto::raft::raft_server;
 
 use super::rules::BlockReason;
-use crate::api::caller::Caller;
 use crate::api::protocol::Protocol;
-use crate::api::requester::user_name;
+use crate::caller::{Caller, user_name};
 use crate::ui::{SESSION_PATH, is_file};
 
 /// Who a route is for.

@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::api::caller::Caller;
+use crate::caller::Caller;
 
 /// Connections of unknown clients, in total. One address may have as many of them as it leaves for others: 8,192 if it is
 /// alone, enough for all agents of a large cluster, and fewer beside other busy addresses.

@@ -19,8 +19,8 @@ use tonic::Status;
 use super::cursor::{Cursor, created};
 use super::pod_output::{Piece, PodOutput, PodState};
 use super::{deleted_pods, lookup};
-use crate::api::grpc::status_of;
 use crate::api::operations::Operations;
+use crate::refusals::status_of;
 
 /// How many pods are read at once. The output of the others waits on their nodes.
 const READERS_MAX: usize = 128;

@@ -12,8 +12,8 @@ use bosun_proto::batch_v1::Job;
 use bosun_proto::records_v1::JobRecord;
 use bosun_proto::{Key, Resource as _};
 
-use crate::api::freshness::Freshness;
 use crate::api::operations::Operations;
+use crate::replica::Freshness;
 
 /// The Job of this name, unless it is another one than that with this uid.
 pub(super) fn stored<'a>(snapshot: &'a Snapshot, key: &Key, uid: &str) -> Option<&'a Arc<Job>> {

@@ -21,11 +21,11 @@ use tonic::{Request, Response, Status};
 use super::cursor::Cursor;
 use super::new_job::{self, WORK_ANNOTATION};
 use super::{follower, lookup};
-use crate::api::freshness::Freshness;
-use crate::api::grpc::status_of;
 use crate::api::object_operations::WriteOptions;
 use crate::api::operations::{Api, Operations};
-use crate::api::requester::Requester;
+use crate::caller::Requester;
+use crate::refusals::status_of;
+use crate::replica::Freshness;
 
 type Events = BoxStream<'static, Result<JobEvent, Status>>;
 

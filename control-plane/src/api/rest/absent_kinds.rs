@@ -25,7 +25,7 @@ use super::resource_path::group_version;
 use super::responses::{RestError, json_response, response_of_type, success_response};
 use super::watch::{INITIAL_EVENTS_END, initial_events, write_event};
 use crate::api::watch::BOOKMARK_INTERVAL;
-use crate::replica::SharedValue;
+use crate::shared_value::SharedValue;
 
 /// The verbs of a kind that can have no objects. Without `create`, programs can tell.
 pub(super) const VERBS: [&str; 5] = ["delete", "deletecollection", "get", "list", "watch"];

@@ -20,8 +20,8 @@ use serde_json::{Value, json};
 use super::Rest;
 use super::request_body::ParsedBody;
 use super::responses::{RestError, json_response};
-use crate::api::freshness::Freshness;
-use crate::api::requester::Requester;
+use crate::caller::Requester;
+use crate::replica::Freshness;
 
 /// A kind whose objects are only created to get an answer, and never stored.
 pub(super) struct Review {

@@ -12,13 +12,12 @@ use bosun_proto::selector::FieldSelector;
 use http::{HeaderMap, Method, StatusCode};
 use serde_json::{Value, json};
 
-use super::Rest;
 use super::query::Query;
 use super::representation::Representation;
 use super::resource_path::group_version;
 use super::responses::{RestError, json_response};
-use super::table;
 use super::view::View;
+use super::{Rest, table};
 
 /// The verbs of the resource.
 pub(super) const VERBS: [&str; 1] = ["list"];

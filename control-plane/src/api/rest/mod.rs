@@ -45,8 +45,11 @@ use bosun_core::refusal::Refusal;
 use bosun_host::Host;
 use bosun_identity::TokenKey;
 use bosun_proto::Time;
+use bosun_proto::api::BackupPart;
+use bosun_proto::api::cluster_server::Cluster;
 use bytes::Bytes;
 use futures::FutureExt;
+use futures::stream::BoxStream;
 use http::request::Parts;
 use http::{HeaderMap, Method, StatusCode, Uri, header};
 use tokio_util::sync::CancellationToken;
@@ -65,15 +68,16 @@ use responses::RestError;
 use route::Route;
 pub(crate) use server_info::{health, health_of};
 
-use super::caller::{Caller, CallsFor};
-use super::grpc::ClusterService;
 use super::list::selected_name;
 use super::operations::{Api, Operations};
-use super::requester::Requester;
 use crate::audit::AuditedRequest;
+use crate::caller::{Caller, CallsFor, Requester};
 use crate::metrics::Metrics;
 use crate::nodes::Sessions;
 use crate::ui::{self, PageSessions};
+
+/// The gRPC service Cluster, which [`crate::cluster`] implements on a higher floor.
+type ClusterCalls = dyn Cluster<BackupStream = BoxStream<'static, Result<BackupPart, tonic::Status>>>;
 
 /// The Kubernetes API of one server. Cheap to clone.
 #[derive(Clone)]
@@ -84,7 +88,7 @@ pub(crate) struct RestServer {
     /// What monitoring programs get.
     pub(crate) metrics: Metrics,
     /// Knows the servers.
-    pub(crate) cluster: Arc<ClusterService>,
+    pub(crate) cluster: Arc<ClusterCalls>,
     /// The browsers that have signed in by a link.
     pub(crate) page_sessions: PageSessions,
     /// Signs tokens. `None` if the server has no keyring.
@@ -103,7 +107,7 @@ struct Rest {
     requester: Requester,
     stream_client: StreamClient,
     sessions: Sessions,
-    cluster: Arc<ClusterService>,
+    cluster: Arc<ClusterCalls>,
     page_sessions: PageSessions,
     token_key: Option<TokenKey>,
     host: Host,

@@ -3,15 +3,13 @@
 use axum::body::Body;
 use axum::response::Response;
 use bosun_core::refusal::Refusal;
-use bosun_proto::api::cluster_server::Cluster as _;
 use bosun_proto::api::{ListServersRequest, ServerInfo};
 use http::request::Parts;
 use http::{Method, StatusCode, header};
 use serde_json::{Value, json};
 
-use super::Rest;
-use super::request_body;
 use super::responses::{RestError, json_response, success_response};
+use super::{Rest, request_body};
 use crate::ui::SESSION_PATH;
 
 /// What a path of the page names.

@@ -16,8 +16,8 @@ use super::representation::Representation;
 use super::resource_path::ResourcePath;
 use super::responses::{RestError, json_response, response_of_type};
 use super::{ObjectRequest, Rest};
-use crate::api::freshness::Freshness;
 use crate::api::list::{self, Page, PageStart, Selection};
+use crate::replica::Freshness;
 
 /// The approximate size of the chunks in which a list is sent. So the text of a long list is never in memory as a
 /// whole.

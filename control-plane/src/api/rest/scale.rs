@@ -17,7 +17,7 @@ use super::resource_path::Subresource;
 use super::responses::{RestError, add_warnings, json_response, typed_document};
 use super::write::{other_name, write_options};
 use super::{ObjectRequest, Rest};
-use crate::api::freshness::Freshness;
+use crate::replica::Freshness;
 
 impl Rest {
     /// Reads or changes the scale of an object.

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::request_body::ParsedBody;
 use super::responses::{RestError, json_response, typed_document};
 use super::{ObjectRequest, Rest};
-use crate::api::freshness::Freshness;
+use crate::replica::Freshness;
 
 const API_VERSION: &str = "authentication.k8s.io/v1";
 

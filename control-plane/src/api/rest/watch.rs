@@ -21,8 +21,8 @@ use super::read::selection;
 use super::representation::Representation;
 use super::responses::{RestError, response_of_type, status_document};
 use super::{ObjectRequest, Rest};
-use crate::api::freshness::Freshness;
 use crate::api::watch::{BOOKMARK_INTERVAL, Batch, Event, Watch};
+use crate::replica::Freshness;
 
 /// How long a watch lasts if the client does not say: between this and twice as long, at random, so that clients do not
 /// all reconnect at the same time. Source: Kubernetes' default.
@@ -267,7 +267,7 @@ mod tests {
     use crate::api::list::Selection;
     use crate::api::permit::Revocation;
     use crate::api::rest::view::View;
-    use crate::replica::SharedValue;
+    use crate::shared_value::SharedValue;
 
     #[test]
     fn no_client_asks_for_more_seconds_than_a_clock_can_count() {

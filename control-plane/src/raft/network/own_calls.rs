@@ -8,9 +8,8 @@ use futures::stream;
 use openraft::raft::{AppendEntriesRequest, VoteRequest, VoteResponse};
 use tonic::metadata::MetadataMap;
 
-use super::{ConnectionUse, Peers};
+use super::{ConnectionUse, Peers, rpc_messages};
 use crate::headers::SYNC_MS;
-use crate::raft::rpc_messages;
 use crate::raft::types::{NodeId, ServerAddress, Types, Vote};
 
 /// How long a pre-vote may take. It waits for no disk, but may need a new connection.

@@ -11,10 +11,10 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 
-use crate::api::caller::{CallsFor, Delivered};
 use crate::api::forward::Forwarding;
 use crate::api::grpc::ObjectsService;
 use crate::api::pod_streams::StreamKind;
+use crate::caller::{CallsFor, Delivered};
 
 /// The gRPC service for objects, here or on the leader.
 pub(crate) type ForwardedObjects = Forwarding<Delivered<ObjectsServer<ObjectsService>>>;

@@ -1,0 +1,107 @@
+//! The Tails service.
+
+use bosun_core::access::rights::AccessRequest;
+use bosun_proto::api::tails_server;
+use bosun_proto::api::{
+    FindTailsRequest, FindTailsResponse, KeepTailsRequest, KeepTailsResponse, KeepWholeResponse, Tail,
+    WholeOutput,
+};
+use bosun_proto::retained_logs::{RETAINED_LOG_BYTES_MAX, RETAINED_LOGS_MAX};
+use bosun_proto::{Key, Kind};
+use bytes::BytesMut;
+use prost::Message as _;
+use tonic::{Request, Response, Status, Streaming};
+
+use crate::api::operations::Api;
+use crate::caller::Requester;
+use crate::nodes::{AgentCaller, receive};
+use crate::record_files::RECORD_BYTES_MAX;
+use crate::refusals::status_of;
+use crate::replica::Replica;
+use crate::retained_logs::{FOUND_BYTES_MAX, RetainedLogs};
+
+/// Stores and finds retained logs, for agents, clients and other servers.
+pub(crate) struct RetainedLogsService {
+    pub(crate) api: Api,
+    pub(crate) logs: RetainedLogs,
+    /// Knows which pods a node has.
+    pub(crate) replica: Replica,
+}
+
+#[tonic::async_trait]
+impl tails_server::Tails for RetainedLogsService {
+    async fn keep(&self, request: Request<KeepTailsRequest>) -> Result<Response<KeepTailsResponse>, Status> {
+        let (agent_caller, request) = receive(request, &self.replica)?;
+        let KeepTailsRequest { mut tails, local } = request;
+        if tails.len() > RETAINED_LOGS_MAX {
+            return Err(Status::invalid_argument(format!(
+                "tails: at most {RETAINED_LOGS_MAX} at once"
+            )));
+        }
+        let is_long =
+            |tail: &Tail| tail.lines.len() > RETAINED_LOG_BYTES_MAX || tail.encoded_len() > RECORD_BYTES_MAX;
+        if tails.iter().any(is_long) {
+            return Err(Status::invalid_argument(format!(
+                "tails: each may have {RETAINED_LOG_BYTES_MAX} bytes of lines and be {RECORD_BYTES_MAX} bytes long in all"
+            )));
+        }
+        if let AgentCaller::Agent(node) = &agent_caller {
+            // Of a deleted pod, nobody else knows where it was.
+            for tail in &mut tails {
+                tail.node.clone_from(node);
+            }
+        }
+        let wanted = self.logs.keep(tails, local).await;
+        Ok(Response::new(KeepTailsResponse { wanted }))
+    }
+
+    async fn keep_whole(
+        &self,
+        request: Request<Streaming<WholeOutput>>,
+    ) -> Result<Response<KeepWholeResponse>, Status> {
+        let agent_caller = AgentCaller::of(&request)?;
+        let mut pieces = request.into_inner();
+        let first = pieces.message().await?.unwrap_or_default();
+        agent_caller.check(&self.replica.snapshot(), &first)?;
+        let required = || Status::invalid_argument("tail: required in the first message");
+        let tail = first.tail.ok_or_else(required)?;
+        let _turn = self.logs.whole_turn().await;
+        let mut lines = BytesMut::new();
+        let mut is_whole = false;
+        while let Some(WholeOutput { data, last, .. }) = pieces.message().await? {
+            is_whole |= last;
+            if lines.len() + data.len() > FOUND_BYTES_MAX {
+                return Err(Status::invalid_argument(format!(
+                    "data: at most {FOUND_BYTES_MAX} bytes in all"
+                )));
+            }
+            lines.extend_from_slice(&data);
+        }
+        if !is_whole {
+            return Err(Status::aborted("data: incomplete, the last message is missing"));
+        }
+        if lines.is_empty() {
+            return Err(Status::invalid_argument("data: empty"));
+        }
+        self.logs.keep_whole(&tail, lines.freeze()).await?;
+        Ok(Response::new(KeepWholeResponse {}))
+    }
+
+    async fn find(&self, request: Request<FindTailsRequest>) -> Result<Response<FindTailsResponse>, Status> {
+        let (requester, _, mut request) = Requester::of_call(request)?;
+        if request.pod.is_empty() && (request.owner_kind.is_empty() || request.owner_name.is_empty()) {
+            return Err(Status::invalid_argument(
+                "pod, or owner_kind and owner_name: required",
+            ));
+        }
+        if request.namespace.is_empty() {
+            "default".clone_into(&mut request.namespace);
+        }
+        // Without a name, the output of all pods of a Job or ReplicaSet is wanted.
+        let pod = Key::new(Kind::Pod, &request.namespace, &request.pod);
+        let wanted = AccessRequest::on_object("get", &pod).at("log");
+        let operations = self.api.permit(requester, &wanted).await;
+        let operations = operations.map_err(status_of)?;
+        Ok(Response::new(operations.retained_logs(request).await))
+    }
+}

@@ -1,0 +1,116 @@
+//! Warns before the disk of a server is full: in the server's log, and by an Event. A server that cannot write to its disk stops.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bosun_core::event;
+use bosun_host::Space;
+use bosun_proto::Object;
+use bosun_proto::api::CreateRequest;
+use bosun_proto::api::objects_client::ObjectsClient;
+use http::HeaderMap;
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+
+use super::HealthWarnings;
+use crate::api::rest::ForwardedObjects;
+use crate::audit::AuditedRequest;
+use crate::caller::{Caller, CallsFor, Requester};
+
+/// How often a server looks.
+const CHECK_INTERVAL: Duration = Duration::from_mins(1);
+/// How often a warning is repeated. Events are deleted after as long.
+const REPEAT_INTERVAL: Duration = Duration::from_hours(1);
+/// A disk is nearly full if less than one part in this many is free ...
+const PARTS: u64 = 10;
+/// ... and that is also less than this, because a tenth of a large disk is enough for years.
+const ENOUGH_BYTES: u64 = 10 << 30;
+
+impl HealthWarnings {
+    /// Starts to watch the disk with the data directory, until `end`. `objects` stores the Event.
+    pub(crate) fn watch_disk(&self, objects: &ForwardedObjects, end: &CancellationToken) {
+        bosun_host::spawn(self.clone().warn_until(end.clone(), objects.clone()));
+    }
+
+    async fn warn_until(self, end: CancellationToken, objects: ForwardedObjects) {
+        let mut warned_at: Option<Instant> = None;
+        loop {
+            tokio::select! {
+                () = end.cancelled() => return,
+                () = sleep(CHECK_INTERVAL) => {}
+            }
+            let is_due = warned_at.is_none_or(|at| at.elapsed() >= REPEAT_INTERVAL);
+            if is_due && let Some(space) = self.disk_space().await.filter(is_nearly_full) {
+                warned_at = Some(Instant::now());
+                self.warn(space, objects.clone()).await;
+            }
+        }
+    }
+
+    /// `None` if that cannot be found out.
+    async fn disk_space(&self) -> Option<Space> {
+        let host = &self.server.host;
+        let (disk, directory) = (Arc::clone(&host.disk), self.server.data_directory.clone());
+        let look = move || disk.space(&directory);
+        host.workers.run("disk-space", look).await.ok()?.ok()
+    }
+
+    async fn warn(&self, space: Space, objects: ForwardedObjects) {
+        let server = &*self.server;
+        let directory = server.data_directory.display();
+        let (free, total) = (space.free >> 20, space.total >> 20);
+        let message = format!(
+            "only {free} of {total} MiB are free on the disk with {directory}: free some space, because the server stops when it cannot \
+             write"
+        );
+        tracing::warn!(
+            %directory,
+            free_mebibytes = free,
+            "the disk of this server is nearly full: free some space, because the server stops when it cannot write"
+        );
+        self.record_warning("DiskNearlyFull", message, objects).await;
+    }
+
+    /// Stores an Event about this server, if a leader takes it.
+    pub(super) async fn record_warning(&self, reason: &str, message: String, objects: ForwardedObjects) {
+        let server = &*self.server;
+        let event = event::about_server(&server.name, reason, message, server.replica.now());
+        let itself = Caller::Server(server.replica.node().node_id());
+        let requester = Requester::new(itself, &HeaderMap::new(), AuditedRequest::default());
+        let request = CreateRequest {
+            object: Some(Object::from(event).into_wire()),
+            dry_run: false,
+        };
+        let mut objects = ObjectsClient::new(CallsFor::new(requester, objects));
+        if let Err(status) = Box::pin(objects.create(request)).await {
+            tracing::debug!(%status, reason, "the warning is only in the log");
+        }
+    }
+}
+
+fn is_nearly_full(space: &Space) -> bool {
+    space.free < space.total / PARTS && space.free < ENOUGH_BYTES
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_tenth_of_a_large_disk_is_enough() {
+        for (total, free, expected) in [
+            (100, 11, false),
+            (100, 9, true),
+            (1_000, 11, false),
+            (1_000, 9, true),
+        ] {
+            let space = Space {
+                total: total << 30,
+                free: free << 30,
+                ..Space::default()
+            };
+            assert_eq!(is_nearly_full(&space), expected, "{free} of {total} GiB");
+        }
+        assert!(!is_nearly_full(&Space::default()));
+    }
+}

@@ -1,0 +1,145 @@
+//! The connections to the leader, and which server that is.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bosun_client::AddressError;
+use bosun_client::endpoint::{Keepalive, Timeouts, channel_with};
+use bosun_host::Network;
+use tokio::sync::watch;
+use tokio::time::Instant;
+use tonic::transport::Channel;
+
+use crate::raft::{Leader, Leadership, NodeId};
+
+/// Raft mostly notices much sooner that a leader has gone.
+const TIMEOUTS: Timeouts = Timeouts {
+    connect: Some(Duration::from_secs(1)),
+    keepalive: Some(Keepalive {
+        interval: Duration::from_secs(2),
+        timeout: Duration::from_secs(2),
+        while_idle: false,
+    }),
+};
+
+/// How many connections the sessions of agents share. An agent that hangs may leave 2 MiB of its session unread. Eight of them fill
+/// what a connection may have on its way ([`bosun_client::endpoint::CONNECTION_WINDOW_BYTES`]), and the other sessions on it wait.
+/// Also, only one processor at a time works for a connection.
+const SESSION_CONNECTIONS: usize = 4;
+
+/// The connections to the current leader. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct LeaderChannel {
+    network: Arc<dyn Network>,
+    present: Arc<Mutex<Connections>>,
+    /// Counts sessions, to spread them.
+    sessions: Arc<AtomicUsize>,
+}
+
+/// The channels to one server, by what they are for. Streams over an earlier channel continue.
+#[derive(Default)]
+struct Connections {
+    address: String,
+    channels: BTreeMap<ChannelUse, Channel>,
+    /// When earlier channels to this server were given up.
+    given_up_at: Option<Instant>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum ChannelUse {
+    Calls,
+    /// One of [`SESSION_CONNECTIONS`].
+    Sessions(usize),
+}
+
+impl LeaderChannel {
+    pub(crate) fn new(network: Arc<dyn Network>) -> Self {
+        Self {
+            network,
+            present: Arc::default(),
+            sessions: Arc::default(),
+        }
+    }
+
+    /// The channel that all calls share, except for sessions and for streams that may stall. It is replaced when the address changes.
+    pub(crate) fn shared(&self, address: &str) -> Result<Channel, AddressError> {
+        self.channel_for(ChannelUse::Calls, address)
+    }
+
+    /// The channel for another session.
+    pub(crate) fn for_session(&self, address: &str) -> Result<Channel, AddressError> {
+        let turn = self.sessions.fetch_add(1, Ordering::Relaxed) % SESSION_CONNECTIONS;
+        self.channel_for(ChannelUse::Sessions(turn), address)
+    }
+
+    /// A channel for a single request. Its connection ends with the request.
+    pub(crate) fn separate(&self, address: &str) -> Result<Channel, AddressError> {
+        channel_with(Arc::clone(&self.network), &[address.to_owned()], TIMEOUTS)
+    }
+
+    /// Connects again for the next request, because the leader has not answered one that was sent at this time. Does nothing if that
+    /// was before the present connections: otherwise each of many unanswered requests would cost a busy leader another connection.
+    pub(crate) fn give_up(&self, sent_at: Instant) {
+        let mut present = self.lock();
+        if present.given_up_at.is_none_or(|at| at <= sent_at) {
+            present.channels.clear();
+            present.given_up_at = Some(Instant::now());
+        }
+    }
+
+    fn channel_for(&self, channel_use: ChannelUse, address: &str) -> Result<Channel, AddressError> {
+        let mut present = self.lock();
+        if present.address != address {
+            *present = Connections {
+                address: address.to_owned(),
+                ..Connections::default()
+            };
+        }
+        if let Some(channel) = present.channels.get(&channel_use) {
+            return Ok(channel.clone());
+        }
+        let channel = self.separate(address)?;
+        present.channels.insert(channel_use, channel.clone());
+        Ok(channel)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Connections> {
+        self.present.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Which server answers a request.
+pub(crate) enum Destination {
+    ThisServer,
+    Leader(Leader),
+    /// There is no leader at the moment.
+    NoLeader,
+}
+
+impl Destination {
+    /// Where the server with the number `own` sends a request that needs the leader.
+    pub(crate) fn of(seen: &Leadership, own: NodeId) -> Self {
+        match &seen.current {
+            _ if seen.leader => Self::ThisServer,
+            Some(leader) if leader.node_id != own => Self::Leader(leader.clone()),
+            // This server is elected, but has not yet applied all earlier entries, or has lost its majority.
+            Some(_) | None => Self::NoLeader,
+        }
+    }
+}
+
+/// Returns when that server no longer leads this term, as far as is known here.
+pub(crate) async fn leader_changed(leadership: &watch::Receiver<Leadership>, node_id: NodeId, term: u64) {
+    let mut leadership = leadership.clone();
+    let changed = leadership.wait_for(|seen| {
+        let still = seen
+            .current
+            .as_ref()
+            .is_some_and(|leader| leader.node_id == node_id);
+        !still || seen.term != term
+    });
+    // It fails when raft has stopped on this server. Then nothing is known about leaders.
+    drop(changed.await);
+}

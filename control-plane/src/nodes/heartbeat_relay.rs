@@ -1,0 +1,236 @@
+//! Passes heartbeats on to the leader, in bundles and on an urgent connection of their own.
+//!
+//! Thousands of agents send two heartbeats a second each. A call for each would keep the leader busy, and on a connection with other
+//! requests they would wait behind those. An agent gets its answer only after the leader has answered the bundle.
+
+use std::collections::BTreeSet;
+use std::mem::take;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bosun_host::{Host, Workers};
+use bosun_proto::node::relayed_heartbeats_client::RelayedHeartbeatsClient;
+use bosun_proto::node::{
+    HeartbeatBundle, HeartbeatBundleResponse, HeartbeatRequest, HeartbeatResponse, RelayedHeartbeat,
+    SessionOrigin,
+};
+use futures::FutureExt;
+use http::HeaderValue;
+use prost::Message as _;
+use tokio::sync::{oneshot, watch};
+use tokio::time::{Instant, sleep, timeout};
+use tonic::{Code, Status};
+
+use crate::leader_channel::{Destination, LeaderChannel, leader_changed};
+use crate::raft::{Leadership, NodeId};
+use crate::server_channel;
+
+/// How long the first heartbeat of a bundle waits for others. Agents allow their servers much more time than that.
+const BUNDLE_PAUSE: Duration = Duration::from_millis(20);
+/// A bundle of this size waits no longer. Some heartbeats have the usage of hundreds of containers, and the leader answers none of a bundle
+/// before it has all of it.
+const BUNDLE_BYTES_MAX: usize = 256 << 10;
+/// How long the leader may take to answer. Then the next heartbeats, on a new connection, still come before their nodes are not ready.
+const ANSWER_MAX: Duration = Duration::from_secs(1);
+
+/// Passes heartbeats on to the leader. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct HeartbeatRelay {
+    node_id: NodeId,
+    leadership: watch::Receiver<Leadership>,
+    /// Only for heartbeats, so that they do not wait behind forwarded requests.
+    channel: LeaderChannel,
+    /// The heartbeats that wait to be sent.
+    waiting: Arc<Mutex<WaitingBundle>>,
+    workers: Arc<dyn Workers>,
+}
+
+#[derive(Default)]
+struct WaitingBundle {
+    bundle: HeartbeatBundle,
+    bytes: usize,
+    /// Who has sent them, in the same order.
+    agents: Vec<WaitingAgent>,
+}
+
+struct WaitingAgent {
+    /// The version of the list of servers that the agent has.
+    servers_version: u64,
+    answer: oneshot::Sender<HeartbeatResult>,
+}
+
+/// The leader's answer to one heartbeat.
+pub(crate) struct LeaderAnswer {
+    pub(crate) response: HeartbeatResponse,
+    /// The version of the leader's state at that time; 0 if the leader is too old to say so.
+    pub(crate) state_version: u64,
+}
+
+/// `None` if the session is over.
+type HeartbeatResult = Result<Option<LeaderAnswer>, Status>;
+
+impl HeartbeatRelay {
+    /// A relay for the server with this number.
+    pub(crate) fn new(node_id: NodeId, leadership: watch::Receiver<Leadership>, host: &Host) -> Self {
+        Self {
+            node_id,
+            leadership,
+            channel: LeaderChannel::new(server_channel::urgent(&host.network)),
+            waiting: Arc::default(),
+            workers: host.workers.clone(),
+        }
+    }
+
+    /// Has the leader record a heartbeat, and returns its answer; `None` if the session is over. `caller` is who has sent the heartbeat, as
+    /// in the header of forwarded requests, and `origin` that of a session whose stream is on this server. Fails with `UNIMPLEMENTED` if the
+    /// leader is too old for bundles.
+    pub(crate) async fn send(
+        &self,
+        caller: &HeaderValue,
+        heartbeat: HeartbeatRequest,
+        origin: Option<SessionOrigin>,
+    ) -> HeartbeatResult {
+        let (answer, answered) = oneshot::channel();
+        self.add(caller, heartbeat, origin, answer);
+        let stopped = |_| Err(Status::unavailable("this server is shutting down"));
+        answered.await.unwrap_or_else(stopped)
+    }
+
+    /// Adds a heartbeat to the bundle. The first one sees to it that the bundle is sent.
+    fn add(
+        &self,
+        caller: &HeaderValue,
+        heartbeat: HeartbeatRequest,
+        origin: Option<SessionOrigin>,
+        answer: oneshot::Sender<HeartbeatResult>,
+    ) {
+        let mut waiting = self.lock();
+        let is_first = waiting.agents.is_empty();
+        waiting.agents.push(WaitingAgent {
+            servers_version: heartbeat.servers_version,
+            answer,
+        });
+        waiting.bytes += heartbeat.encoded_len();
+        waiting.bundle.heartbeats.push(RelayedHeartbeat {
+            caller: caller.to_str().unwrap_or_default().to_owned(),
+            heartbeat: Some(heartbeat),
+            origin,
+        });
+        let full = (waiting.bytes >= BUNDLE_BYTES_MAX).then(|| take(&mut *waiting));
+        drop(waiting);
+        let relay = self.clone();
+        if let Some(full) = full {
+            self.spawn_urgently(async move { relay.deliver(full).await });
+        } else if is_first {
+            self.spawn_urgently(async move {
+                sleep(BUNDLE_PAUSE).await;
+                let bundle = take(&mut *relay.lock());
+                relay.deliver(bundle).await;
+            });
+        }
+    }
+
+    /// The connection to the leader is served on the same threads. Behind the tasks of thousands of agents, each step of a bundle would
+    /// wait, and this server would take its own delay for that of the leader.
+    fn spawn_urgently(&self, task: impl Future<Output = ()> + Send + 'static) {
+        match self.workers.urgent() {
+            Some(urgent) => urgent.spawn(task.boxed()),
+            None => bosun_host::spawn(task),
+        };
+    }
+
+    async fn deliver(&self, waiting: WaitingBundle) {
+        let WaitingBundle {
+            mut bundle,
+            bytes: _,
+            agents,
+        } = waiting;
+        // It was full before its time.
+        if agents.is_empty() {
+            return;
+        }
+        bundle.server_id = self.node_id;
+        let answer = self.ask_leader(bundle).await;
+        let refused: BTreeSet<u32> = match &answer {
+            Ok(answer) => answer.refused.iter().copied().collect(),
+            Err(_) => BTreeSet::new(),
+        };
+        for (place, agent) in (0..).zip(agents) {
+            let answer = match &answer {
+                Ok(_) if refused.contains(&place) => Ok(None),
+                Ok(answer) => Ok(Some(leader_answer(answer, place, agent.servers_version))),
+                Err(status) => Err(status.clone()),
+            };
+            // The agent may have disconnected.
+            drop(agent.answer.send(answer));
+        }
+    }
+
+    /// Sends a bundle once. If that fails, agents send their next heartbeats: what the leader has got of these does no harm.
+    async fn ask_leader(&self, bundle: HeartbeatBundle) -> Result<HeartbeatBundleResponse, Status> {
+        let seen = self.leadership.borrow().clone();
+        let Destination::Leader(leader) = Destination::of(&seen, self.node_id) else {
+            return Err(Status::unavailable("the lead has just changed: try again"));
+        };
+        let failed = |why: &str| {
+            Status::unavailable(format!(
+                "the leader, {}, takes no heartbeats: {why}",
+                leader.server
+            ))
+        };
+        let channel = self.channel.shared(&leader.server.address);
+        let channel = channel.map_err(|error| failed(&error.to_string()))?;
+        let mut client = RelayedHeartbeatsClient::new(channel);
+        let sent_at = Instant::now();
+        let answer = tokio::select! {
+            answer = timeout(ANSWER_MAX, client.record(bundle)) => answer,
+            () = leader_changed(&self.leadership, leader.node_id, seen.term) => {
+                return Err(failed("it no longer leads"));
+            }
+        };
+        match answer {
+            Ok(Ok(answer)) => Ok(answer.into_inner()),
+            Ok(Err(status)) if status.code() == Code::Unimplemented => Err(Status::unimplemented(
+                "the leader is older than this server, and takes each heartbeat by itself",
+            )),
+            Ok(Err(status)) => Err(failed(status.message())),
+            Err(_) => {
+                self.channel.give_up(sent_at);
+                Err(failed("it does not answer"))
+            }
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, WaitingBundle> {
+        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The answer to the agent at this place in the bundle, which has this version of the list of servers.
+fn leader_answer(answer: &HeartbeatBundleResponse, place: u32, known_version: u64) -> LeaderAnswer {
+    let servers = if answer.servers_version == known_version {
+        Vec::new()
+    } else {
+        answer.servers.clone()
+    };
+    let response = HeartbeatResponse {
+        servers,
+        servers_version: answer.servers_version,
+        heartbeat_interval_ms: answer.heartbeat_interval_ms,
+        patience_ms: answer.patience_ms,
+        term: answer.term,
+        emptier_server: if place < answer.moves {
+            answer.emptier_server.clone()
+        } else {
+            String::new()
+        },
+    };
+    LeaderAnswer {
+        response,
+        state_version: answer.state_version,
+    }
+}
+
+#[cfg(test)]
+#[path = "heartbeat_relay_tests.rs"]
+mod tests;

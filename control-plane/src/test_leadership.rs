@@ -1,0 +1,23 @@
+//! For tests that tell a server who leads, without raft.
+
+use crate::raft::{Leader, Leadership, ServerAddress};
+
+pub(crate) fn server(node_id: u64) -> Leader {
+    let server = ServerAddress {
+        name: format!("s{node_id}"),
+        address: format!("s{node_id}:1"),
+        ..ServerAddress::default()
+    };
+    Leader { node_id, server }
+}
+
+/// What server `here` thinks when `leader` leads.
+pub(crate) fn led_by(here: u64, leader: Option<u64>) -> Leadership {
+    Leadership {
+        elected: leader == Some(here),
+        leader: leader == Some(here),
+        term: leader.unwrap_or(0),
+        since: None,
+        current: leader.map(server),
+    }
+}

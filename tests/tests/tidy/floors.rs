@@ -1,0 +1,157 @@
+//! The floors inside a crate: each top-level module imports only modules on lower floors, so no two import each other.
+
+use std::collections::BTreeSet;
+
+use crate::expect_none;
+use crate::repository::{TextFile, files};
+use crate::sources::{code, lines};
+
+/// The top-level modules of a crate, from the lowest floor up. Its root, `lib.rs` or `main.rs`, is above all of them.
+type Floors = &'static [&'static [&'static str]];
+
+/// The source folders whose floors are kept.
+const CRATES: &[(&str, Floors)] = &[("control-plane/src/", CONTROL_PLANE)];
+
+const CONTROL_PLANE: Floors = &[
+    &[
+        "duration_counts",
+        "headers",
+        "record_files",
+        "server_channel",
+        "shared_value",
+        "test_network",
+        "time_zones",
+    ],
+    &["audit", "raft"],
+    &[
+        "backup",
+        "caller",
+        "leader_channel",
+        "refusals",
+        "test_leadership",
+    ],
+    &["traces", "ui"],
+    &["replica"],
+    &["notifications", "registration", "retained_logs"],
+    &["job_records", "nodes"],
+    &["leader", "metrics"],
+    &["config"],
+    &["api"],
+    &["decoders", "health_warnings", "limited_connection"],
+    &["serving"],
+    &["cluster"],
+    &["server"],
+];
+
+fn floor_of(floors: Floors, module: &str) -> Option<usize> {
+    floors.iter().position(|floor| floor.contains(&module))
+}
+
+/// The top-level module that has the file with this path below the source folder. `None` for the root.
+fn module_of(path: &str) -> Option<&str> {
+    let module = path.split(['/', '.']).next();
+    module.filter(|_| !["lib.rs", "main.rs"].contains(&path))
+}
+
+/// The name with which a path begins.
+fn first_name(path: &str) -> &str {
+    let mut names = path
+        .trim_start()
+        .split(|letter: char| !letter.is_alphanumeric() && letter != '_');
+    names.next().unwrap_or_default()
+}
+
+/// The first name of each path in a group. `group` is the code after the opening brace.
+fn first_names(group: &str) -> Vec<&str> {
+    let mut names = vec![first_name(group)];
+    let mut depth = 0;
+    for (at, letter) in group.char_indices() {
+        match (letter, depth) {
+            ('}', 0) => break,
+            ('}', _) => depth -= 1,
+            ('{', _) => depth += 1,
+            (',', 0) => names.push(first_name(&group[at + 1..])),
+            _ => {}
+        }
+    }
+    names
+}
+
+/// The names that a file takes from the root of its crate. `path` is below the source folder. Tests do not count,
+/// because they may start a whole server to test one part of it.
+fn imports(file: &TextFile, path: &str) -> BTreeSet<String> {
+    let lines = lines(file, false);
+    let lines: Vec<&str> = lines.iter().map(|(_, line)| code(line)).collect();
+    let depth = path.trim_end_matches("/mod.rs").split('/').count();
+    let text = lines.join("\n").replace(&"super::".repeat(depth), "crate::");
+    let names = text.split("crate::").skip(1).flat_map(|rest| {
+        let group = rest.strip_prefix('{');
+        group.map_or_else(|| vec![first_name(rest)], first_names)
+    });
+    names.filter(|name| !name.is_empty()).map(str::to_owned).collect()
+}
+
+/// The imports of a file that do not lead to a lower floor.
+fn findings(floors: Floors, file: &TextFile, path: &str) -> Vec<String> {
+    let Some(module) = module_of(path) else {
+        return Vec::new();
+    };
+    let Some(floor) = floor_of(floors, module) else {
+        return vec![format!("{}: `{module}` has no floor", file.path)];
+    };
+    let is_lower = |name: &str| floor_of(floors, name).is_some_and(|other| other < floor);
+    let imports = imports(file, path).into_iter();
+    imports
+        .filter(|name| name != module && !is_lower(name))
+        .map(|name| format!("{}: `{name}` is not below `{module}`", file.path))
+        .collect()
+}
+
+#[test]
+fn modules_import_only_lower_floors() {
+    let files = files(&["rs"]);
+    let mut found = Vec::new();
+    for (folder, floors) in CRATES {
+        let mut unseen: BTreeSet<&str> = floors.concat().into_iter().collect();
+        for file in &files {
+            if let Some(path) = file.path.strip_prefix(folder) {
+                unseen.remove(module_of(path).unwrap_or_default());
+                found.extend(findings(floors, file, path));
+            }
+        }
+        found.extend(
+            unseen
+                .iter()
+                .map(|module| format!("{folder}: `{module}` has a floor, but no file")),
+        );
+    }
+    expect_none(
+        "The floors in tests/tests/tidy/floors.rs; move what two modules share below both",
+        &found,
+    );
+}
+
+#[test]
+fn imports_from_other_floors_are_found() {
+    const FLOORS: Floors = &[&["low"], &["middle", "sibling"], &["high"]];
+    for (path, text, expected) in [
+        ("middle.rs", "use crate::low::A;\nuse crate::middle::B;", 0),
+        ("middle.rs", "use crate::high::A;", 1),
+        ("middle.rs", "use crate::sibling::A;", 1),
+        ("middle.rs", "use crate::ExportedByTheRoot;", 1),
+        ("middle.rs", "use crate::{\n    low::{a, b},\n    high,\n};", 1),
+        ("middle.rs", "// See crate::high.", 0),
+        ("middle/mod.rs", "use super::high::A;", 1),
+        ("middle/part.rs", "use super::high::A;", 0),
+        ("middle/part.rs", "use super::super::high::A;", 1),
+        ("middle/tests.rs", "use crate::high::A;", 0),
+        ("lib.rs", "use crate::high::A;", 0),
+        ("new.rs", "", 1),
+    ] {
+        let file = TextFile {
+            path: format!("src/{path}"),
+            text: text.to_owned(),
+        };
+        assert_eq!(findings(FLOORS, &file, path).len(), expected, "{path}: {text}");
+    }
+}

@@ -5,7 +5,7 @@ use crate::failure::UsageError;
 use anyhow::{Context as _, Result};
 use bosun_client::endpoint::is_loopback;
 use bosun_client::{ApiError, Client, Query, ServerSideApply};
-use bosun_core::access::rights::{self, AccessRequest};
+use bosun_core::access::rbac::{self, AccessRequest};
 use bosun_core::kinds::{controller_reference, node, pod_security};
 use bosun_proto::access_v1::User;
 use bosun_proto::core_v1::{Namespace, Node, ServiceAccount};
@@ -105,7 +105,7 @@ pub(crate) async fn checked(
     };
     let is_isolated = namespace.is_some_and(|namespace| pod_security::needs_isolation(&namespace));
     let create_pods = AccessRequest::on_kind("create", Kind::Pod, "", "");
-    if wanted.name != "cluster-admin" && !is_isolated && rights::allows(&rules, &create_pods) {
+    if wanted.name != "cluster-admin" && !is_isolated && rbac::allows(&rules, &create_pods) {
         warn_of_processes(context, client, person).await?;
     }
     Ok(wanted)

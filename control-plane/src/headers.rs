@@ -6,7 +6,7 @@ pub(crate) const REQUEST_ID: &str = "bosun-request-id";
 /// From clients: the form in which they want the details of gRPC errors.
 pub(crate) const ERROR_DETAILS: &str = "bosun-error-details";
 
-/// On requests from another server that forwards them: its number. Such a request is not forwarded again. The guard
+/// On requests from another server that forwards them: its number. Such a request is not forwarded again. The authenticator
 /// removes this header and the next one from requests that cannot come from a server.
 pub(crate) const FORWARDED_BY: &str = "bosun-forwarded-by";
 

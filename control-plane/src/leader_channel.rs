@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::transport::Channel;
 
-use crate::raft::{Leader, Leadership, NodeId};
+use crate::raft::{Leader, Leadership, ServerId};
 
 /// Raft mostly notices much sooner that a leader has gone.
 const TIMEOUTS: Timeouts = Timeouts {
@@ -120,10 +120,10 @@ pub(crate) enum Destination {
 
 impl Destination {
     /// Where the server with the number `own` sends a request that needs the leader.
-    pub(crate) fn of(seen: &Leadership, own: NodeId) -> Self {
+    pub(crate) fn of(seen: &Leadership, own: ServerId) -> Self {
         match &seen.current {
             _ if seen.leader => Self::ThisServer,
-            Some(leader) if leader.node_id != own => Self::Leader(leader.clone()),
+            Some(leader) if leader.server_id != own => Self::Leader(leader.clone()),
             // This server is elected, but has not yet applied all earlier entries, or has lost its majority.
             Some(_) | None => Self::NoLeader,
         }
@@ -131,13 +131,13 @@ impl Destination {
 }
 
 /// Returns when that server no longer leads this term, as far as is known here.
-pub(crate) async fn leader_changed(leadership: &watch::Receiver<Leadership>, node_id: NodeId, term: u64) {
+pub(crate) async fn leader_changed(leadership: &watch::Receiver<Leadership>, server_id: ServerId, term: u64) {
     let mut leadership = leadership.clone();
     let changed = leadership.wait_for(|seen| {
         let still = seen
             .current
             .as_ref()
-            .is_some_and(|leader| leader.node_id == node_id);
+            .is_some_and(|leader| leader.server_id == server_id);
         !still || seen.term != term
     });
     // It fails when raft has stopped on this server. Then nothing is known about leaders.

@@ -13,7 +13,7 @@ use bosun_host::Connection;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
 
-use crate::api::guard::UnknownClient;
+use crate::api::authentication::UnknownClient;
 
 /// The length of the HTTP/2 preface. A request of HTTP/1.1 with a long response is not shorter.
 const FIRST_BYTES: usize = 24;

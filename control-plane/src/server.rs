@@ -23,9 +23,9 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
+use crate::api::authentication::Authenticator;
 use crate::api::forward::{Forwarder, Forwarding};
 use crate::api::grpc::{JobRecordsService, ObjectsService, RetainedLogsService};
-use crate::api::guard::Guard;
 use crate::api::jobs::JobsService;
 use crate::api::logs::Logs;
 use crate::api::operations::{Api, Parts};
@@ -92,17 +92,17 @@ impl Server {
         restore(&config, &host, &data_directory, &advertised).await?;
         let keyring = load_keyring(&config, &host, &advertised).await?;
         let data_keys = ServerDataKeys::new(&host, &config.data_directory, keyring.as_ref());
-        let guard = Guard::new(&config, &advertised);
-        let secure = |number| keys::secure(keyring.as_ref(), number, &config, &host, &guard);
-        let (joining_host, joining_guard) = secure(0).map_err(ServerError::Keys)?;
+        let authenticator = Authenticator::new(&config, &advertised);
+        let secure = |number| keys::secure(keyring.as_ref(), number, &config, &host, &authenticator);
+        let (joining_host, joining_authenticator) = secure(0).map_err(ServerError::Keys)?;
         let starting = StartingServer {
             config: &config,
             host: &joining_host,
-            answering: (&listener, &joining_guard),
+            answering: (&listener, &joining_authenticator),
             data_keys: &data_keys,
             address: &advertised,
         };
-        let (host, guard, membership_loop) = start_as_member(starting, secure).await?;
+        let (host, authenticator, membership_loop) = start_as_member(starting, secure).await?;
         let replica = membership_loop.replica.clone();
         // The header `date` tells other servers what the clock of this one shows. Everything else goes by the time of the majority.
         let (serving_host, host) = (host.clone(), replica.with_majority_time(host));
@@ -125,17 +125,19 @@ impl Server {
             membership_loop: &membership_loop,
             forwarder: forwarder.clone(),
             pod_keys: keyring.as_ref().map(PodKeys::of),
-            guard: &guard,
+            authenticator: &authenticator,
             traces: traces.clone(),
             end: stop.clone(),
         })
         .await?;
-        let invitations = invitations(&replica, &host, keyring, &guard, &membership_loop);
+        let invitations = invitations(&replica, &host, keyring, &authenticator, &membership_loop);
         let service = with_forwarding(api, routes.add_service(invitations), forwarder, stop.clone());
         let service = traced(service, traces.as_ref());
         let audit_log = AuditLog::start(&host, &config.data_directory, &stop);
-        let guard = guard.with_members(replica.clone()).with_audit(audit_log.clone());
-        let serving = serve(service, guard, listener, serving_host, stop.clone());
+        let authenticator = authenticator
+            .with_members(replica.clone())
+            .with_audit(audit_log.clone());
+        let serving = serve(service, authenticator, listener, serving_host, stop.clone());
         let (leading, defect) = lead(&config, &replica, sessions, host, from_keyring, &stop);
         tracing::info!(%address, data_directory = %config.data_directory.display(), "serving");
         Ok(Self {
@@ -182,7 +184,7 @@ impl Server {
         };
         tokio::select! {
             why = removed => why,
-            why = self.replica.node().failed() => why,
+            why = self.replica.raft().failed() => why,
             () = defect => {
                 "the leader's decisions have failed because of a bug (see standard error for the place); nothing that was \
                  acknowledged is lost: start it again, and report it"
@@ -220,7 +222,7 @@ impl Server {
         drop(self.leading.await);
         drop(self.keeping.await);
         self.audit_log.flush().await;
-        self.replica.node().shutdown().await;
+        self.replica.raft().shutdown().await;
         // Last, because the collector may not answer. As long as raft runs, no other server can lead.
         if let Some(traces) = &self.traces {
             traces.finished().await;
@@ -231,7 +233,7 @@ impl Server {
 
 /// Passes requests on to the leader, and says why there is none.
 fn forwarder(replica: &Replica, host: &Host) -> Forwarder {
-    let forwarder = Forwarder::new(replica.node().node_id(), replica.leadership(), host);
+    let forwarder = Forwarder::new(replica.raft().server_id(), replica.leadership(), host);
     forwarder.with_outages(replica.outage())
 }
 
@@ -332,7 +334,7 @@ struct RouteParts<'a> {
     membership_loop: &'a MembershipLoop,
     forwarder: Forwarder,
     pod_keys: Option<PodKeys>,
-    guard: &'a Guard,
+    authenticator: &'a Authenticator,
     traces: Option<Traces>,
     end: CancellationToken,
 }
@@ -346,7 +348,7 @@ async fn routes(
         membership_loop,
         forwarder,
         pod_keys,
-        guard,
+        authenticator,
         traces,
         end,
     }: RouteParts<'_>,
@@ -374,7 +376,7 @@ async fn routes(
         sessions: sessions.clone(),
         metrics: metrics(replica, sessions, host, config, membership_loop, traces),
         cluster: Arc::<ClusterService>::clone(&cluster),
-        page_sessions: guard.page_sessions().clone(),
+        page_sessions: authenticator.page_sessions().clone(),
         token_key: pod_keys.map(|keys| keys.token_key),
         host: host.clone(),
         end,
@@ -396,7 +398,7 @@ async fn routes(
             replica: replica.clone(),
         }))
         .add_service(JobRecordsServer::new(JobRecordsService(api.clone())))
-        .add_service(replica.node().service())
+        .add_service(replica.raft().service())
         .add_service(health_service().await)
         .add_service(reflection().build_v1()?)
         // Older generic clients use this version.

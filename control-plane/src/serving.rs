@@ -21,7 +21,7 @@ use tonic::body::Body;
 use tower::util::BoxCloneService;
 use tower::{Service, ServiceExt};
 
-use crate::api::guard::{Guard, UNKNOWN_STREAMS_MAX, UnknownClient};
+use crate::api::authentication::{Authenticator, UNKNOWN_STREAMS_MAX, UnknownClient};
 use crate::api::standard_errors::StandardErrors;
 use crate::caller::CallerRequest;
 use crate::limited_connection::LimitedConnection;
@@ -34,18 +34,18 @@ const HEADERS_TIMEOUT: Duration = Duration::from_secs(90);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(30);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Serves the connections of a listener until `end`, behind the server's guard. After that, open requests may finish
+/// Serves the connections of a listener until `end`, behind the server's authenticator. After that, open requests may finish
 /// and connections close. Dropping the future cuts the remaining ones.
 pub(crate) async fn serve(
     service: BoxCloneService<CallerRequest, Response<Body>, Infallible>,
-    guard: Guard,
+    authenticator: Authenticator,
     listener: Arc<dyn Listener>,
     host: Host,
     end: CancellationToken,
 ) {
     let server = HttpServer {
         service,
-        guard: Arc::new(guard),
+        authenticator: Arc::new(authenticator),
         // Otherwise the HTTP library would read the system clock.
         date_header: Arc::new(DateHeader::new(Arc::clone(&host.clock))),
         end: end.clone(),
@@ -58,7 +58,7 @@ pub(crate) async fn serve(
             accepted = accept(listener.as_ref()) => {
                 let (server, workers) = (server.clone(), Arc::clone(&host.workers));
                 let serving = async move {
-                    let Some((connection, unknown)) = secure(&server.guard, accepted, &server.end).await else {
+                    let Some((connection, unknown)) = secure(&server.authenticator, accepted, &server.end).await else {
                         return;
                     };
                     let urgent = workers.urgent().filter(|_| connection.is_urgent());
@@ -80,7 +80,7 @@ pub(crate) async fn serve(
 #[derive(Clone)]
 struct HttpServer {
     service: BoxCloneService<CallerRequest, Response<Body>, Infallible>,
-    guard: Arc<Guard>,
+    authenticator: Arc<Authenticator>,
     date_header: Arc<DateHeader>,
     end: CancellationToken,
 }
@@ -90,14 +90,14 @@ impl HttpServer {
     async fn serve(self, connection: Connection, unknown: Option<UnknownClient>) {
         let Self {
             service,
-            guard,
+            authenticator,
             date_header,
             end,
         } = self;
         let peer = connection.peer().clone();
         let kind = match &unknown {
             Some(_) => ClientKind::Unknown,
-            None if guard.may_forward(&peer) => ClientKind::Forwarding,
+            None if authenticator.may_forward(&peer) => ClientKind::Forwarding,
             None => ClientKind::Known,
         };
         let client = unknown.clone();
@@ -107,11 +107,11 @@ impl HttpServer {
             }
             request
         });
-        let service = StandardErrors(guard.protect(peer.clone(), service));
+        let service = StandardErrors(authenticator.protect(peer.clone(), service));
         let service = service.map_response(move |answer| date_header.add_date(answer));
         tokio::select! {
             () = serve_connection(service, connection, kind, unknown.clone(), end) => {}
-            () = guard.access_ended(&peer) => {
+            () = authenticator.access_ended(&peer) => {
                 tracing::debug!(peer = %peer.address, "closed a connection, because nobody owns its key any more");
             }
             () = UnknownClient::stays_unknown(unknown.as_ref()) => {
@@ -136,13 +136,13 @@ async fn accept(listener: &dyn Listener) -> Connection {
 /// The connection with what its other end has proved, and the client if limits apply to it. `None` if that failed, or the
 /// server ends.
 async fn secure(
-    guard: &Guard,
+    authenticator: &Authenticator,
     accepted: Connection,
     end: &CancellationToken,
 ) -> Option<(Connection, Option<UnknownClient>)> {
     let peer = accepted.peer().address;
     let secured = tokio::select! {
-        secured = guard.secure(accepted) => secured,
+        secured = authenticator.secure(accepted) => secured,
         () = end.cancelled() => return None,
     };
     secured
@@ -295,8 +295,8 @@ mod tests {
         let (host, _) = bosun_host_testing::host(1, bosun_host::WallTime::UNIX_EPOCH);
         let service = tower::service_fn(async |_: CallerRequest| Ok(Response::new(Body::empty())));
         let service = BoxCloneService::new(service);
-        let guard = Guard::new(&Config::new("/data", address), ADDRESS);
-        let serving = serve(service, guard, listener, host, CancellationToken::new());
+        let authenticator = Authenticator::new(&Config::new("/data", address), ADDRESS);
+        let serving = serve(service, authenticator, listener, host, CancellationToken::new());
         let serving = tokio::spawn(serving);
         let mut client = network.connect(ADDRESS).await.unwrap();
         let start = Instant::now();

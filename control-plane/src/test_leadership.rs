@@ -2,13 +2,13 @@
 
 use crate::raft::{Leader, Leadership, ServerAddress};
 
-pub(crate) fn server(node_id: u64) -> Leader {
+pub(crate) fn server(server_id: u64) -> Leader {
     let server = ServerAddress {
-        name: format!("s{node_id}"),
-        address: format!("s{node_id}:1"),
+        name: format!("s{server_id}"),
+        address: format!("s{server_id}:1"),
         ..ServerAddress::default()
     };
-    Leader { node_id, server }
+    Leader { server_id, server }
 }
 
 /// What server `here` thinks when `leader` leads.

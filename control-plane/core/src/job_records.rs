@@ -12,7 +12,7 @@ use bosun_proto::scalars::Time;
 use bosun_proto::{Kind, Resource};
 use serde_json::Value;
 
-use crate::access::rights::{AccessRequest, AccessTarget, AccessedObject};
+use crate::access::rbac::{AccessRequest, AccessTarget, AccessedObject};
 use crate::kinds::cron_job::SCHEDULED_ANNOTATION;
 use crate::kinds::job::{self, JobOutcome};
 use crate::kinds::{self, Column, age, or_none, pod};

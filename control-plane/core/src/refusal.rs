@@ -3,7 +3,7 @@
 use bosun_proto::Key;
 use bosun_proto::meta_v1::{Status, StatusCause, StatusDetails};
 
-use crate::access::rights::Denial;
+use crate::access::rbac::Denial;
 use crate::kinds::namespace;
 use crate::state::{Reason, Rejection};
 

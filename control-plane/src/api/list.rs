@@ -1,6 +1,6 @@
 //! Lists: a page of one snapshot, filtered.
 
-use bosun_core::access::rights::AccessRequest;
+use bosun_core::access::rbac::AccessRequest;
 use bosun_core::kinds;
 use bosun_core::refusal::Refusal;
 use bosun_core::state::Snapshot;

@@ -1,15 +1,15 @@
 //! The API for clients.
 //!
-//! Every request first passes [`guard`], which also says who the [`caller`](crate::caller) is. [`forward`] passes on to the leader
-//! what only the leader can do. [`grpc`] and [`rest`] translate between their protocol and [`operations`], which does
-//! not depend on one, and can only be reached for a request that the roles of its [`Requester`](crate::caller::Requester) allow.
+//! Every request first passes [`authentication`], which determines its [`Caller`](crate::caller::Caller). [`forward`]
+//! passes on to the leader what only the leader can do. [`grpc`] and [`rest`] translate between their protocol and
+//! [`operations`], which does not depend on one. A request reaches the operations only after its [`authorization`].
 
-pub(crate) mod call_rights;
+pub(crate) mod authentication;
+pub(crate) mod authorization;
 pub(crate) mod delete_collection;
 mod ended_stream;
 pub(crate) mod forward;
 pub(crate) mod grpc;
-pub(crate) mod guard;
 pub(crate) mod interceptor;
 pub(crate) mod jobs;
 pub(crate) mod joining_server;
@@ -17,7 +17,6 @@ pub(crate) mod list;
 pub(crate) mod logs;
 pub(crate) mod object_operations;
 pub(crate) mod operations;
-mod permit;
 pub(crate) mod pod_streams;
 mod protocol;
 mod requested_pod;

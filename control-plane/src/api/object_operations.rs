@@ -100,7 +100,7 @@ impl Operations {
                     entropy: &mut entropy,
                 },
             );
-            self.permit().check_write(snapshot, admitted?)
+            self.authorization().check_write(snapshot, admitted?)
         };
         // If a generated name is taken, another one may be free. The retry of a Job also changes its CronJob, which may be stale.
         self.write(
@@ -122,7 +122,7 @@ impl Operations {
         let options = options.at_object();
         self.write(request_id, options.dry_run, is_stale, |snapshot, now| {
             let admitted = admission::update(snapshot, options.tracked(snapshot, object.clone(), now), now);
-            self.permit().check_write(snapshot, admitted?)
+            self.authorization().check_write(snapshot, admitted?)
         })
         .await
     }
@@ -139,7 +139,7 @@ impl Operations {
             let object = options.tracked(snapshot, object.clone(), now);
             let admitted = admission::update_status(snapshot, object, now);
             // It can also change labels, by which a ClusterRole may include others.
-            self.permit().check_write(snapshot, admitted?)
+            self.authorization().check_write(snapshot, admitted?)
         })
         .await
     }
@@ -182,7 +182,7 @@ impl Operations {
                 admission::update(snapshot, patched, now)
             }?;
             admitted.warnings.extend(warnings);
-            self.permit().check_write(snapshot, admitted)
+            self.authorization().check_write(snapshot, admitted)
         };
         self.write(request_id, options.dry_run, is_stale, decide).await
     }
@@ -205,7 +205,7 @@ impl Operations {
                     entropy: &mut entropy,
                 },
             );
-            self.permit().check_write(snapshot, admitted?)
+            self.authorization().check_write(snapshot, admitted?)
         })
         .await
     }
@@ -306,7 +306,7 @@ impl Operations {
                 });
             }
             if self.replica().is_overloaded() {
-                return Err(overloaded(self.replica().node().sync_time()));
+                return Err(overloaded(self.replica().raft().sync_time()));
             }
             let position = writes.iter().position(|write| write.key() == object.key());
             decisions += 1;
@@ -344,7 +344,7 @@ impl Operations {
     /// only the name of an object that they may not see.
     fn answer_again(&self, snapshot: &Snapshot, done: &CompletedRequest) -> Result<Written, Refusal> {
         let mut written = repeated(snapshot, done)?;
-        if !self.permit().may_see(snapshot, &done.key) {
+        if !self.authorization().may_see(snapshot, &done.key) {
             written.object = named(done)?;
         }
         Ok(written)

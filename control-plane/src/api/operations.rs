@@ -1,20 +1,21 @@
 //! What clients can do with objects and pods, in any protocol.
 
-use bosun_core::access::rights::AccessRequest;
+use bosun_core::access::rbac::AccessRequest;
 use bosun_core::refusal::Refusal;
 use bosun_core::state::Snapshot;
 use bosun_host::Host;
 use bosun_proto::api;
 use bosun_proto::api::{
-    DialogueInput, DialogueOutput, DialogueStart, FindJobRecordsRequest, FindJobRecordsResponse,
+    DialogueInput as StreamInput, DialogueOutput as StreamOutput, DialogueStart as StreamStart,
+    FindJobRecordsRequest, FindJobRecordsResponse,
 };
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use tonic::Status;
 
+use super::authorization::Authorization;
 use super::list::Selection;
 use super::logs::{Chunks, Logs};
-use super::permit::Permit;
 use super::pod_streams::{PodStreams, StreamKind};
 use super::watch::Watch;
 use crate::audit::AuditedRequest;
@@ -40,7 +41,7 @@ pub(crate) struct Api(SharedValue<Parts>);
 #[derive(Clone)]
 pub(crate) struct Operations {
     parts: SharedValue<Parts>,
-    permit: Permit,
+    authorization: Authorization,
     audited: AuditedRequest,
 }
 
@@ -50,16 +51,16 @@ impl Api {
     }
 
     /// The operations for a request, if the roles of its requester allow it.
-    pub(crate) async fn permit(
+    pub(crate) async fn authorize(
         &self,
         requester: Requester,
         request: &AccessRequest<'_>,
     ) -> Result<Operations, Refusal> {
         let audited = requester.audited().clone();
-        let permit = Permit::for_request(&self.0.replica, requester, request).await?;
+        let authorization = Authorization::for_request(&self.0.replica, requester, request).await?;
         Ok(Operations {
             parts: self.0.clone(),
-            permit,
+            authorization,
             audited,
         })
     }
@@ -74,8 +75,8 @@ impl Operations {
         &self.parts.host
     }
 
-    pub(super) fn permit(&self) -> &Permit {
-        &self.permit
+    pub(super) fn authorization(&self) -> &Authorization {
+        &self.authorization
     }
 
     /// The record of the request for the audit log.
@@ -87,30 +88,30 @@ impl Operations {
     /// behind when it decided the request.
     pub(crate) async fn snapshot(&self, freshness: Freshness) -> Result<SharedValue<Snapshot>, Refusal> {
         let snapshot = freshness.snapshot(self.replica()).await?;
-        self.permit.check_read(&snapshot)?;
+        self.authorization.check_read(&snapshot)?;
         Ok(snapshot)
     }
 
     /// A watch on the selected objects, see [`Watch::open`].
     pub(crate) async fn watch(&self, selection: Selection, freshness: Freshness) -> Result<Watch, Refusal> {
-        let revocation = self.permit.revocation();
+        let revocation = self.authorization.revocation();
         let watch = Watch::open(selection, freshness, self.replica(), revocation).await?;
-        self.permit.check_read(&self.replica().snapshot())?;
+        self.authorization.check_read(&self.replica().snapshot())?;
         Ok(watch)
     }
 
     /// The output of a container.
     pub(crate) async fn logs(&self, request: api::LogsRequest) -> Result<Chunks, Refusal> {
         let chunks = self.parts.logs.open(request).await?;
-        Ok(self.permit.revocation().limit(chunks))
+        Ok(self.authorization.revocation().limit(chunks))
     }
 
     /// Waits until the output of a container can be followed.
     pub(super) async fn until_started(&self, request: &api::LogsRequest) -> Result<(), Refusal> {
-        let mut revocation = self.permit.revocation();
+        let mut revocation = self.authorization.revocation();
         tokio::select! {
             biased;
-            () = self.parts.logs.until_started(request) => self.permit.check_read(&self.replica().snapshot()),
+            () = self.parts.logs.until_started(request) => self.authorization.check_read(&self.replica().snapshot()),
             refusal = revocation.ended() => Err(refusal),
             refusal = self.lead_lost() => Err(refusal),
         }
@@ -150,7 +151,7 @@ impl Operations {
     }
 
     /// Refuses requests for streams that would fail, without opening anything. Any server can do this.
-    pub(crate) async fn check_stream(&self, kind: StreamKind, start: &DialogueStart) -> Result<(), Refusal> {
+    pub(crate) async fn check_stream(&self, kind: StreamKind, start: &StreamStart) -> Result<(), Refusal> {
         self.parts.pod_streams.check(kind, start).await
     }
 
@@ -158,14 +159,14 @@ impl Operations {
     pub(crate) async fn open_stream(
         &self,
         kind: StreamKind,
-        start: DialogueStart,
-        input: BoxStream<'static, Result<DialogueInput, Status>>,
-    ) -> Result<BoxStream<'static, Result<DialogueOutput, Status>>, Refusal> {
+        start: StreamStart,
+        input: BoxStream<'static, Result<StreamInput, Status>>,
+    ) -> Result<BoxStream<'static, Result<StreamOutput, Status>>, Refusal> {
         self.audited.runs(&start);
         // This one notices the end of the right first, and only the output can tell the client.
-        let of_output = self.permit.revocation();
+        let of_output = self.authorization.revocation();
         // A client that does not read holds up the output, and with it that check. It must not send commands any more either.
-        let input = self.permit.revocation().limit(input);
+        let input = self.authorization.revocation().limit(input);
         let output = self.parts.pod_streams.open(kind, start, input).await?;
         Ok(of_output.limit(output.boxed()))
     }

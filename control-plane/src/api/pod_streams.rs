@@ -4,7 +4,9 @@ use bosun_core::kinds;
 use bosun_core::refusal::Refusal;
 use bosun_core::state::Snapshot;
 use bosun_proto::api::dialogue_input::Input;
-use bosun_proto::api::{DialogueInput, DialogueOutput, DialogueStart};
+use bosun_proto::api::{
+    DialogueInput as StreamInput, DialogueOutput as StreamOutput, DialogueStart as StreamStart,
+};
 use bosun_proto::node::OpenDialogue;
 use bosun_proto::node::session_event::Event;
 use futures::stream::BoxStream;
@@ -55,7 +57,7 @@ impl PodStreams {
     }
 
     /// Refuses requests that would fail, without opening anything. Any server can do this.
-    pub(crate) async fn check(&self, kind: StreamKind, start: &DialogueStart) -> Result<(), Refusal> {
+    pub(crate) async fn check(&self, kind: StreamKind, start: &StreamStart) -> Result<(), Refusal> {
         let snapshot = Freshness::MostRecent.snapshot(&self.replica).await?;
         find(&snapshot, kind, start).map(drop)
     }
@@ -64,9 +66,9 @@ impl PodStreams {
     pub(crate) async fn open(
         &self,
         kind: StreamKind,
-        mut start: DialogueStart,
-        input: BoxStream<'static, Result<DialogueInput, Status>>,
-    ) -> Result<impl Stream<Item = Result<DialogueOutput, Status>> + use<>, Refusal> {
+        mut start: StreamStart,
+        input: BoxStream<'static, Result<StreamInput, Status>>,
+    ) -> Result<impl Stream<Item = Result<StreamOutput, Status>> + use<>, Refusal> {
         let snapshot = self.replica.snapshot();
         let (requested, container, node) = find(&snapshot, kind, &start)?;
         start.container = container;
@@ -90,9 +92,9 @@ impl PodStreams {
 
 /// The first message of a client, which says where the stream leads.
 pub(crate) async fn first_message(
-    input: &mut BoxStream<'static, Result<DialogueInput, Status>>,
-) -> Result<DialogueStart, Refusal> {
-    let Some(Ok(DialogueInput {
+    input: &mut BoxStream<'static, Result<StreamInput, Status>>,
+) -> Result<StreamStart, Refusal> {
+    let Some(Ok(StreamInput {
         input: Some(Input::Start(start)),
     })) = input.next().await
     else {
@@ -107,7 +109,7 @@ pub(crate) async fn first_message(
 fn find<'a>(
     snapshot: &'a Snapshot,
     kind: StreamKind,
-    start: &DialogueStart,
+    start: &StreamStart,
 ) -> Result<(RequestedPod<'a>, String, String), Refusal> {
     validate(kind, start)?;
     let requested = RequestedPod::find(snapshot, &start.namespace, &start.pod)?;
@@ -124,7 +126,7 @@ fn find<'a>(
 }
 
 /// Refuses fields that do not belong to this kind of stream, so that none is silently ignored.
-fn validate(kind: StreamKind, start: &DialogueStart) -> Result<(), Refusal> {
+fn validate(kind: StreamKind, start: &StreamStart) -> Result<(), Refusal> {
     let words = start.words();
     let has_command = words.first().is_some_and(|program| !program.is_empty());
     let has_port = (1..=u32::from(u16::MAX)).contains(&start.port);
@@ -145,10 +147,10 @@ mod tests {
 
     #[test]
     fn what_makes_no_sense_is_refused_by_field() {
-        let start = |command: &str, port| DialogueStart {
+        let start = |command: &str, port| StreamStart {
             command: command.split_whitespace().map(str::to_owned).collect(),
             port,
-            ..DialogueStart::default()
+            ..StreamStart::default()
         };
         for (kind, start, field) in [
             (StreamKind::Exec, start("", 0), "command"),

@@ -1,7 +1,7 @@
 //! Gives gRPC errors the details that standard tools expect, a `google.rpc.Status`.
 //!
 //! Inside a server, and for released clients, the details are a Kubernetes Status. The server that a client talks to converts them on
-//! their way out, so this also covers the guard's refusals and the leader's.
+//! their way out, so this also covers the authenticator's refusals and the leader's.
 
 use std::collections::HashMap;
 use std::convert::Infallible;

@@ -11,8 +11,8 @@ use bosun_proto::Object;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::authorization::Revocation;
 use super::list::Selection;
-use super::permit::Revocation;
 use crate::replica::{Freshness, Replica};
 use crate::shared_value::SharedValue;
 
@@ -101,10 +101,13 @@ impl Watch {
         self.reached
     }
 
-    /// Waits for events. After `patience`, if there is one, it returns an empty batch. `Ok(None)` when the server
+    /// Waits for events. After `idle_timeout`, if there is one, it returns an empty batch. `Ok(None)` when the server
     /// stops.
-    pub(crate) async fn next_within(&mut self, patience: Option<Duration>) -> Result<Option<Batch>, Refusal> {
-        let until = patience.map(|patience| Instant::now() + patience);
+    pub(crate) async fn next_within(
+        &mut self,
+        idle_timeout: Option<Duration>,
+    ) -> Result<Option<Batch>, Refusal> {
+        let until = idle_timeout.map(|idle_timeout| Instant::now() + idle_timeout);
         loop {
             let next = match until {
                 None => self.next().await?,

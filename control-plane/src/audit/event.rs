@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use bosun_core::access::rights::{AccessTarget, Subject};
+use bosun_core::access::rbac::{AccessTarget, Subject};
 use bosun_host::WallTime;
 use bosun_proto::{MicroTime, Time};
 use http::uri::PathAndQuery;

@@ -1,8 +1,8 @@
 //! The audit log: who has changed what, run commands in pods, or read Secrets, and what was refused. It is about people and programs, not
 //! about servers, agents and controllers.
 //!
-//! The guard begins an [`AuditedRequest`] for each request. It travels with the request, and gathers what each part of the server knows:
-//! who wants to do what where that is decided, the name of the new object where it is written, and the status of the answer in the guard
+//! The authenticator begins an [`AuditedRequest`] for each request. It travels with the request, and gathers what each part of the server knows:
+//! who wants to do what where that is decided, the name of the new object where it is written, and the status of the answer in the authenticator
 //! again. The server that decides a request writes its line. So there is one line, also if another server has forwarded the request.
 //!
 //! [`event`] has the form of a line, [`line_writer`] collects lines for the disk, and [`log_file`] keeps the files small.

@@ -1,6 +1,6 @@
 //! What a request wants to do, for as long as somebody has to know it: until its stream ends, or the audit log has it.
 
-use bosun_core::access::rights::{AccessRequest, AccessTarget, AccessedObject};
+use bosun_core::access::rbac::{AccessRequest, AccessTarget, AccessedObject};
 
 /// An [`AccessRequest`] with texts of its own.
 pub(crate) struct OwnedRequest {

@@ -4,12 +4,12 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use bosun_core::access::rights::{AccessRequest, AccessTarget, Impersonation, Subject, is_discovery_call};
+use bosun_core::access::rbac::{AccessRequest, AccessTarget, Impersonation, Subject, is_discovery_call};
 use bosun_core::admission::pod_security::audit_violation;
 use bosun_core::state::Snapshot;
 use bosun_host::WallTime;
 use bosun_proto::Object;
-use bosun_proto::api::DialogueStart;
+use bosun_proto::api::DialogueStart as StreamStart;
 use bosun_proto::meta_v1;
 use futures::{StreamExt, stream};
 use http::{Extensions, HeaderValue, Response, StatusCode, Uri};
@@ -157,7 +157,7 @@ impl AuditedRequest {
     }
 
     /// Notes the command that a stream runs in a pod.
-    pub(crate) fn runs(&self, start: &DialogueStart) {
+    pub(crate) fn runs(&self, start: &StreamStart) {
         let Some(pending) = &self.0 else { return };
         let words = start.words();
         if !words.is_empty() {

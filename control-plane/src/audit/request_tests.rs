@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use bosun_core::access::rights::AccessedObject;
+use bosun_core::access::rbac::AccessedObject;
 use bosun_core::state::{Command, Machine, NO_REQUEST, Write};
 use bosun_host::Disk;
 use bosun_host_testing::SimulatedDisk;
@@ -180,9 +180,9 @@ async fn a_stream_has_a_line_when_it_opens_and_one_when_it_ends() {
     let audited = begin(&log, "/bosun.api.v1.Objects/Exec");
     audited.decided(&parse("create pods/exec"), Ok(""), || Identity::named("alice"));
     let command = ["sh", "-c", "ls \"$HOME\""].map(str::to_owned);
-    audited.runs(&DialogueStart {
+    audited.runs(&StreamStart {
         command: command.into(),
-        ..DialogueStart::default()
+        ..StreamStart::default()
     });
     let open = audited.answered(response(200));
     let lines_now = lines(&log, &disk, "audit.log").await;

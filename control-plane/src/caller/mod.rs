@@ -1,13 +1,13 @@
 //! Who sends a request. Nothing is answered without a caller, and types make sure of it:
 //!
 //! 1. A connection shows who its other end has proved to be ([`bosun_host::Peer`]).
-//! 2. The guard in front of all routes turns that into a [`Caller`] for each request, and refuses callers at routes that are
-//!    not for them ([`crate::api::guard`]).
+//! 2. The authenticator in front of all routes turns that into a [`Caller`] for each request, and refuses callers at routes that are
+//!    not for them ([`crate::api::authentication`]).
 //! 3. From there on a request travels as a [`CallerRequest`]: through forwarding, which tells the leader who the caller is
 //!    ([`Caller::to_header`]), and through calls within this server ([`CallsFor`]).
 //! 4. [`deliver`] hands it to the routes, whose services read the caller with [`caller_of`].
-//! 5. What clients do is behind [`Api::permit`](crate::api::operations::Api::permit), which decides by roles whether the caller may do
-//!    it. Calls that are about no objects are decided before the routes ([`crate::api::call_rights`]).
+//! 5. What clients do is behind [`Api::authorize`](crate::api::operations::Api::authorize), which decides by roles whether the caller may do
+//!    it. Calls that are about no objects are decided before the routes ([`crate::api::authorization::grpc_calls`]).
 
 mod requester;
 

@@ -1,7 +1,7 @@
 //! On whose behalf a request is carried out: that of its caller or, with the headers that `kubectl --as` sends, of somebody as
 //! whom the caller acts.
 
-use bosun_core::access::rights::{
+use bosun_core::access::rbac::{
     ANONYMOUS, AUTHENTICATED, AccessRequest, Denial, Impersonation, MASTERS, Subject, UNAUTHENTICATED,
     impersonate,
 };
@@ -28,7 +28,7 @@ const PREFIX: &str = "impersonate-";
 /// The header of each further thing that is known of them, before its name.
 const EXTRA: &str = "extra-";
 
-/// What agents and callers with unknown keys are told. They do not get as far as this, because the guard keeps them away from the API.
+/// What agents and callers with unknown keys are told. They do not get as far as this, because the authenticator keeps them away from the API.
 const NOT_FOR_AGENTS: &str =
     "the agents of nodes cannot use the API; use the credentials of a person, which `bosun login` makes";
 

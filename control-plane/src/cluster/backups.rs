@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use bosun_core::access::rights::holds_everything;
+use bosun_core::access::rbac::holds_everything;
 use bosun_core::state::{Snapshot, encode_snapshot};
 use bosun_host::Host;
 use bosun_proto::api::BackupPart;
@@ -46,18 +46,18 @@ impl Backups {
     pub(crate) async fn make(&self, requester: &Requester) -> Result<BackupParts, Status> {
         let snapshot = Freshness::MostRecent.snapshot(&self.replica).await;
         let snapshot = snapshot.map_err(status_of)?;
-        check_rights(&snapshot, requester)?;
+        authorize(&snapshot, requester)?;
         let turn = Arc::clone(&self.turns).try_acquire_owned();
         let turn = turn.map_err(|_| {
             Status::unavailable("this server is sending another backup: try again when that has ended")
         })?;
         let keyring = self.data_keys.keyring().await.map_err(Status::internal)?;
-        let node = self.replica.node();
+        let raft = self.replica.raft();
         let head = BackupHead {
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            entry_format: node.entry_format(),
+            entry_format: raft.entry_format(),
             time: Some(self.replica.now().whole_seconds()),
-            applied_index: node.status().applied_index.unwrap_or_default(),
+            applied_index: raft.status().applied_index.unwrap_or_default(),
             keyring: keyring.into(),
         };
         let encode = move || {
@@ -99,8 +99,8 @@ impl Iterator for BackupParts {
 }
 
 /// Refuses requesters who may not do everything, and programs: the power of a token ends with it, and that of the keys does not. The
-/// guard keeps out those who have proved nothing.
-fn check_rights(snapshot: &Snapshot, requester: &Requester) -> Result<(), Status> {
+/// authenticator keeps out those who have proved nothing.
+fn authorize(snapshot: &Snapshot, requester: &Requester) -> Result<(), Status> {
     let subject = requester.subject(snapshot).map_err(status_of)?;
     if !requester.is_program() && holds_everything(snapshot, &subject) {
         return Ok(());
@@ -223,7 +223,7 @@ mod tests {
             (requester(Caller::UnknownKey(KeyDigest([1; 32]))), false),
         ] {
             assert_eq!(
-                check_rights(&snapshot, &requester).is_ok(),
+                authorize(&snapshot, &requester).is_ok(),
                 expected,
                 "{requester:?}"
             );

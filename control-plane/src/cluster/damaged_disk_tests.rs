@@ -56,7 +56,7 @@ impl World {
     async fn until_joined_again(&mut self, name: &str, old_number: u64) {
         assert!(self.number(name) > old_number);
         self.until("only the new number is a member", |world| {
-            let knows_old = |server: &Server| server.replica.node().members().find(old_number).is_some();
+            let knows_old = |server: &Server| server.replica.raft().members().find(old_number).is_some();
             !world.running.values().any(knows_old)
         })
         .await;
@@ -217,14 +217,14 @@ async fn a_snapshot_does_not_overwrite_the_only_copy() {
         world.write_many(30).await;
         world.until_equal().await;
         for server in world.running.values() {
-            server.replica.node().snapshot().await.unwrap();
+            server.replica.raft().snapshot().await.unwrap();
         }
         sleep(Duration::from_secs(2)).await;
     }
     let leader = &world.running[&world.leader().unwrap()];
-    let purged = leader.replica.node().status().purged_index;
+    let purged = leader.replica.raft().status().purged_index;
     world.start(&first, "a b c").await;
-    assert!(purged > world.running[&first].replica.node().status().last_index);
+    assert!(purged > world.running[&first].replica.raft().status().last_index);
     world.until_quarantined(&first).await;
 }
 
@@ -252,7 +252,7 @@ async fn a_server_against_which_the_majority_agrees_stops() {
 async fn healthy_servers_agree_and_an_idle_cluster_writes_nothing_for_that() {
     let mut world = World::with_writes().await;
     let [leader, restarted, _] = world.roles();
-    world.running[&restarted].replica.node().snapshot().await.unwrap();
+    world.running[&restarted].replica.raft().snapshot().await.unwrap();
     sleep(Duration::from_secs(1)).await;
     world.stop(&restarted).await;
     world.start(&restarted, "a b c").await;
@@ -264,7 +264,7 @@ async fn healthy_servers_agree_and_an_idle_cluster_writes_nothing_for_that() {
             .map(|server| server.replica.comparison().findings().digest)
             .collect()
     };
-    let index = world.running[&leader].replica.node().status().last_index;
+    let index = world.running[&leader].replica.raft().status().last_index;
     let found = digests(&world);
     assert_eq!(found[0].map(|digest| digest.index), index);
     assert_eq!(found, [found[0]; 3]);
@@ -337,7 +337,7 @@ async fn without_a_healthy_majority_a_damaged_server_changes_nothing_and_counts_
     recovered::recover(&world, &healthy, "").await.unwrap();
 
     world.start(&away, "a b c").await;
-    let server = timeout(PATIENCE, waiting).await.unwrap().unwrap().unwrap();
+    let server = timeout(TEST_TIMEOUT, waiting).await.unwrap().unwrap().unwrap();
     world.running.insert(victim.clone(), server);
     world.until_joined_again(&victim, number).await;
 }

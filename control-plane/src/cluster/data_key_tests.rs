@@ -34,7 +34,7 @@ impl World {
     /// The data key for new entries, as the leader sees it.
     fn data_key(&self) -> Option<u64> {
         let leader = self.leader()?;
-        self.running[&leader].replica.node().members().data_key()
+        self.running[&leader].replica.raft().members().data_key()
     }
 
     fn stored_data_keys(&self, name: &str) -> Vec<u64> {
@@ -67,11 +67,11 @@ async fn a_server_with_a_keyring_stores_no_word_of_a_secret() {
         let replica = &world.running["a"].replica;
         let created = replica.propose(vec![Write::Create(secret.into())]).await;
         assert!(matches!(created, Ok(Outcome::Applied(_))), "{created:?}");
-        replica.node().snapshot().await.unwrap();
+        replica.raft().snapshot().await.unwrap();
         let has_snapshot = |world: &World| {
             world.running["a"]
                 .replica
-                .node()
+                .raft()
                 .status()
                 .snapshot_index
                 .is_some()
@@ -110,7 +110,7 @@ async fn a_new_data_key_is_used_when_all_servers_have_it() {
 
     // The copy of the keyring with which a server joins may be older.
     let joining = world.begin_with_keyring("d", &keyring);
-    let server = timeout(PATIENCE, joining).await.unwrap().unwrap();
+    let server = timeout(TEST_TIMEOUT, joining).await.unwrap().unwrap();
     world.running.insert("d".to_owned(), server);
     world.until_voters("a b c d").await;
     world.until_equal().await;

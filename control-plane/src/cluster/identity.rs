@@ -12,7 +12,7 @@ use std::{io, iter};
 use bosun_core::state::ENTRY_FORMAT;
 use bosun_host::Disk;
 
-use crate::raft::{NodeId, ServerAddress};
+use crate::raft::{ServerAddress, ServerId};
 
 /// The name of the file inside the data directory.
 const FILE_NAME: &str = "identity";
@@ -77,7 +77,7 @@ pub(crate) struct ServerIdentity {
     /// The id of its cluster, which every raft message contains.
     pub(crate) cluster_id: String,
     /// Its number, which the cluster has assigned.
-    pub(crate) server_id: NodeId,
+    pub(crate) server_id: ServerId,
     /// Its name, which people have chosen.
     pub(crate) name: String,
     /// How far it has come.

@@ -32,7 +32,7 @@ pub(crate) async fn rotate(
     data_keys: &ServerDataKeys,
 ) -> Result<AddedKey, MembershipError> {
     let members = current(replica).await?;
-    let applied = replica.node().status().applied_index.unwrap_or_default();
+    let applied = replica.raft().status().applied_index.unwrap_or_default();
     let number = next_number(&members, &data_keys.numbers(), applied).map_err(MembershipError::Refused)?;
     data_keys
         .generate(number)
@@ -41,7 +41,7 @@ pub(crate) async fn rotate(
     tracing::info!(data_key = number, "added a data key");
     let deadline = Instant::now() + SPREAD_TIMEOUT;
     loop {
-        let missing_on = servers_without(&replica.node().members(), number);
+        let missing_on = servers_without(&replica.raft().members(), number);
         if missing_on.is_empty() || Instant::now() >= deadline {
             return Ok(AddedKey { number, missing_on });
         }

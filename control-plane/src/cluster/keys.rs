@@ -13,7 +13,7 @@ use bosun_proto::meta_v1::ObjectMeta;
 use super::identity::ServerIdentity;
 use super::peers;
 use super::startup::{FOUNDER, raft_directory};
-use crate::api::guard::Guard;
+use crate::api::authentication::Authenticator;
 use crate::config::{Config, Keys};
 use crate::raft::stored_servers;
 
@@ -169,23 +169,23 @@ pub(crate) fn early_invitations(keyring: Option<&Keyring>) -> Vec<Invitation> {
 }
 
 /// What a server with this number (0 before it has one) sends and answers by: `host`, whose network speaks TLS with other
-/// servers, and `guard`, which speaks it with all clients. Both are unchanged without a keyring.
+/// servers, and `authenticator`, which speaks it with all clients. Both are unchanged without a keyring.
 pub(crate) fn secure(
     keyring: Option<&Keyring>,
     number: u64,
     config: &Config,
     host: &Host,
-    guard: &Guard,
-) -> Result<(Host, Guard), String> {
+    authenticator: &Authenticator,
+) -> Result<(Host, Authenticator), String> {
     let Some(keyring) = keyring else {
-        return Ok((host.clone(), guard.clone()));
+        return Ok((host.clone(), authenticator.clone()));
     };
     let fallback = if config.insecure_plaintext {
         Fallback::PlainText
     } else {
         Fallback::PlainTextOnLoopback
     };
-    let tls = ServerTls::new(keyring, number, &guard.host_names(), &*host.workers);
+    let tls = ServerTls::new(keyring, number, &authenticator.host_names(), &*host.workers);
     let tls = tls.map_err(|error| error.to_string())?;
     let network = tls.network(Arc::clone(&host.network), fallback);
     let network: Arc<dyn Network> = network.map_err(|error| error.to_string())?;
@@ -193,7 +193,10 @@ pub(crate) fn secure(
         network,
         ..host.clone()
     };
-    Ok((host, guard.clone().with_keys(tls, keyring.token_key.clone())))
+    Ok((
+        host,
+        authenticator.clone().with_keys(tls, keyring.token_key.clone()),
+    ))
 }
 
 #[cfg(test)]

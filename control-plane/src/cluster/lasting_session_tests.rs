@@ -75,7 +75,7 @@ impl Agent {
     }
 
     async fn next_event(&mut self) -> Option<Event> {
-        timeout(PATIENCE, self.events.message())
+        timeout(TEST_TIMEOUT, self.events.message())
             .await
             .unwrap()
             .unwrap()?

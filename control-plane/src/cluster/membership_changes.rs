@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::membership_rules::{self, JoinDecision, RemovalDecision};
-use crate::raft::{ChangeError, Leader, Members, MembershipChange, NodeId, ReadError, ServerAddress};
+use crate::raft::{ChangeError, Leader, Members, MembershipChange, ReadError, ServerAddress, ServerId};
 use crate::replica::Replica;
 
 /// How long a change may take to be committed. Without a majority, it would wait for ever.
@@ -49,7 +49,7 @@ impl From<ReadError> for MembershipError {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum JoinOutcome {
     /// It is a member with this number.
-    Member(NodeId),
+    Member(ServerId),
     /// It was removed from the cluster.
     Removed,
 }
@@ -57,21 +57,21 @@ pub(crate) enum JoinOutcome {
 /// Adds a new server, or tells a server that has a number whether it is still a member.
 pub(crate) async fn join(
     replica: &Replica,
-    known_as: Option<NodeId>,
+    known_as: Option<ServerId>,
     server: ServerAddress,
 ) -> Result<JoinOutcome, MembershipError> {
     let members = current(replica).await?;
     let since = replica.leadership().borrow().since;
     let leading_for = since.map_or(Duration::ZERO, |since| since.elapsed());
     match membership_rules::decide_join(&members, leading_for, known_as, server.clone()) {
-        JoinDecision::Member(node_id) => Ok(JoinOutcome::Member(node_id)),
+        JoinDecision::Member(server_id) => Ok(JoinOutcome::Member(server_id)),
         JoinDecision::Removed => Ok(JoinOutcome::Removed),
         JoinDecision::TryLater(why) => Err(MembershipError::TryLater(why)),
         JoinDecision::Refused(why) => Err(MembershipError::Refused(why)),
         JoinDecision::Change(step) => {
-            let node_id = change(replica, &members, step).await?;
-            tracing::info!(server = %server, number = node_id, "a server joined the cluster, has moved or was upgraded");
-            Ok(JoinOutcome::Member(node_id))
+            let server_id = change(replica, &members, step).await?;
+            tracing::info!(server = %server, number = server_id, "a server joined the cluster, has moved or was upgraded");
+            Ok(JoinOutcome::Member(server_id))
         }
     }
 }
@@ -81,16 +81,16 @@ pub(crate) async fn join(
 pub(crate) async fn remove(
     replica: &Replica,
     name: &str,
-    node_id: NodeId,
-) -> Result<NodeId, MembershipError> {
+    server_id: ServerId,
+) -> Result<ServerId, MembershipError> {
     let members = current(replica).await?;
-    let own = replica.node().status().node_id;
-    match membership_rules::remove(&members, own, name, node_id) {
+    let own = replica.raft().status().server_id;
+    match membership_rules::remove(&members, own, name, server_id) {
         RemovalDecision::Refused(why) => Err(MembershipError::Refused(why)),
         RemovalDecision::Change(step) => {
-            let node_id = change(replica, &members, step).await?;
-            tracing::info!(server = name, number = node_id, "a server was removed");
-            Ok(node_id)
+            let server_id = change(replica, &members, step).await?;
+            tracing::info!(server = name, number = server_id, "a server was removed");
+            Ok(server_id)
         }
         // The request is forwarded to the new leader.
         RemovalDecision::HandOver(successor) => Err(MembershipError::NotLeader(Some(
@@ -100,11 +100,11 @@ pub(crate) async fn remove(
 }
 
 /// Transfers the lead to the server with this name.
-pub(crate) async fn transfer(replica: &Replica, name: &str) -> Result<NodeId, MembershipError> {
+pub(crate) async fn transfer(replica: &Replica, name: &str) -> Result<ServerId, MembershipError> {
     let members = current(replica).await?;
     let member = membership_rules::find(&members, name, 0).map_err(MembershipError::Refused)?;
-    if member.node_id == replica.node().status().node_id {
-        return Ok(member.node_id);
+    if member.server_id == replica.raft().status().server_id {
+        return Ok(member.server_id);
     }
     if !member.voter {
         return Err(MembershipError::Refused(format!(
@@ -116,15 +116,15 @@ pub(crate) async fn transfer(replica: &Replica, name: &str) -> Result<NodeId, Me
             "{name} does not answer; the lead stays where it is"
         )));
     }
-    hand_over(replica, member.node_id).await?;
-    Ok(member.node_id)
+    hand_over(replica, member.server_id).await?;
+    Ok(member.server_id)
 }
 
 /// Transfers the lead, and waits until the successor leads.
-async fn hand_over(replica: &Replica, successor: NodeId) -> Result<Leader, MembershipError> {
+async fn hand_over(replica: &Replica, successor: ServerId) -> Result<Leader, MembershipError> {
     let mut leadership = replica.leadership();
-    replica.node().transfer_leader(successor).await?;
-    let leads = |known: &Option<Leader>| known.as_ref().is_some_and(|leader| leader.node_id == successor);
+    replica.raft().transfer_leader(successor).await?;
+    let leads = |known: &Option<Leader>| known.as_ref().is_some_and(|leader| leader.server_id == successor);
     let arrived = leadership.wait_for(|leadership| leads(&leadership.current));
     match tokio::time::timeout(HAND_OVER_TIMEOUT, arrived).await {
         Ok(Ok(leadership)) => leadership
@@ -141,17 +141,17 @@ async fn hand_over(replica: &Replica, successor: NodeId) -> Result<Leader, Membe
 
 /// The members. Fails if this server is not certainly the leader.
 pub(super) async fn current(replica: &Replica) -> Result<Members, MembershipError> {
-    let barrier = tokio::time::timeout(CHANGE_TIMEOUT, replica.node().barrier()).await;
+    let barrier = tokio::time::timeout(CHANGE_TIMEOUT, replica.raft().barrier()).await;
     barrier.map_err(|_| no_quorum())??;
-    Ok(replica.node().members())
+    Ok(replica.raft().members())
 }
 
 async fn change(
     replica: &Replica,
     members: &Members,
     step: MembershipChange,
-) -> Result<NodeId, MembershipError> {
-    let changed = replica.node().change_members(members, step);
+) -> Result<ServerId, MembershipError> {
+    let changed = replica.raft().change_members(members, step);
     let changed = tokio::time::timeout(CHANGE_TIMEOUT, changed).await;
     Ok(changed.map_err(|_| no_quorum())??)
 }

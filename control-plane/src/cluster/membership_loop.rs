@@ -89,7 +89,7 @@ impl MembershipLoop {
         let (replica, directory) = (self.replica.clone(), self.data_directory.clone());
         tokio::select! {
             biased;
-            fault = replica.node().log_fault() => match fault {
+            fault = replica.raft().log_fault() => match fault {
                 LogFault::Lost(evidence) => self.restart_with(&rejoin::marker(&directory), evidence).await,
                 LogFault::Contradicted(evidence) => self.restart_with(&quarantine::marker(&directory), evidence).await,
             },
@@ -119,7 +119,7 @@ impl MembershipLoop {
         loop {
             let leadership = self.replica.leadership().borrow().clone();
             if leadership.leader {
-                let members = self.replica.node().members();
+                let members = self.replica.raft().members();
                 let last_index = members.last_index;
                 let led = leadership.since.map_or(Duration::ZERO, |since| since.elapsed());
                 silent.update(&members, led);
@@ -127,7 +127,7 @@ impl MembershipLoop {
                     && let Some(step) = membership_rules::next_change(&members, caught_up_at)
                 {
                     tracing::info!(?step, "changing the members of the cluster");
-                    if let Err(error) = self.replica.node().change_members(&members, step).await {
+                    if let Err(error) = self.replica.raft().change_members(&members, step).await {
                         tracing::warn!(%error, "cannot change the members of the cluster");
                     }
                 }
@@ -149,7 +149,7 @@ impl MembershipLoop {
                     self.end(Stage::Removed, message).await;
                     return;
                 }
-                let known = self.replica.node().members();
+                let known = self.replica.raft().members();
                 let known = known.find(self.identity.server_id).map(|member| &member.server);
                 let pause = if known == Some(&self.server) {
                     CHECK_IN_INTERVAL
@@ -164,8 +164,8 @@ impl MembershipLoop {
 
     /// Saves the addresses of the other voters, unless they are those in `saved`.
     async fn save_peers(&self, saved: &mut Option<BTreeSet<String>>) {
-        let (members, own) = (self.replica.node().members(), self.identity.server_id);
-        let others = members.voters().filter(|voter| voter.node_id != own);
+        let (members, own) = (self.replica.raft().members(), self.identity.server_id);
+        let others = members.voters().filter(|voter| voter.server_id != own);
         let peers: BTreeSet<String> = others.map(|voter| voter.server.address.clone()).collect();
         // A server that has just joined does not know the members yet.
         if members.servers.is_empty() || saved.as_ref() == Some(&peers) {
@@ -180,12 +180,12 @@ impl MembershipLoop {
     /// Gets the data keys that are to be used next, and forgets those that nothing here needs. Then this server can say which
     /// ones it has.
     async fn update_data_keys(&mut self) {
-        let node = self.replica.node();
-        if let Some(only) = node.only_data_key() {
+        let raft = self.replica.raft();
+        if let Some(only) = raft.only_data_key() {
             self.data_keys.forget_older(only).await;
         }
         self.data_keys
-            .fetch_new(&self.host.network, &node.members())
+            .fetch_new(&self.host.network, &raft.members())
             .await;
         self.server.data_keys = self.data_keys.numbers();
     }
@@ -193,7 +193,7 @@ impl MembershipLoop {
     /// Accepts writes as soon as a majority of the list votes. From then on, acknowledged writes survive the loss of
     /// any single server.
     async fn accept_writes_with_majority(&mut self) {
-        let members = self.replica.node().members();
+        let members = self.replica.raft().members();
         if !members.settled || members.voters().count() < self.servers.len() / 2 + 1 {
             return;
         }
@@ -215,7 +215,7 @@ impl MembershipLoop {
         let leadership = self.replica.leadership().borrow().clone();
         let number = self.identity.server_id;
         if leadership.leader {
-            let known = self.replica.node().members();
+            let known = self.replica.raft().members();
             if known
                 .find(number)
                 .is_some_and(|member| member.server == self.server)
@@ -257,7 +257,7 @@ impl MembershipLoop {
 
     /// Where the other members were last, and where the list that this server was started with has them.
     fn other_addresses(&self) -> impl Iterator<Item = String> {
-        let members = self.replica.node().members().servers.into_iter();
+        let members = self.replica.raft().members().servers.into_iter();
         members
             .map(|member| member.server.address)
             .chain(self.servers.iter().cloned())
@@ -278,7 +278,7 @@ impl MembershipLoop {
             if described.cluster_id == self.identity.cluster_id
                 && described.server_id != self.identity.server_id
             {
-                self.replica.node().learn_address(described.server_id, address);
+                self.replica.raft().learn_address(described.server_id, address);
             }
         }
     }

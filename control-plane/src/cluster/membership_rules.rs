@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::raft::{Member, Members, MembershipChange, NodeId, ServerAddress};
+use crate::raft::{Member, Members, MembershipChange, ServerAddress, ServerId};
 
 /// A server is alive if it has answered the leader within this time. That is several heartbeats, and longer than an
 /// election may take, so that neither a lost packet nor a new leader makes a server look dead.
@@ -14,7 +14,7 @@ pub(crate) const ALIVE_WITHIN: Duration = Duration::from_secs(1);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum JoinDecision {
     /// It is a member, and its name and address are up to date.
-    Member(NodeId),
+    Member(ServerId),
     /// This step adds it, or updates its name or address.
     Change(MembershipChange),
     /// It was removed.
@@ -30,11 +30,11 @@ pub(crate) enum JoinDecision {
 pub(crate) fn decide_join(
     members: &Members,
     leading_for: Duration,
-    known_as: Option<NodeId>,
+    known_as: Option<ServerId>,
     server: ServerAddress,
 ) -> JoinDecision {
-    if let Some(node_id) = known_as {
-        return place(members, node_id, server);
+    if let Some(server_id) = known_as {
+        return place(members, server_id, server);
     }
     if let Some(why) = unfit(members, &server) {
         return JoinDecision::Refused(why);
@@ -48,7 +48,7 @@ pub(crate) fn decide_join(
     if let Some(alive) = same_name().find(|member| is_alive(member)) {
         return JoinDecision::Refused(format!(
             "a server named {} is alive at {} (number {}): give this one another --name, or stop that one first",
-            server.name, alive.server.address, alive.node_id
+            server.name, alive.server.address, alive.server_id
         ));
     }
     if same_name().any(|member| member.heard.is_none()) && leading_for < ALIVE_WITHIN {
@@ -58,21 +58,21 @@ pub(crate) fn decide_join(
         return JoinDecision::TryLater("another change of the servers is under way".into());
     }
     let learners = same_name().filter(|member| !member.voter);
-    let replacing = learners.map(|member| member.node_id).collect();
+    let replacing = learners.map(|member| member.server_id).collect();
     JoinDecision::Change(MembershipChange::Add { server, replacing })
 }
 
 /// Decides about a server that has a number.
-fn place(members: &Members, node_id: NodeId, server: ServerAddress) -> JoinDecision {
-    match members.find(node_id) {
+fn place(members: &Members, server_id: ServerId, server: ServerAddress) -> JoinDecision {
+    match members.find(server_id) {
         None => JoinDecision::Removed,
-        Some(member) if member.server == server => JoinDecision::Member(node_id),
+        Some(member) if member.server == server => JoinDecision::Member(server_id),
         Some(_) => match unfit(members, &server) {
             Some(why) => JoinDecision::Refused(why),
             None if !members.settled => {
                 JoinDecision::TryLater("another change of the servers is under way".into())
             }
-            None => JoinDecision::Change(MembershipChange::Update { node_id, server }),
+            None => JoinDecision::Change(MembershipChange::Update { server_id, server }),
         },
     }
 }
@@ -110,11 +110,11 @@ pub(crate) fn next_change(members: &Members, caught_up_at: u64) -> Option<Member
     let learner = members.servers.iter().find(ready)?;
     let same_name = |voter: &&Member| voter.server.name == learner.server.name;
     Some(MembershipChange::Promote {
-        node_id: learner.node_id,
+        server_id: learner.server_id,
         replacing: members
             .voters()
             .filter(same_name)
-            .map(|voter| voter.node_id)
+            .map(|voter| voter.server_id)
             .collect(),
     })
 }
@@ -125,15 +125,15 @@ pub(crate) enum RemovalDecision {
     /// This step removes it.
     Change(MembershipChange),
     /// It is the leader: this server has to take over the lead first.
-    HandOver(NodeId),
+    HandOver(ServerId),
     /// It stays; contains the reason.
     Refused(String),
 }
 
 /// Decides about removing the server with this name (and number, unless that is 0). `own` is the number of the leader,
 /// which decides.
-pub(crate) fn remove(members: &Members, own: NodeId, name: &str, node_id: NodeId) -> RemovalDecision {
-    let member = match find(members, name, node_id) {
+pub(crate) fn remove(members: &Members, own: ServerId, name: &str, server_id: ServerId) -> RemovalDecision {
+    let member = match find(members, name, server_id) {
         Ok(member) => member,
         Err(refusal) => return RemovalDecision::Refused(refusal),
     };
@@ -143,7 +143,7 @@ pub(crate) fn remove(members: &Members, own: NodeId, name: &str, node_id: NodeId
     if member.voter {
         let rest: Vec<&Member> = members
             .voters()
-            .filter(|voter| voter.node_id != member.node_id)
+            .filter(|voter| voter.server_id != member.server_id)
             .collect();
         if rest.is_empty() {
             return RemovalDecision::Refused(format!(
@@ -160,7 +160,7 @@ pub(crate) fn remove(members: &Members, own: NodeId, name: &str, node_id: NodeId
             ));
         }
     }
-    if member.node_id == own {
+    if member.server_id == own {
         return match successor(members, own) {
             Some(successor) => RemovalDecision::HandOver(successor),
             None => RemovalDecision::Refused(format!(
@@ -169,14 +169,15 @@ pub(crate) fn remove(members: &Members, own: NodeId, name: &str, node_id: NodeId
         };
     }
     RemovalDecision::Change(MembershipChange::Remove {
-        node_id: member.node_id,
+        server_id: member.server_id,
         voter: member.voter,
     })
 }
 
 /// The server with this name (and number, unless that is 0).
-pub(crate) fn find<'m>(members: &'m Members, name: &str, node_id: NodeId) -> Result<&'m Member, String> {
-    let fits = |member: &&Member| member.server.name == name && (node_id == 0 || member.node_id == node_id);
+pub(crate) fn find<'m>(members: &'m Members, name: &str, server_id: ServerId) -> Result<&'m Member, String> {
+    let fits =
+        |member: &&Member| member.server.name == name && (server_id == 0 || member.server_id == server_id);
     let found: Vec<&Member> = members.servers.iter().filter(fits).collect();
     match found.as_slice() {
         [member] => Ok(member),
@@ -193,7 +194,10 @@ pub(crate) fn find<'m>(members: &'m Members, name: &str, node_id: NodeId) -> Res
             ))
         }
         several => {
-            let numbers: Vec<String> = several.iter().map(|member| member.node_id.to_string()).collect();
+            let numbers: Vec<String> = several
+                .iter()
+                .map(|member| member.server_id.to_string())
+                .collect();
             Err(format!(
                 "several servers are named {name} (one is about to take the place of the other): say which, by number: {}",
                 numbers.join(", ")
@@ -203,12 +207,12 @@ pub(crate) fn find<'m>(members: &'m Members, name: &str, node_id: NodeId) -> Res
 }
 
 /// The best successor of the leader `own`: the living voter with the longest log.
-pub(crate) fn successor(members: &Members, own: NodeId) -> Option<NodeId> {
+pub(crate) fn successor(members: &Members, own: ServerId) -> Option<ServerId> {
     members
         .voters()
-        .filter(|voter| voter.node_id != own && is_alive(voter))
+        .filter(|voter| voter.server_id != own && is_alive(voter))
         .max_by_key(|voter| voter.matched_index)
-        .map(|voter| voter.node_id)
+        .map(|voter| voter.server_id)
 }
 
 /// Whether a server has answered the leader recently.
@@ -224,7 +228,7 @@ mod tests {
     /// number. A `!` means that a change is in progress.
     fn members(text: &str) -> Members {
         let server = |word: &str| {
-            let (node_id, rest) = word.split_once('=').unwrap();
+            let (server_id, rest) = word.split_once('=').unwrap();
             let (rest, matched) = rest.split_once('@').unwrap_or((rest, "10"));
             let marks: Vec<&str> = rest.split(':').collect();
             let heard = if marks.contains(&"dead") {
@@ -235,7 +239,7 @@ mod tests {
                 Some(Duration::from_millis(40))
             };
             Member {
-                node_id: node_id.parse().unwrap(),
+                server_id: server_id.parse().unwrap(),
                 server: named(marks[0]),
                 voter: !marks.contains(&"learner"),
                 heard,
@@ -254,7 +258,7 @@ mod tests {
         }
     }
 
-    fn ids(ids: &[NodeId]) -> BTreeSet<NodeId> {
+    fn ids(ids: &[ServerId]) -> BTreeSet<ServerId> {
         ids.iter().copied().collect()
     }
 
@@ -264,7 +268,7 @@ mod tests {
     fn a_new_server_is_taken_in_unless_one_of_its_name_is_alive() {
         let admit =
             |text: &str, name: &str, leading_for| decide_join(&members(text), leading_for, None, named(name));
-        let add = |name: &str, replacing: &[NodeId]| {
+        let add = |name: &str, replacing: &[ServerId]| {
             JoinDecision::Change(MembershipChange::Add {
                 server: named(name),
                 replacing: ids(replacing),
@@ -291,7 +295,8 @@ mod tests {
 
     #[test]
     fn a_server_with_a_number_is_told_its_place() {
-        let admit = |text: &str, node_id, server| decide_join(&members(text), LONG, Some(node_id), server);
+        let admit =
+            |text: &str, server_id, server| decide_join(&members(text), LONG, Some(server_id), server);
         assert_eq!(admit("1=a 2=b", 2, named("b")), JoinDecision::Member(2));
         assert_eq!(admit("1=a 2=b", 3, named("c")), JoinDecision::Removed);
         let moved = ServerAddress {
@@ -299,7 +304,7 @@ mod tests {
             ..named("b")
         };
         let update = MembershipChange::Update {
-            node_id: 2,
+            server_id: 2,
             server: moved.clone(),
         };
         assert_eq!(admit("1=a 2=b", 2, moved.clone()), JoinDecision::Change(update));
@@ -372,9 +377,9 @@ mod tests {
 
     #[test]
     fn a_learner_votes_once_it_has_caught_up_in_place_of_the_dead_one() {
-        let promote = |node_id, replacing: &[NodeId]| {
+        let promote = |server_id, replacing: &[ServerId]| {
             Some(MembershipChange::Promote {
-                node_id,
+                server_id,
                 replacing: ids(replacing),
             })
         };
@@ -398,7 +403,8 @@ mod tests {
     #[test]
     fn nobody_is_removed_whom_the_rest_cannot_do_without() {
         let remove = |text: &str, name: &str| remove(&members(text), 1, name, 0);
-        let change = |node_id, voter| RemovalDecision::Change(MembershipChange::Remove { node_id, voter });
+        let change =
+            |server_id, voter| RemovalDecision::Change(MembershipChange::Remove { server_id, voter });
         assert_eq!(remove("1=a 2=b 3=c", "c"), change(3, true));
         assert_eq!(remove("1=a 2=b 3=c:dead", "c"), change(3, true));
         assert_eq!(remove("1=a 2=b 3=c:learner:dead", "c"), change(3, false));

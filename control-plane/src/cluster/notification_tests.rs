@@ -175,7 +175,7 @@ async fn a_receiver_gets_the_pause_that_it_asks_for() {
 async fn an_address_that_is_gone_rests_but_a_new_one_is_tried_at_once() {
     let mut leader = Leader::new(|_| Err(WebhookError::Gone("gone".to_owned()))).await;
     leader.notify("http://example.org/old").await;
-    assert!(timeout(PATIENCE / 2, leader.until("/old", 2)).await.is_err());
+    assert!(timeout(TEST_TIMEOUT / 2, leader.until("/old", 2)).await.is_err());
     let replica = &leader.world.running["a"].replica;
     let key = Key::new(Kind::Secret, "written-1", "chat");
     let deletion = Write::delete(replica.snapshot().get(&key).unwrap());

@@ -22,7 +22,7 @@ pub(super) async fn watch_outages(replica: Replica, network: Arc<dyn Network>, c
         let asleep = Instant::now();
         sleep(PAUSE).await;
         let is_late = asleep.elapsed() >= PAUSE + LATE_TIMER;
-        let is_led = replica.node().is_led();
+        let is_led = replica.raft().is_led();
         // An election takes less than a pause.
         let outage = if is_led || was_led {
             None
@@ -48,19 +48,19 @@ async fn find_outage(
     cluster_id: &str,
     is_late: bool,
 ) -> Option<Outage> {
-    let members = replica.node().members();
-    let own = replica.node().node_id();
+    let members = replica.raft().members();
+    let own = replica.raft().server_id();
     let voters = members.voters().map(|member| async move {
-        let (is_prompt, sync_time) = if member.node_id == own {
-            (!is_late, Some(replica.node().sync_time()))
+        let (is_prompt, sync_time) = if member.server_id == own {
+            (!is_late, Some(replica.raft().sync_time()))
         } else {
             tokio::join!(
                 answers(network, cluster_id, member),
-                replica.node().sync_time_of(member)
+                replica.raft().sync_time_of(member)
             )
         };
         Voter {
-            node_id: member.node_id,
+            server_id: member.server_id,
             server: member.server.to_string(),
             answers: is_prompt || sync_time.is_some(),
             is_overloaded: !is_prompt && sync_time.is_some(),
@@ -68,7 +68,7 @@ async fn find_outage(
         }
     });
     let voters = join_all(voters).await;
-    let is_over = replica.node().is_led();
+    let is_over = replica.raft().is_led();
     (!is_over && !voters.is_empty()).then_some(Outage { voters })
 }
 
@@ -76,5 +76,5 @@ async fn find_outage(
 async fn answers(network: &Arc<dyn Network>, cluster_id: &str, member: &Member) -> bool {
     let described = server_client::describe(network, &member.server.address).await;
     described
-        .is_ok_and(|described| described.cluster_id == cluster_id && described.server_id == member.node_id)
+        .is_ok_and(|described| described.cluster_id == cluster_id && described.server_id == member.server_id)
 }

@@ -25,7 +25,7 @@ use super::membership_loop::{MembershipLoop, ServerStop};
 use super::recovery_rules::{self, Claim, OtherAnswer, OtherServer, Survivor};
 use super::replaced_cluster::{replaced_message, replaces};
 use super::{server_client, startup};
-use crate::api::guard::Guard;
+use crate::api::authentication::Authenticator;
 use crate::config::Config;
 use crate::raft::{LogEnd, Member, RaftSettings, ServerAddress, StateMachine, begin_alone, replay_all};
 use crate::replica::{Replica, ReplicatedState};
@@ -73,8 +73,8 @@ impl ServerRecovery {
                 self.server, request.name
             ));
         }
-        let node = self.replica.node();
-        let members = node.members();
+        let raft = self.replica.raft();
+        let members = raft.members();
         let cluster = OldCluster {
             identity: &self.identity,
             address: &self.server.address,
@@ -86,11 +86,11 @@ impl ServerRecovery {
         let others = cluster.ask_others(&self.host).await?;
         let survivor = Survivor {
             name: &self.server.name,
-            is_led: node.is_led(),
-            applied_index: node.status().applied_index.unwrap_or_default(),
+            is_led: raft.is_led(),
+            applied_index: raft.status().applied_index.unwrap_or_default(),
         };
         recovery_rules::check(survivor, &others, request.force)?;
-        let newest_change = node.newest_change().await.map_err(|error| error.to_string())?;
+        let newest_change = raft.newest_change().await.map_err(|error| error.to_string())?;
         let overdue = cron_job::overdue(&self.replica.snapshot(), self.replica.now());
         if is_confirmed {
             self.begin().await?;
@@ -128,7 +128,7 @@ impl ServerRecovery {
 pub(super) async fn go_on_alone(
     config: &Config,
     host: &Host,
-    answering: (&Arc<dyn Listener>, &Guard),
+    answering: (&Arc<dyn Listener>, &Authenticator),
     data_keys: &ServerDataKeys,
     identity: ServerIdentity,
     address: &str,
@@ -335,12 +335,12 @@ impl OldCluster<'_> {
                 .then(|| Claim::new(other.resource_version, other.server_id)),
         };
         let members = self.members.iter();
-        let known = members.filter(|member| member.node_id != self.identity.server_id);
+        let known = members.filter(|member| member.server_id != self.identity.server_id);
         let mut others: Vec<OtherServer> = known
             .map(|member| OtherServer {
                 server: member.server.to_string(),
                 voter: member.voter,
-                answer: by_id.remove(&member.node_id).as_ref().map(answer),
+                answer: by_id.remove(&member.server_id).as_ref().map(answer),
             })
             .collect();
         others.extend(by_id.values().map(|other| OtherServer {

@@ -52,7 +52,7 @@ impl World {
     /// Stops a server that has to start again.
     pub(super) async fn stop_for_restart(&mut self, name: &str) {
         let requested = self.running[name].restart_requested();
-        timeout(PATIENCE, requested).await.unwrap();
+        timeout(TEST_TIMEOUT, requested).await.unwrap();
         self.stop(name).await;
     }
 }
@@ -103,7 +103,7 @@ async fn the_last_of_three_servers_goes_on_alone_with_all_that_it_has() {
     world.write().await;
     world.until_equal().await;
     let server = world.begin(lost[1], "a b c").await.unwrap();
-    let reason = timeout(PATIENCE, server.failed()).await.unwrap();
+    let reason = timeout(TEST_TIMEOUT, server.failed()).await.unwrap();
     assert!(reason.contains("belongs to a cluster that was lost"), "{reason}");
     server.stop().await;
 }
@@ -132,7 +132,7 @@ async fn a_server_stays_a_member_if_the_others_come_back_in_time() {
     for name in others {
         world.start(name, "a b c").await;
     }
-    let server = timeout(PATIENCE, starting).await.unwrap().unwrap();
+    let server = timeout(TEST_TIMEOUT, starting).await.unwrap().unwrap();
     world.running.insert(survivor, server);
     world.until_voters("a b c").await;
     world.write().await;
@@ -169,7 +169,7 @@ async fn a_server_that_went_on_alone_by_mistake_ends_when_it_reaches_the_others(
     );
 
     world.network.heal();
-    let reason = timeout(PATIENCE, world.running[&mistaken].failed()).await;
+    let reason = timeout(TEST_TIMEOUT, world.running[&mistaken].failed()).await;
     let reason = reason.unwrap();
     assert!(reason.contains("were not lost"), "{reason}");
     world.stop(&mistaken).await;
@@ -205,11 +205,11 @@ async fn of_two_servers_that_shall_go_on_alone_at_once_one_does() {
         world.stop_for_restart(name).await;
     }
     let (first, second) = (world.begin("d", "a b c"), world.begin("e", "a b c"));
-    let started = timeout(PATIENCE, futures::future::join(first, second)).await;
+    let started = timeout(TEST_TIMEOUT, futures::future::join(first, second)).await;
     let (first, second) = started.unwrap();
     let mut servers = vec![first.unwrap(), second.unwrap()];
     let ends = futures::future::select_all(servers.iter().map(Server::failed));
-    let (reason, loser, _) = timeout(PATIENCE, ends).await.unwrap();
+    let (reason, loser, _) = timeout(TEST_TIMEOUT, ends).await.unwrap();
     assert!(reason.contains("belongs to a cluster that was lost"), "{reason}");
     servers.remove(loser).stop().await;
     let winner = SURVIVORS[1 - loser].to_owned();

@@ -56,7 +56,9 @@ async fn a_removed_server_stops_by_itself_and_does_not_come_back_on_its_director
     // A leader that is removed hands over the lead first.
     world.remove(&leader).await;
     assert_ne!(world.leader(), Some(leader.clone()));
-    let why = timeout(PATIENCE, world.running[&leader].failed()).await.unwrap();
+    let why = timeout(TEST_TIMEOUT, world.running[&leader].failed())
+        .await
+        .unwrap();
     assert!(
         why.contains("was removed from the cluster") && why.contains("move its data directory"),
         "{why}"
@@ -88,7 +90,9 @@ async fn a_server_that_was_away_when_it_was_removed_learns_of_it() {
     world.stop(&victim).await;
     world.remove(&victim).await;
     world.start(&victim, "a b c").await;
-    let why = timeout(PATIENCE, world.running[&victim].failed()).await.unwrap();
+    let why = timeout(TEST_TIMEOUT, world.running[&victim].failed())
+        .await
+        .unwrap();
     assert!(why.contains("was removed from the cluster"), "{why}");
     let leadership = world.leadership(&leader);
     assert!(leadership.leader, "it disturbed the leader");

@@ -15,7 +15,7 @@ use tokio::sync::watch;
 use super::formation::ServerAnswer;
 use super::identity::{ServerIdentity, Stage, check_name};
 use super::{keys, startup};
-use crate::api::guard::Guard;
+use crate::api::authentication::Authenticator;
 use crate::backup::Backup;
 use crate::config::{Config, Keys, RestoreFrom};
 use crate::raft::{RaftSettings, create_with_state};
@@ -149,8 +149,8 @@ fn check_settings(config: &Config, address: &str) -> Result<(), String> {
 
 /// Refuses to form a second cluster beside one that runs: agents and clients could not tell them apart.
 async fn check_others(config: &Config, host: &Host, backup: &Backup, address: &str) -> Result<(), String> {
-    let guard = Guard::new(config, address);
-    let (host, _) = keys::secure(backup.keyring.as_ref(), 0, config, host, &guard)?;
+    let authenticator = Authenticator::new(config, address);
+    let (host, _) = keys::secure(backup.keyring.as_ref(), 0, config, host, &authenticator)?;
     let answers = startup::ask_all(&host, &config.servers, address).await;
     let mut members = answers
         .iter()

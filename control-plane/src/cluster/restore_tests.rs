@@ -82,7 +82,7 @@ async fn a_cluster_whose_disks_are_all_lost_goes_on_with_a_backup() {
         ..restore("a", "a b c")
     };
     let begun = tokio::time::Instant::now();
-    let server = timeout(PATIENCE, world.begin_with("a", config.clone())).await;
+    let server = timeout(TEST_TIMEOUT, world.begin_with("a", config.clone())).await;
     // Until then, a node may run a fenced pod that the backup does not have.
     assert!(begun.elapsed() >= config.nodes.lost_after);
     world.running.insert("a".to_owned(), server.unwrap().unwrap());
@@ -102,7 +102,7 @@ async fn a_cluster_whose_disks_are_all_lost_goes_on_with_a_backup() {
     let server = world.begin_with("a", config).await.unwrap();
     world.running.insert("a".to_owned(), server);
     let joining = world.begin_with_keyring("b", &keyring);
-    let server = timeout(PATIENCE, joining).await.unwrap().unwrap();
+    let server = timeout(TEST_TIMEOUT, joining).await.unwrap().unwrap();
     world.running.insert("b".to_owned(), server);
     world.until_voters("a b").await;
     world.write().await;
@@ -115,7 +115,7 @@ async fn a_cluster_whose_disks_are_all_lost_goes_on_with_a_backup() {
         ..World::config("c", "a b c")
     };
     let server = world.begin_with("c", config).await.unwrap();
-    let reason = timeout(PATIENCE, server.failed()).await.unwrap();
+    let reason = timeout(TEST_TIMEOUT, server.failed()).await.unwrap();
     // It learns from either server of the new cluster that it has no place there.
     assert!(reason.contains("move its data directory"), "{reason}");
     server.stop().await;

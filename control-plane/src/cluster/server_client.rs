@@ -120,12 +120,12 @@ fn client(network: &Arc<dyn Network>, address: &str) -> Result<ClusterClient<Cha
 }
 
 async fn bounded<T>(
-    patience: Duration,
+    call_timeout: Duration,
     call: impl Future<Output = Result<Response<T>, Status>>,
 ) -> Result<T, Status> {
-    match tokio::time::timeout(patience, call).await {
+    match tokio::time::timeout(call_timeout, call).await {
         Ok(answer) => answer.map(Response::into_inner),
-        Err(_) => Err(Status::unavailable(format!("no answer within {patience:?}"))),
+        Err(_) => Err(Status::unavailable(format!("no answer within {call_timeout:?}"))),
     }
 }
 

@@ -44,7 +44,7 @@ mod timing;
 mod upgraded;
 
 /// In paused time. Nothing that is still missing after this long will happen.
-const PATIENCE: Duration = Duration::from_mins(1);
+const TEST_TIMEOUT: Duration = Duration::from_mins(1);
 /// The interval between two checks of a condition.
 const LOOK: Duration = Duration::from_millis(10);
 
@@ -129,7 +129,7 @@ impl World {
     }
 
     async fn start(&mut self, name: &str, servers: &str) {
-        let server = timeout(PATIENCE, self.begin(name, servers))
+        let server = timeout(TEST_TIMEOUT, self.begin(name, servers))
             .await
             .unwrap()
             .unwrap();
@@ -155,7 +155,7 @@ impl World {
     }
 
     async fn until(&self, what: &str, mut holds: impl FnMut(&Self) -> bool) {
-        let waited = timeout(PATIENCE, async {
+        let waited = timeout(TEST_TIMEOUT, async {
             while !holds(self) {
                 sleep(LOOK).await;
             }
@@ -167,7 +167,7 @@ impl World {
     async fn until_voters(&self, names: &str) {
         self.until(&format!("voters {names}"), |world| {
             world.running.values().all(|server| {
-                let members = server.replica.node().members();
+                let members = server.replica.raft().members();
                 let mut voters: Vec<&str> = members
                     .voters()
                     .map(|member| member.server.name.as_str())
@@ -193,7 +193,7 @@ impl World {
             }),
             ..Namespace::default()
         };
-        let written = timeout(PATIENCE, async {
+        let written = timeout(TEST_TIMEOUT, async {
             loop {
                 if let Some(leader) = self.leader() {
                     let write = Write::Create(object.clone().into());
@@ -234,7 +234,7 @@ impl World {
     }
 
     fn number(&self, name: &str) -> u64 {
-        self.running[name].replica.node().status().node_id
+        self.running[name].replica.raft().status().server_id
     }
 }
 
@@ -283,7 +283,7 @@ async fn no_cluster_is_formed_and_nothing_is_written_while_one_of_the_list_is_mi
     let mut world = World::new();
     let (a, b) = (world.begin("a", "a b c"), world.begin("b", "a b c"));
     let (mut a, mut b) = (Box::pin(a), Box::pin(b));
-    let waited = timeout(PATIENCE, futures::future::select(&mut a, &mut b)).await;
+    let waited = timeout(TEST_TIMEOUT, futures::future::select(&mut a, &mut b)).await;
     assert!(waited.is_err(), "one of them formed a cluster");
     let c = world.begin("c", "a b c");
     let (a, b, c) = tokio::join!(a, b, c);
@@ -397,7 +397,7 @@ async fn a_server_that_moved_is_found_where_it_is() {
     world
         .until("its address is known", |world| {
             world.running.values().all(|server| {
-                let members = server.replica.node().members();
+                let members = server.replica.raft().members();
                 members
                     .servers
                     .iter()

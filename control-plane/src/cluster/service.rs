@@ -45,14 +45,14 @@ impl Cluster for ClusterService {
         &self,
         _request: Request<api::DescribeRequest>,
     ) -> Result<Response<api::DescribeResponse>, Status> {
-        let status = self.replica.node().status();
+        let status = self.replica.raft().status();
         let leadership = self.replica.leadership().borrow().clone();
         let state_digest = self.replica.comparison().findings().digest;
         Ok(Response::new(api::DescribeResponse {
             version: self.version.clone(),
             cluster_id: self.identity.cluster_id.clone(),
-            server_id: status.node_id,
-            leader_id: self.leader().map_or(0, |leader| leader.node_id),
+            server_id: status.server_id,
+            leader_id: self.leader().map_or(0, |leader| leader.server_id),
             term: leadership.term,
             resource_version: self.replica.snapshot().version(),
             applied_index: status.applied_index.unwrap_or(0),
@@ -82,26 +82,28 @@ impl Cluster for ClusterService {
                 }
             }
         }
-        let members = self.replica.node().members();
+        let members = self.replica.raft().members();
         let outage = self.replica.outage().borrow().clone();
         let outage = outage.filter(|_| leader.is_none());
-        let leader_id = leader.map(|leader| leader.node_id);
+        let leader_id = leader.map(|leader| leader.server_id);
         let comparison = self.replica.comparison();
         let info = |member: &Member| api::ServerInfo {
-            id: member.node_id,
+            id: member.server_id,
             name: member.server.name.clone(),
             address: member.server.address.clone(),
             // People kill a server as soon as they see three voters. Only the leader knows for certain what is committed.
-            voter: member.voter && !(leadership.leader && members.promoting.contains(&member.node_id)),
-            leader: leader_id == Some(member.node_id),
+            voter: member.voter && !(leadership.leader && members.promoting.contains(&member.server_id)),
+            leader: leader_id == Some(member.server_id),
             heard_ms_ago: member.heard.filter(|_| leadership.leader).map(milliseconds),
-            has_damaged_log: comparison.fault_of(member.node_id) == Some(ServerFault::DamagedLog),
-            differs: comparison.differs(member.node_id),
+            has_damaged_log: comparison.fault_of(member.server_id) == Some(ServerFault::DamagedLog),
+            differs: comparison.differs(member.server_id),
             matched_index: member.matched_index,
             entries_behind: member
                 .matched_index
                 .map_or(0, |index| members.last_index.saturating_sub(index)),
-            answers: outage.as_ref().and_then(|outage| outage.answers(member.node_id)),
+            answers: outage
+                .as_ref()
+                .and_then(|outage| outage.answers(member.server_id)),
         };
         Ok(Response::new(api::ListServersResponse {
             servers: members.servers.iter().map(info).collect(),
@@ -210,7 +212,7 @@ impl ClusterService {
     /// The leader, if it was heard lately.
     fn leader(&self) -> Option<Leader> {
         let leadership = self.replica.leadership().borrow().clone();
-        leadership.current.filter(|_| self.replica.node().is_led())
+        leadership.current.filter(|_| self.replica.raft().is_led())
     }
 }
 

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::raft::{Members, NodeId};
+use crate::raft::{Members, ServerId};
 
 /// How long a server may be silent. A restart and a busy machine are no news.
 const SILENT_MAX: Duration = Duration::from_secs(5);
 
 /// The servers that do not answer this leader.
 #[derive(Debug, Default)]
-pub(super) struct SilentServers(BTreeSet<NodeId>);
+pub(super) struct SilentServers(BTreeSet<ServerId>);
 
 impl SilentServers {
     /// Logs what has changed since the last call. This server has led for `led`.
@@ -19,10 +19,10 @@ impl SilentServers {
             let server = &member.server;
             // One that has not answered yet may have been silent before.
             if member.heard.unwrap_or(led) < SILENT_MAX {
-                if self.0.remove(&member.node_id) {
+                if self.0.remove(&member.server_id) {
                     tracing::info!(%server, "a server answers again");
                 }
-            } else if self.0.insert(member.node_id) {
+            } else if self.0.insert(member.server_id) {
                 tracing::warn!(%server, "a server does not answer; start it again, or replace it if it is lost");
             }
         }
@@ -45,7 +45,7 @@ mod tests {
             (Some(5), 60, true),
         ] {
             let member = Member {
-                node_id: 2,
+                server_id: 2,
                 server: ServerAddress::default(),
                 voter: true,
                 heard: heard.map(Duration::from_secs),

@@ -10,29 +10,29 @@ use super::identity::{ServerIdentity, Stage};
 use super::membership_loop::MembershipLoop;
 use super::startup::{self, StartingServer};
 use super::{rejoin, text_file};
-use crate::api::guard::Guard;
+use crate::api::authentication::Authenticator;
 use crate::config::{Config, ServerError};
 use crate::raft::{RaftSettings, StartError, damage, holds_log, is_damage};
 use crate::replica::Replica;
 
 /// Determines the identity of a server and starts raft. If its data is damaged, the server joins again first. `secure` gives the host and the
-/// guard for a server with a number; those of the final number are returned.
+/// authenticator for a server with a number; those of the final number are returned.
 pub(crate) async fn start_as_member(
     server: StartingServer<'_>,
-    secure: impl Fn(u64) -> Result<(Host, Guard), String>,
-) -> Result<(Host, Guard, MembershipLoop), ServerError> {
+    secure: impl Fn(u64) -> Result<(Host, Authenticator), String>,
+) -> Result<(Host, Authenticator, MembershipLoop), ServerError> {
     let mut identity = startup::determine_identity(&server)
         .await
         .map_err(ServerError::Cluster)?;
     let mut has_joined_again = false;
     loop {
-        let (host, guard) = secure(identity.server_id).map_err(ServerError::Keys)?;
+        let (host, authenticator) = secure(identity.server_id).map_err(ServerError::Keys)?;
         let (data_keys, address) = (server.data_keys.clone(), server.address.to_owned());
         let damage = match start_raft(server.config, &host, data_keys, identity.clone(), address).await {
             Err(ServerError::Raft(StartError::Storage(error))) if is_damage(&error) && !has_joined_again => {
                 error.to_string()
             }
-            started => return Ok((host, guard, started?)),
+            started => return Ok((host, authenticator, started?)),
         };
         let joined = Box::pin(rejoin::join_again(&server, identity, &damage)).await;
         identity = joined.map_err(ServerError::Cluster)?;

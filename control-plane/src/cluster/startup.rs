@@ -19,7 +19,7 @@ use super::identity::{ServerIdentity, Stage, check_name};
 use super::recovery::go_on_alone;
 use super::server_client::{self, JoinError};
 use super::{left_cluster, peers, quarantine, rejoin};
-use crate::api::guard::Guard;
+use crate::api::authentication::Authenticator;
 use crate::api::joining_server;
 use crate::config::Config;
 use crate::raft::holds_log;
@@ -41,7 +41,7 @@ const HANG_UP_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) struct StartingServer<'a> {
     pub(crate) config: &'a Config,
     pub(crate) host: &'a Host,
-    pub(crate) answering: (&'a Arc<dyn Listener>, &'a Guard),
+    pub(crate) answering: (&'a Arc<dyn Listener>, &'a Authenticator),
     pub(crate) data_keys: &'a ServerDataKeys,
     /// Where the other servers reach it.
     pub(crate) address: &'a str,
@@ -113,7 +113,7 @@ async fn replace_lost_identity(server: &StartingServer<'_>) -> Result<ServerIden
         let mut identity = found_cluster(host, config.name.clone(), Stage::Member);
         // A server that has gone on alone has kept its number.
         if let [only] = members?.as_slice() {
-            identity.server_id = only.node_id;
+            identity.server_id = only.server_id;
         }
         write(host, directory, &identity).await?;
         return Ok(identity);
@@ -192,7 +192,7 @@ pub(super) fn found_cluster(host: &Host, name: Option<String>, stage: Stage) -> 
 async fn join_or_found(
     config: &Config,
     host: &Host,
-    answering: (&Arc<dyn Listener>, &Guard),
+    answering: (&Arc<dyn Listener>, &Authenticator),
     data_keys: &ServerDataKeys,
     name: &str,
     address: &str,
@@ -211,7 +211,7 @@ async fn join_or_found(
 /// Carries out `work`. Until it is done, the server only describes itself to those that ask, and refuses everything else.
 pub(super) async fn describe_during<T>(
     host: &Host,
-    (listener, guard): (&Arc<dyn Listener>, &Guard),
+    (listener, authenticator): (&Arc<dyn Listener>, &Authenticator),
     description: api::DescribeResponse,
     work: impl Future<Output = T>,
 ) -> T {
@@ -221,7 +221,13 @@ pub(super) async fn describe_during<T>(
     let listener = Arc::clone(listener);
     bosun_host::spawn_in(
         &mut answering,
-        serve(service, guard.clone(), listener, host.clone(), hung_up.clone()),
+        serve(
+            service,
+            authenticator.clone(),
+            listener,
+            host.clone(),
+            hung_up.clone(),
+        ),
     );
     let done = work.await;
     hung_up.cancel();

@@ -16,7 +16,7 @@ use futures::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::server_client;
-use crate::raft::{Members, NodeId};
+use crate::raft::{Members, ServerId};
 use crate::replica::Replica;
 
 /// The pause between two looks for work, and between two questions to a server that has no digest yet.
@@ -47,7 +47,7 @@ pub(super) struct StateComparison {
 struct Round {
     own: StateDigest,
     /// The checksums of the servers that have answered; `None` if theirs cannot be compared.
-    answers: BTreeMap<NodeId, Option<u32>>,
+    answers: BTreeMap<ServerId, Option<u32>>,
     questions: u32,
 }
 
@@ -66,7 +66,7 @@ impl StateComparison {
         let mut read_at = Instant::now();
         loop {
             sleep(PAUSE).await;
-            let members = self.replica.node().members();
+            let members = self.replica.raft().members();
             let leading_since = self.replica.leadership().borrow().since;
             if let Some(since) = leading_since {
                 proposed = self.propose_if_due(&members, since, proposed).await;
@@ -96,7 +96,7 @@ impl StateComparison {
         latest: Option<Proposed>,
     ) -> Option<Proposed> {
         let state = self.replica.snapshot();
-        let versions = (state.version(), self.replica.node().voters_version());
+        let versions = (state.version(), self.replica.raft().voters_version());
         let objects: usize = Kind::ALL.iter().map(|kind| state.count(*kind)).sum();
         drop(state);
         let for_objects = INTERVAL_PER_OBJECT * u32::try_from(objects).unwrap_or(u32::MAX);
@@ -109,7 +109,7 @@ impl StateComparison {
             return latest;
         }
         let commands = Vec::new();
-        let proposal = self.replica.node().propose(log::Entry { commands, format });
+        let proposal = self.replica.raft().propose(log::Entry { commands, format });
         // If it fails, the next leader begins a comparison.
         drop(timeout(RAFT_TIMEOUT, proposal).await);
         Some(Proposed {
@@ -134,7 +134,7 @@ impl StateComparison {
         self.replica.comparison().findings().digest = Some(own);
         Some(Round {
             own,
-            answers: BTreeMap::from([(self.replica.node().node_id(), Some(checksum))]),
+            answers: BTreeMap::from([(self.replica.raft().server_id(), Some(checksum))]),
             questions: 0,
         })
     }
@@ -143,7 +143,7 @@ impl StateComparison {
     async fn ask(&self, members: &Members, round: &mut Round) {
         round.questions += 1;
         let mut missing = members.servers.clone();
-        missing.retain(|member| !round.answers.contains_key(&member.node_id));
+        missing.retain(|member| !round.answers.contains_key(&member.server_id));
         let questions = missing
             .iter()
             .map(|member| server_client::describe(&self.host.network, &member.server.address));
@@ -152,16 +152,16 @@ impl StateComparison {
         differing.retain(|server| members.find(*server).is_some());
         for (member, answer) in missing.iter().zip(answers) {
             let Ok(other) = answer else { continue };
-            if (&other.cluster_id, other.server_id) != (&self.cluster_id, member.node_id) {
+            if (&other.cluster_id, other.server_id) != (&self.cluster_id, member.server_id) {
                 continue;
             }
             round.note(&other, &self.version);
-            let Some(Some(checksum)) = round.answers.get(&member.node_id) else {
+            let Some(Some(checksum)) = round.answers.get(&member.server_id) else {
                 continue;
             };
             if *checksum == round.own.checksum {
-                differing.remove(&member.node_id);
-            } else if differing.insert(member.node_id) {
+                differing.remove(&member.server_id);
+            } else if differing.insert(member.server_id) {
                 tracing::error!(
                     server = %member.server,
                     index = round.own.index,
@@ -188,7 +188,7 @@ impl Round {
 fn is_outvoted(members: &Members, round: &Round) -> bool {
     let checksums: Vec<u32> = members
         .voters()
-        .filter_map(|voter| *round.answers.get(&voter.node_id)?)
+        .filter_map(|voter| *round.answers.get(&voter.server_id)?)
         .collect();
     let has_majority = |checksum: &u32| {
         let agreeing = checksums.iter().filter(|other| *other == checksum);

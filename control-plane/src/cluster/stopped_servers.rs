@@ -22,16 +22,16 @@ pub(super) async fn watch_stopped_servers(replica: Replica, network: Arc<dyn Net
     loop {
         sleep(PAUSE).await;
         let is_responsible = replica.leadership().borrow().leader || replica.outage().borrow().is_some();
-        let mut silent = replica.node().members().servers;
+        let mut silent = replica.raft().members().servers;
         silent.retain(|member| is_responsible && !is_alive(member));
         let faults = join_all(silent.iter().map(|member| ask(&network, member))).await;
         let mut findings = replica.comparison().findings();
         let mut stopped = BTreeMap::new();
         for (member, fault) in silent.iter().zip(faults) {
-            let known = findings.stopped.get(&member.node_id).copied();
+            let known = findings.stopped.get(&member.server_id).copied();
             // A server that is switched off is not mended by that.
             let Some(fault) = fault.or(known) else { continue };
-            stopped.insert(member.node_id, fault);
+            stopped.insert(member.server_id, fault);
             let server = &member.server;
             match fault {
                 _ if known == Some(fault) => {}

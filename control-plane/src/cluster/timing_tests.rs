@@ -73,7 +73,7 @@ impl World {
     async fn keep_leader(&mut self) {
         sleep(Duration::from_secs(1)).await;
         let (leader, follower) = (self.leader().unwrap(), self.follower());
-        let since = |world: &Self| Some(world.running[&leader].replica.node().certain_contact()?.since);
+        let since = |world: &Self| Some(world.running[&leader].replica.raft().certain_contact()?.since);
         let before = since(self).expect("the leader is certain");
         for _ in 0..4 {
             let reader = self.running[&follower].replica.clone();
@@ -85,7 +85,7 @@ impl World {
     }
 
     fn verdict(&self, name: &str) -> ClockVerdict {
-        self.running[name].replica.node().clocks().now().1
+        self.running[name].replica.raft().clocks().now().1
     }
 
     /// By how many seconds the time that a server goes by is wrong.

@@ -11,24 +11,24 @@ impl World {
     /// The format in which the leader writes entries; 0 while there is no leader.
     fn entry_format(&self) -> u32 {
         let leader = self.leader();
-        leader.map_or(0, |leader| self.running[&leader].replica.node().entry_format())
+        leader.map_or(0, |leader| self.running[&leader].replica.raft().entry_format())
     }
 
     /// Gives the membership of a stopped server the form that it has for commit 6b23446, which does not say what it reads.
     async fn forget_what_it_reads(&self, name: &str) {
         self.until("a leader", |world| world.leader().is_some()).await;
-        let node = self.running[&self.leader().unwrap()].replica.node();
-        let members = node.members();
+        let raft = self.running[&self.leader().unwrap()].replica.raft();
+        let members = raft.members();
         let mut servers = members.servers.iter();
         let member = servers.find(|member| member.server.name == name).unwrap();
         let silent = MembershipChange::Update {
-            node_id: member.node_id,
+            server_id: member.server_id,
             server: ServerAddress {
                 entry_format: 0,
                 ..member.server.clone()
             },
         };
-        node.change_members(&members, silent).await.unwrap();
+        raft.change_members(&members, silent).await.unwrap();
         self.until("the format of the old server", |world| world.entry_format() == 3)
             .await;
     }

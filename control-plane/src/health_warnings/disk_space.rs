@@ -75,7 +75,7 @@ impl HealthWarnings {
     pub(super) async fn record_warning(&self, reason: &str, message: String, objects: ForwardedObjects) {
         let server = &*self.server;
         let event = event::about_server(&server.name, reason, message, server.replica.now());
-        let itself = Caller::Server(server.replica.node().node_id());
+        let itself = Caller::Server(server.replica.raft().server_id());
         let requester = Requester::new(itself, &HeaderMap::new(), AuditedRequest::default());
         let request = CreateRequest {
             object: Some(Object::from(event).into_wire()),

@@ -44,7 +44,7 @@ impl HealthWarnings {
                     "this server is overloaded or was stopped: a timer was late. Give it more CPU time or memory"
                 );
             }
-            let fsync = replica.node().sync_time();
+            let fsync = replica.raft().sync_time();
             if fsync >= SLOW_SYNC && disk.is_due() {
                 let directory = self.server.data_directory.display();
                 tracing::warn!(?fsync, %directory, "the disk of this server is slow, and so are writes and elections. Move the data directory to a faster or less busy disk");
@@ -64,7 +64,7 @@ impl HealthWarnings {
         let (mut doubts, mut warning) = (0_u32, Repetition::default());
         loop {
             sleep(CHECK_INTERVAL).await;
-            let Some(problem) = clock_problem(self.server.replica.node().clocks().now().1) else {
+            let Some(problem) = clock_problem(self.server.replica.raft().clocks().now().1) else {
                 if doubts >= CLOCK_CHECKS {
                     tracing::info!("the clock of this server is no longer in doubt");
                 }

@@ -73,7 +73,7 @@ impl JobRecords {
         for _ in 0..ROUNDS_MAX {
             let others = self.others.channels();
             // A server that is about to join does not know the others yet.
-            let is_member = !self.replica.node().voter_addresses().1.is_empty();
+            let is_member = !self.replica.raft().voter_addresses().1.is_empty();
             if is_member && others.is_empty() {
                 return Default::default();
             }

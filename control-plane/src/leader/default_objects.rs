@@ -4,7 +4,7 @@
 use std::future;
 use std::time::Duration;
 
-use bosun_core::access::rights;
+use bosun_core::access::rbac;
 use bosun_core::plan::Plan;
 use bosun_core::state::{Outcome, Snapshot, Write};
 use bosun_core::{root_ca, volumes};
@@ -40,7 +40,7 @@ pub(super) async fn run(replica: &Replica, host: &Host, authority_certificate: O
 }
 
 async fn create_once(replica: &Replica, host: &Host) {
-    let missing: [fn(&Snapshot) -> Vec<Write>; 2] = [rights::bootstrap, volumes::bootstrap];
+    let missing: [fn(&Snapshot) -> Vec<Write>; 2] = [rbac::bootstrap, volumes::bootstrap];
     for missing in missing {
         while !are_stored(replica, host, missing).await {
             tokio::time::sleep(RETRY_PAUSE).await;

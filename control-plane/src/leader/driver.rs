@@ -179,7 +179,7 @@ impl Driver {
     /// If the calendar was set back, all keys are decided again. Their due times come from the calendar as it was, and would come a
     /// year too late if that was a year ahead. The same holds when the time has become known.
     fn check_calendar(&mut self) {
-        let (now, verdict) = self.replica.node().clocks().now();
+        let (now, verdict) = self.replica.raft().clocks().now();
         if now.plus_seconds(SET_BACK_SECONDS) < self.checked || (self.waits_for_time && verdict.knows_time())
         {
             self.observed = None;
@@ -217,7 +217,7 @@ impl Driver {
 
     /// Returns true if it has taken as many keys as it may, so that others may be left.
     fn control(&mut self, snapshot: &Snapshot) -> bool {
-        let (now, verdict) = self.replica.node().clocks().now();
+        let (now, verdict) = self.replica.raft().clocks().now();
         let room = PLANS_IN_FLIGHT_MAX.saturating_sub(self.in_flight.len());
         let items = self.queue.take(now, snapshot.version(), room);
         let keys_are_left = items.len() == room;

@@ -136,7 +136,7 @@ impl<'a> NodeMonitor<'a> {
     }
 
     fn unbroken_since(&self) -> Option<Instant> {
-        Some(self.replica.node().certain_contact()?.since)
+        Some(self.replica.raft().certain_contact()?.since)
     }
 
     /// Reads the joins and heartbeats since the last check. While many agents join, all nodes get the full grace again.
@@ -171,14 +171,14 @@ impl<'a> NodeMonitor<'a> {
         };
         let ready = heard_within(self.timeouts.unreachable_after);
         let punctual = heard_within(self.timeouts.overdue_after());
-        for member in self.replica.node().members().servers {
-            let [agents, punctual] = [&ready, &punctual].map(|agents| agents.of(member.node_id));
+        for member in self.replica.raft().members().servers {
+            let [agents, punctual] = [&ready, &punctual].map(|agents| agents.of(member.server_id));
             let contact = ServerContact {
                 heard: member.heard,
                 agents,
                 overdue: agents.saturating_sub(punctual),
             };
-            if self.silent_servers.has_fallen_silent(member.node_id, contact)
+            if self.silent_servers.has_fallen_silent(member.server_id, contact)
                 && self.grace_limit.allows_restart(self.now())
             {
                 tracing::info!(server = %member.server, ?contact, "a server is silent; every node gets the full grace");

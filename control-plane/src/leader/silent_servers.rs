@@ -8,13 +8,13 @@ use std::time::Duration;
 use bosun_core::liveness::HeartbeatTimeouts;
 
 use crate::nodes::OVERDUE_MIN;
-use crate::raft::NodeId;
+use crate::raft::ServerId;
 
 /// The servers that have answered this leader, and were not found silent since.
 #[derive(Debug)]
 pub(super) struct SilentServers {
     silence_max: Duration,
-    answering: BTreeSet<NodeId>,
+    answering: BTreeSet<ServerId>,
 }
 
 /// What the leader has heard of one server.
@@ -38,7 +38,7 @@ impl SilentServers {
     }
 
     /// True once for each silence, so that a dead server does not protect dead nodes.
-    pub(super) fn has_fallen_silent(&mut self, server: NodeId, contact: ServerContact) -> bool {
+    pub(super) fn has_fallen_silent(&mut self, server: ServerId, contact: ServerContact) -> bool {
         let answers_raft = contact.heard.is_some_and(|ago| ago < self.silence_max);
         let passes_heartbeats = contact.overdue < OVERDUE_MIN || 2 * contact.overdue <= contact.agents;
         if answers_raft && passes_heartbeats {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use crate::raft::{ClockVerdict, Member, Members, NodeId};
+use crate::raft::{ClockVerdict, Member, Members, ServerId};
 use crate::replica::Replica;
 
 /// The pause between two checks.
@@ -21,11 +21,11 @@ const ENTRIES_BEHIND_MAX: u64 = 16;
 
 /// Runs until the caller drops it.
 pub(super) async fn hand_over(replica: &Replica) {
-    let node = replica.node();
+    let raft = replica.raft();
     let mut wrong_checks = 0_u32;
     loop {
         sleep(CHECK_INTERVAL).await;
-        let is_wrong = matches!(node.clocks().now().1, ClockVerdict::Wrong { .. });
+        let is_wrong = matches!(raft.clocks().now().1, ClockVerdict::Wrong { .. });
         wrong_checks = if is_wrong {
             wrong_checks.saturating_add(1)
         } else {
@@ -34,21 +34,21 @@ pub(super) async fn hand_over(replica: &Replica) {
         if wrong_checks < CHECKS {
             continue;
         }
-        let members = node.members();
-        if let Some(successor) = successor(&members, |voter| node.clocks().is_right_on(voter)) {
+        let members = raft.members();
+        if let Some(successor) = successor(&members, |voter| raft.clocks().is_right_on(voter)) {
             tracing::warn!(successor = %successor.server, "handing the lead over, because the clock of this server is wrong");
             wrong_checks = 0;
             // It fails only when the server stops.
-            drop(node.transfer_leader(successor.node_id).await);
+            drop(raft.transfer_leader(successor.server_id).await);
         }
     }
 }
 
 /// The voter with the longest log among those that have a right clock and can lead at once.
-fn successor(members: &Members, has_right_clock: impl Fn(NodeId) -> bool) -> Option<&Member> {
+fn successor(members: &Members, has_right_clock: impl Fn(ServerId) -> bool) -> Option<&Member> {
     let can_lead = |voter: &&Member| {
         let is_current = |index: u64| members.last_index.saturating_sub(index) <= ENTRIES_BEHIND_MAX;
-        has_right_clock(voter.node_id)
+        has_right_clock(voter.server_id)
             && voter.heard.is_some_and(|ago| ago <= HEARD_WITHIN)
             && voter.matched_index.is_some_and(is_current)
     };

@@ -50,7 +50,7 @@ impl AboutServer {
 
     fn write_about_server(&self, text: &mut MetricsText) {
         let leadership = self.replica.leadership().borrow().clone();
-        let status = self.replica.node().status();
+        let status = self.replica.raft().status();
         let help = "The name and the version of the server.";
         if let Some(mut samples) = text.metric("bosun_server_info", MetricType::Gauge, help) {
             samples.add(&[("server", &self.name), ("version", &self.version)], 1);
@@ -58,7 +58,7 @@ impl AboutServer {
         text.gauge(
             "bosun_server_has_leader",
             "Whether the server hears from a leader, or leads.",
-            i32::from(self.replica.node().is_led()),
+            i32::from(self.replica.raft().is_led()),
         );
         text.gauge(
             "bosun_server_is_leader",
@@ -106,14 +106,14 @@ impl AboutServer {
     }
 
     fn write_about_times(&self, text: &mut MetricsText) {
-        let node = self.replica.node();
+        let raft = self.replica.raft();
         text.gauge(
             "bosun_disk_fsync_seconds",
             "How long an fsync of the log takes at present.",
-            node.sync_time().as_secs_f64(),
+            raft.sync_time().as_secs_f64(),
         );
         let disagrees = matches!(
-            node.clocks().now().1,
+            raft.clocks().now().1,
             ClockVerdict::Wrong { .. } | ClockVerdict::Disputed
         );
         text.gauge(
@@ -141,13 +141,13 @@ impl AboutServer {
 
     /// How the other servers are, as the leader knows it. Two can have the same name while one takes the place of the other.
     fn write_about_members(&self, text: &mut MetricsText) {
-        let members = self.replica.node().members();
+        let members = self.replica.raft().members();
         let help = "Time since a server has last answered the leader.";
         if let Some(mut samples) = text.metric("bosun_server_heartbeat_age_seconds", MetricType::Gauge, help)
         {
             for member in &members.servers {
                 if let Some(silence) = member.heard {
-                    let number = member.node_id.to_string();
+                    let number = member.server_id.to_string();
                     let labels = [("server", &*member.server.name), ("number", &*number)];
                     samples.add(&labels, silence.as_secs_f64());
                 }
@@ -156,11 +156,11 @@ impl AboutServer {
         let help = "Whether the state of a server differs from that of the leader.";
         if let Some(mut samples) = text.metric("bosun_server_differs", MetricType::Gauge, help) {
             for member in &members.servers {
-                let number = member.node_id.to_string();
+                let number = member.server_id.to_string();
                 let labels = [("server", &*member.server.name), ("number", &*number)];
                 samples.add(
                     &labels,
-                    i32::from(self.replica.comparison().differs(member.node_id)),
+                    i32::from(self.replica.comparison().differs(member.server_id)),
                 );
             }
         }
@@ -168,7 +168,7 @@ impl AboutServer {
         if let Some(mut samples) = text.metric("bosun_server_entries_behind", MetricType::Gauge, help) {
             for member in &members.servers {
                 if let Some(index) = member.matched_index {
-                    let number = member.node_id.to_string();
+                    let number = member.server_id.to_string();
                     let labels = [("server", &*member.server.name), ("number", &*number)];
                     samples.add(&labels, members.last_index.saturating_sub(index));
                 }

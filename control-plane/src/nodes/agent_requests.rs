@@ -16,7 +16,7 @@ use tonic::{Request, Response, Status};
 use super::lasting_streams::LastingStreams;
 use super::request_queue::REQUEST_WAIT_MAX;
 use super::sessions::{SessionStream, Sessions};
-use crate::raft::NodeId;
+use crate::raft::ServerId;
 use crate::replica::Replica;
 use crate::server_channel;
 
@@ -65,7 +65,7 @@ impl AgentRequests {
         };
         match stream {
             SessionStream::Leader(queue) => Some(queue.offer(request).await),
-            SessionStream::Lasting(server) if server == self.replica.node().node_id() => {
+            SessionStream::Lasting(server) if server == self.replica.raft().server_id() => {
                 Some(self.offer_here(node, &session_id, request).await)
             }
             SessionStream::Lasting(server) => {
@@ -91,7 +91,7 @@ impl AgentRequests {
 
     async fn offer_through(
         &self,
-        server: NodeId,
+        server: ServerId,
         relayed: RelayedRequest,
         answer_max: Duration,
     ) -> Option<bool> {
@@ -115,11 +115,11 @@ impl AgentRequests {
     }
 
     /// The address of a server, and a channel to it; `None` if it was removed.
-    fn channel_to(&self, server: NodeId) -> Option<(String, Channel)> {
-        let members = self.replica.node().members().servers;
+    fn channel_to(&self, server: ServerId) -> Option<(String, Channel)> {
+        let members = self.replica.raft().members().servers;
         let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
         channels.retain(|address, _| members.iter().any(|member| member.server.address == *address));
-        let member = members.into_iter().find(|member| member.node_id == server)?;
+        let member = members.into_iter().find(|member| member.server_id == server)?;
         let address = member.server.address;
         let channel = match channels.get(&address) {
             Some(channel) => channel.clone(),

@@ -22,7 +22,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Status};
 
 use crate::leader_channel::{Destination, LeaderChannel, leader_changed};
-use crate::raft::{Leadership, NodeId};
+use crate::raft::{Leadership, ServerId};
 use crate::server_channel;
 
 /// How long the first heartbeat of a bundle waits for others. Agents allow their servers much more time than that.
@@ -36,7 +36,7 @@ const ANSWER_MAX: Duration = Duration::from_secs(1);
 /// Passes heartbeats on to the leader. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct HeartbeatRelay {
-    node_id: NodeId,
+    server_id: ServerId,
     leadership: watch::Receiver<Leadership>,
     /// Only for heartbeats, so that they do not wait behind forwarded requests.
     channel: LeaderChannel,
@@ -71,9 +71,9 @@ type HeartbeatResult = Result<Option<LeaderAnswer>, Status>;
 
 impl HeartbeatRelay {
     /// A relay for the server with this number.
-    pub(crate) fn new(node_id: NodeId, leadership: watch::Receiver<Leadership>, host: &Host) -> Self {
+    pub(crate) fn new(server_id: ServerId, leadership: watch::Receiver<Leadership>, host: &Host) -> Self {
         Self {
-            node_id,
+            server_id,
             leadership,
             channel: LeaderChannel::new(server_channel::urgent(&host.network)),
             waiting: Arc::default(),
@@ -149,7 +149,7 @@ impl HeartbeatRelay {
         if agents.is_empty() {
             return;
         }
-        bundle.server_id = self.node_id;
+        bundle.server_id = self.server_id;
         let answer = self.ask_leader(bundle).await;
         let refused: BTreeSet<u32> = match &answer {
             Ok(answer) => answer.refused.iter().copied().collect(),
@@ -169,7 +169,7 @@ impl HeartbeatRelay {
     /// Sends a bundle once. If that fails, agents send their next heartbeats: what the leader has got of these does no harm.
     async fn ask_leader(&self, bundle: HeartbeatBundle) -> Result<HeartbeatBundleResponse, Status> {
         let seen = self.leadership.borrow().clone();
-        let Destination::Leader(leader) = Destination::of(&seen, self.node_id) else {
+        let Destination::Leader(leader) = Destination::of(&seen, self.server_id) else {
             return Err(Status::unavailable("the lead has just changed: try again"));
         };
         let failed = |why: &str| {
@@ -184,7 +184,7 @@ impl HeartbeatRelay {
         let sent_at = Instant::now();
         let answer = tokio::select! {
             answer = timeout(ANSWER_MAX, client.record(bundle)) => answer,
-            () = leader_changed(&self.leadership, leader.node_id, seen.term) => {
+            () = leader_changed(&self.leadership, leader.server_id, seen.term) => {
                 return Err(failed("it no longer leads"));
             }
         };

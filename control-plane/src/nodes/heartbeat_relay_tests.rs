@@ -64,14 +64,14 @@ impl RelayedHeartbeats for TestLeader {
 }
 
 /// Starts a server that behaves like this when it leads.
-fn lead(network: &Pipes, node_id: u64, behaviour: Behaviour) -> TestLeader {
+fn lead(network: &Pipes, server_id: u64, behaviour: Behaviour) -> TestLeader {
     let leader = TestLeader {
         behaviour,
         bundles: Arc::default(),
         connections: Arc::default(),
     };
     let connections = Arc::clone(&leader.connections);
-    let incoming = network.serve(&server(node_id).server.address);
+    let incoming = network.serve(&server(server_id).server.address);
     let incoming = incoming.inspect(move |_| {
         connections.fetch_add(1, Ordering::Relaxed);
     });

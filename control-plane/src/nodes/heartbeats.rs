@@ -30,7 +30,7 @@ use super::service::{BOOT_ID_BYTES_MAX, milliseconds};
 use super::sessions::{ReceivedHeartbeat, Sessions};
 use super::spreading::{Loads, Moves, ServerLoad, Spreading};
 use crate::caller::{Caller, caller_of};
-use crate::raft::NodeId;
+use crate::raft::ServerId;
 use crate::registration::unknown_agent;
 use crate::replica::Replica;
 
@@ -63,7 +63,7 @@ impl Heartbeats {
             streams: streams.clone(),
             clock: Arc::clone(&host.clock),
             times,
-            relay: HeartbeatRelay::new(replica.node().node_id(), replica.leadership(), host),
+            relay: HeartbeatRelay::new(replica.raft().server_id(), replica.leadership(), host),
             agent_keys: AgentKeys::default(),
             spreading: Mutex::default(),
         }
@@ -121,7 +121,7 @@ impl Heartbeats {
         if leads {
             // Each time, because the agent's Node may have been deleted.
             self.check_sender(&self.replica.snapshot(), caller, &request)?;
-            let server = Some(self.replica.node().node_id());
+            let server = Some(self.replica.raft().server_id());
             return self.record_one(ReceivedHeartbeat {
                 request,
                 server,
@@ -183,7 +183,7 @@ impl Heartbeats {
     }
 
     /// How many of these agents of a server should move to another one.
-    fn moves(&self, server: NodeId, agents: usize) -> Moves {
+    fn moves(&self, server: ServerId, agents: usize) -> Moves {
         let mut spreading = self.spreading.lock().unwrap_or_else(PoisonError::into_inner);
         spreading.take(server, agents, self.clock.instant(), || self.server_loads())
     }
@@ -197,14 +197,14 @@ impl Heartbeats {
         let agents = self
             .sessions
             .agents_by_server(now.checked_sub(self.times.not_ready_after).unwrap_or(now));
-        let members = self.replica.node().members();
+        let members = self.replica.raft().members();
         let answering = members
             .voters()
             .filter(|member| member.heard.is_some_and(|ago| ago < SERVER_SILENCE_MAX));
         let loads = answering.map(|member| ServerLoad {
-            id: member.node_id,
+            id: member.server_id,
             address: member.server.address.clone(),
-            agents: agents.of(member.node_id),
+            agents: agents.of(member.server_id),
         });
         Loads {
             servers: loads.collect(),
@@ -249,7 +249,7 @@ impl Heartbeats {
         }
         let recorded = places.into_iter().zip(self.record_all(&mut heartbeats, term));
         refused.extend(recorded.filter_map(|(place, is_recorded)| (!is_recorded).then_some(place)));
-        let (servers_version, servers) = self.replica.node().voter_addresses();
+        let (servers_version, servers) = self.replica.raft().voter_addresses();
         let moves = self.moves(bundle.server_id, heartbeats.len());
         Ok(HeartbeatBundleResponse {
             emptier_server: moves.to,
@@ -277,10 +277,10 @@ impl Heartbeats {
     /// The version of the list of servers, and the list itself if it is not the version that an agent has.
     fn servers_since(&self, known_version: u64) -> (u64, Vec<String>) {
         // Nearly always. The list is not copied, and raft is hardly held up.
-        if self.replica.node().voters_version() == known_version {
+        if self.replica.raft().voters_version() == known_version {
             return (known_version, Vec::new());
         }
-        self.replica.node().voter_addresses()
+        self.replica.raft().voter_addresses()
     }
 }
 

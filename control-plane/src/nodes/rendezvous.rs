@@ -9,8 +9,8 @@ use bosun_core::access;
 use bosun_core::refusal::Refusal;
 use bosun_host::Host;
 use bosun_proto::api::dialogue_input::Input;
-use bosun_proto::api::{DataEnd, DialogueInput, DialogueOutput};
-use bosun_proto::node::DialogueRelay;
+use bosun_proto::api::{DataEnd, DialogueInput as StreamInput, DialogueOutput as StreamOutput};
+use bosun_proto::node::DialogueRelay as StreamRelay;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt, stream};
 use tokio::sync::oneshot;
@@ -33,13 +33,13 @@ pub(crate) struct Rendezvous {
 
 /// The client's half, until the agent connects.
 struct WaitingClient {
-    input: MessageStream<DialogueInput>,
+    input: MessageStream<StreamInput>,
     agent: oneshot::Sender<AgentHalf>,
 }
 
 /// The agent's half.
 struct AgentHalf {
-    output: MessageStream<DialogueRelay>,
+    output: MessageStream<StreamRelay>,
     /// Dropped when the client has received everything, or has disconnected.
     client: oneshot::Sender<()>,
 }
@@ -63,7 +63,7 @@ impl Rendezvous {
     pub(crate) fn wait_for_agent(
         &self,
         node: &str,
-        input: MessageStream<DialogueInput>,
+        input: MessageStream<StreamInput>,
     ) -> (String, WaitingForAgent) {
         let relay_id = access::relay_id(node, &self.host.entropy.uuid().to_string());
         let (sender, agent) = oneshot::channel();
@@ -81,8 +81,8 @@ impl Rendezvous {
     pub(crate) fn connect(
         &self,
         relay_id: &str,
-        output: MessageStream<DialogueRelay>,
-    ) -> Option<impl Stream<Item = Result<DialogueInput, Status>> + use<>> {
+        output: MessageStream<StreamRelay>,
+    ) -> Option<impl Stream<Item = Result<StreamInput, Status>> + use<>> {
         let WaitingClient { input, agent } = self.lock().remove(relay_id)?;
         let (client, over) = oneshot::channel();
         agent.send(AgentHalf { output, client }).ok()?;
@@ -104,7 +104,7 @@ impl WaitingForAgent {
     /// Waits until the agent says that the stream is open, and returns the pod's output.
     pub(crate) async fn opened(
         mut self,
-    ) -> Result<impl Stream<Item = Result<DialogueOutput, Status>> + use<>, Refusal> {
+    ) -> Result<impl Stream<Item = Result<StreamOutput, Status>> + use<>, Refusal> {
         let agent = timeout(AGENT_TIMEOUT, &mut self.agent).await;
         let Ok(Ok(AgentHalf { mut output, client })) = agent else {
             let message =
@@ -125,9 +125,9 @@ fn connection_lost() -> Refusal {
 
 /// The client's input, until the client disconnects.
 fn to_agent(
-    input: MessageStream<DialogueInput>,
+    input: MessageStream<StreamInput>,
     over: oneshot::Receiver<()>,
-) -> impl Stream<Item = Result<DialogueInput, Status>> {
+) -> impl Stream<Item = Result<StreamInput, Status>> {
     // `input` is `None` after the client has sent everything.
     stream::unfold(Some((Some(input), over)), |state| async move {
         let (mut input, mut over) = state?;
@@ -144,7 +144,7 @@ fn to_agent(
                 Some(Ok(said)) => Some((Ok(said), Some((input, over)))),
                 Some(Err(_)) => Some((Err(Status::cancelled("the client has gone")), None)),
                 None => {
-                    let end = DialogueInput { input: Some(Input::End(DataEnd {})) };
+                    let end = StreamInput { input: Some(Input::End(DataEnd {})) };
                     Some((Ok(end), Some((None, over))))
                 }
             },
@@ -154,9 +154,9 @@ fn to_agent(
 
 /// The pod's output, up to the first error.
 fn to_client(
-    output: MessageStream<DialogueRelay>,
+    output: MessageStream<StreamRelay>,
     client: oneshot::Sender<()>,
-) -> impl Stream<Item = Result<DialogueOutput, Status>> {
+) -> impl Stream<Item = Result<StreamOutput, Status>> {
     stream::unfold(Some((output, client)), |state| async move {
         let (mut output, client) = state?;
         match output.next().await? {
@@ -179,19 +179,19 @@ mod tests {
         Rendezvous::new(bosun_host_testing::host(1, WallTime::UNIX_EPOCH).0)
     }
 
-    fn relay(error: &str) -> DialogueRelay {
-        DialogueRelay {
+    fn relay(error: &str) -> StreamRelay {
+        StreamRelay {
             error: error.to_owned(),
-            ..DialogueRelay::default()
+            ..StreamRelay::default()
         }
     }
 
-    fn exit(code: i32) -> DialogueRelay {
-        DialogueRelay {
-            output: Some(DialogueOutput {
+    fn exit(code: i32) -> StreamRelay {
+        StreamRelay {
+            output: Some(StreamOutput {
                 output: Some(Output::ExitCode(code)),
             }),
-            ..DialogueRelay::default()
+            ..StreamRelay::default()
         }
     }
 
@@ -218,7 +218,7 @@ mod tests {
     #[tokio::test]
     async fn a_client_that_has_gone_ends_the_stream_even_while_its_input_waits() {
         let rendezvous = rendezvous();
-        let endless = stream::repeat_with(|| Ok(DialogueInput::default())).boxed();
+        let endless = stream::repeat_with(|| Ok(StreamInput::default())).boxed();
         let (relay_id, waiting) = rendezvous.wait_for_agent("n", endless);
         let silent = stream::iter([Ok(relay(""))]).chain(stream::pending()).boxed();
         let mut input = Box::pin(rendezvous.connect(&relay_id, silent).expect("somebody waits"));

@@ -222,7 +222,7 @@ impl NodeAgents for NodeAgentsService {
             ));
         }
         tracing::info!(node = name, "node joined");
-        let (servers_version, servers) = self.replica.node().voter_addresses();
+        let (servers_version, servers) = self.replica.raft().voter_addresses();
         Ok(Response::new(JoinResponse {
             node_uid,
             session_id,
@@ -327,10 +327,10 @@ impl NodeAgents for NodeAgentsService {
         let round_ms = u64::try_from(request.round_ms).map_err(|_| {
             Status::invalid_argument("round_ms is how long a round of questions lasts: 0 or more")
         })?;
-        let contact = self.replica.node().leader_contact();
+        let contact = self.replica.raft().leader_contact();
         let (term, leader_id, index) = contact.voters_made_by;
         Ok(Response::new(LeaderContactResponse {
-            server_id: contact.node_id,
+            server_id: contact.server_id,
             leads: self.replica.leadership().borrow().elected,
             knows_no_leader: contact.knows_no_leader(Duration::from_millis(round_ms)),
             replaced_uids: replaced_pods(&self.replica.snapshot(), &request.node_name, request.paused_pods),

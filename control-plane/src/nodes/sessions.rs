@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::rejoining::Beginning;
 use super::request_queue::{RequestQueue, Requests};
 use super::right_of_way::RightOfWay;
-use crate::raft::NodeId;
+use crate::raft::ServerId;
 
 /// The sessions by node name. Cheap to clone.
 #[derive(Clone, Default)]
@@ -55,7 +55,7 @@ struct Session {
     /// `None` until the agent has opened it.
     stream: Option<SessionStream>,
     /// The server that the agent is connected to, whichever has its stream.
-    server: Option<NodeId>,
+    server: Option<ServerId>,
 }
 
 /// Where the stream of a session is.
@@ -64,23 +64,23 @@ pub(super) enum SessionStream {
     /// Here, for as long as the leader has the session.
     Leader(RequestQueue),
     /// On this server, which may be the leader.
-    Lasting(NodeId),
+    Lasting(ServerId),
 }
 
 /// A heartbeat, as the leader gets it.
 pub(super) struct ReceivedHeartbeat {
     pub(super) request: HeartbeatRequest,
     /// The server to which the agent has sent it; `None` if the heartbeat is a call of its own, as from an older agent.
-    pub(super) server: Option<NodeId>,
+    pub(super) server: Option<ServerId>,
     /// Present if that server has the lasting stream of the session.
     pub(super) origin: Option<SessionOrigin>,
 }
 
 /// How many agents are connected to each server.
-pub(crate) struct AgentCounts(BTreeMap<Option<NodeId>, usize>);
+pub(crate) struct AgentCounts(BTreeMap<Option<ServerId>, usize>);
 
 impl AgentCounts {
-    pub(crate) fn of(&self, server: NodeId) -> usize {
+    pub(crate) fn of(&self, server: ServerId) -> usize {
         self.0.get(&Some(server)).copied().unwrap_or(0)
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::raft::NodeId;
+use crate::raft::ServerId;
 
 /// Agents move while one server has this many more than another. So in smaller clusters, they stay where their settings say.
 const DIFFERENCE_MAX: usize = 500;
@@ -30,7 +30,7 @@ pub(super) struct Loads {
 
 /// A server that answers the leader.
 pub(super) struct ServerLoad {
-    pub(super) id: NodeId,
+    pub(super) id: ServerId,
     pub(super) address: String,
     pub(super) agents: usize,
 }
@@ -50,14 +50,14 @@ pub(super) struct Spreading {
     /// Since when each round has found too large a difference.
     uneven_since: Option<Instant>,
     /// The fullest server, and the moves that are left.
-    planned: Option<(NodeId, Moves)>,
+    planned: Option<(ServerId, Moves)>,
 }
 
 impl Spreading {
     /// How many of these agents of a server should move, and where. Calls `loads` once in each round.
     pub(super) fn take(
         &mut self,
-        server: NodeId,
+        server: ServerId,
         agents: usize,
         now: Instant,
         loads: impl FnOnce() -> Loads,
@@ -84,7 +84,7 @@ impl Spreading {
     }
 }
 
-fn plan(loads: &Loads) -> Option<(NodeId, Moves)> {
+fn plan(loads: &Loads) -> Option<(ServerId, Moves)> {
     if loads.unknown_agents > UNKNOWN_AGENTS_MAX {
         return None;
     }
@@ -107,7 +107,7 @@ mod tests {
         for second in 0.. {
             let before = agents.clone();
             let loads = || {
-                let load = |(id, agents): (NodeId, &usize)| ServerLoad {
+                let load = |(id, agents): (ServerId, &usize)| ServerLoad {
                     id,
                     address: id.to_string(),
                     agents: *agents,
@@ -119,7 +119,7 @@ mod tests {
             };
             // Ten bundles of each server.
             for (from, _) in (0..agents.len()).flat_map(|from| (0..10).map(move |bundle| (from, bundle))) {
-                let moves = spreading.take(from as NodeId, 30, start + ROUND * second, loads);
+                let moves = spreading.take(from as ServerId, 30, start + ROUND * second, loads);
                 if let Ok(to) = moves.to.parse::<usize>() {
                     agents[from] -= moves.count as usize;
                     agents[to] += moves.count as usize;

@@ -83,8 +83,8 @@ async fn watch_servers(replica: &Replica) {
         drop(snapshot);
         if is_wanted {
             let silences = silences(replica);
-            let members = replica.node().members().servers.into_iter();
-            let differing = members.filter(|member| replica.comparison().differs(member.node_id));
+            let members = replica.raft().members().servers.into_iter();
+            let differing = members.filter(|member| replica.comparison().differs(member.server_id));
             let differing = differing.map(|member| member.server.name).collect();
             write(replica, |snapshot| {
                 servers::record(snapshot, &silences, &differing, replica.now())
@@ -99,7 +99,7 @@ fn silences(replica: &Replica) -> BTreeMap<String, Duration> {
     let since = replica.leadership().borrow().since;
     let led = since.map_or(Duration::ZERO, |since| since.elapsed());
     let mut silences = BTreeMap::new();
-    for member in replica.node().members().servers {
+    for member in replica.raft().members().servers {
         let silence = member.heard.unwrap_or(led.max(UNHEARD_MIN));
         let known = silences.entry(member.server.name).or_insert(silence);
         *known = silence.min(*known);

@@ -14,7 +14,7 @@ use openraft::rt::WatchReceiver;
 use tokio::time::{Instant, timeout};
 
 use super::network::{PeerAnswer, Peers};
-use super::types::{Membership, NodeId, ServerMetricsWatch};
+use super::types::{Membership, ServerId, ServerMetricsWatch};
 
 /// Clocks that differ by at most this many milliseconds agree. A reading may be two seconds off.
 const DIFFERENCE_MAX_MS: i64 = 10_000;
@@ -60,9 +60,9 @@ pub struct Clocks {
 }
 
 impl Clocks {
-    pub(super) fn new(node_id: NodeId, own: Arc<dyn Clock>) -> Self {
+    pub(super) fn new(server_id: ServerId, own: Arc<dyn Clock>) -> Self {
         let origins = Origins {
-            node_id,
+            server_id,
             ..Origins::default()
         };
         Self {
@@ -83,7 +83,7 @@ impl Clocks {
     }
 
     /// Whether the clock of another voter is known to show the time of the majority.
-    pub fn is_right_on(&self, voter: NodeId) -> bool {
+    pub fn is_right_on(&self, voter: ServerId) -> bool {
         let right = self.origin_of(self.now().0);
         let origins = self.origins();
         origins
@@ -95,7 +95,7 @@ impl Clocks {
     /// Waits for the answer of a voter, and notes what its clock shows.
     pub(super) async fn read(
         &self,
-        voter: NodeId,
+        voter: ServerId,
         call: impl Future<Output = Option<PeerAnswer>>,
     ) -> Option<PeerAnswer> {
         let asked = self.own.boot_instant();
@@ -113,7 +113,7 @@ impl Clocks {
 
     /// Asks the voters for their times until the library stops.
     pub(super) async fn compare(self, peers: Peers, mut metrics: ServerMetricsWatch) {
-        let own = self.origins().node_id;
+        let own = self.origins().server_id;
         loop {
             let stored = Arc::clone(&metrics.borrow_and_update().membership_config);
             let membership = stored.membership();
@@ -184,10 +184,10 @@ impl Clock for Clocks {
 
 #[derive(Default)]
 struct Origins {
-    node_id: NodeId,
-    voters: BTreeSet<NodeId>,
+    server_id: ServerId,
+    voters: BTreeSet<ServerId>,
     /// Those of the other voters, and when each was read.
-    others: BTreeMap<NodeId, (i64, Instant)>,
+    others: BTreeMap<ServerId, (i64, Instant)>,
     /// That of the time which last had a majority. It decides between two servers that disagree while the third one is down.
     agreed: Option<i64>,
 }
@@ -196,7 +196,7 @@ impl Origins {
     /// The verdict about this server's clock, which has the origin `own`.
     fn judge(&self, own: i64) -> ClockVerdict {
         let others = || self.others.values().map(|(origin, _)| *origin);
-        let own_vote = self.voters.contains(&self.node_id).then_some(own);
+        let own_vote = self.voters.contains(&self.server_id).then_some(own);
         let has_majority = |origin: &i64| {
             let agreeing = others().chain(own_vote).filter(|other| agree(*origin, *other));
             agreeing.count() > self.voters.len() / 2
@@ -227,7 +227,7 @@ mod tests {
     fn judge(voters: u64, own: i64, others: &[i64], agreed: Option<i64>) -> ClockVerdict {
         let others = others.iter().map(|origin| (origin * 1_000, Instant::now()));
         let origins = Origins {
-            node_id: 1,
+            server_id: 1,
             voters: (1..=voters).collect(),
             others: (2..).zip(others).collect(),
             agreed: agreed.map(|origin| origin * 1_000),

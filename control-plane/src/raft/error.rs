@@ -9,7 +9,7 @@ use super::election::leadership::Leader;
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ProposeError {
     /// Another server leads; nothing was written. Ask that one.
-    #[error("server {} at {} leads", .0.node_id, .0.server.address)]
+    #[error("server {} at {} leads", .0.server_id, .0.server.address)]
     ForwardToLeader(Leader),
     /// Nobody is known to lead just now (an election is under way); nothing was written. Try again shortly.
     #[error("no server leads just now; try again shortly")]
@@ -53,7 +53,7 @@ pub enum ProposeError {
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ReadError {
     /// Another server leads. Ask that one.
-    #[error("server {} at {} leads", .0.node_id, .0.server.address)]
+    #[error("server {} at {} leads", .0.server_id, .0.server.address)]
     ForwardToLeader(Leader),
     /// Nobody is known to lead just now. Try again shortly.
     #[error("no server leads just now; try again shortly")]

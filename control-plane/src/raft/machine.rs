@@ -16,7 +16,7 @@ use super::storage::encryption;
 use super::storage::encryption::Encryption;
 use super::storage::snapshots::{SnapshotFile, Snapshots};
 use super::types::{
-    Entry, LeaderId, LogId, NodeId, Outcomes, Payload, ServerAddress, SnapshotMeta, StoredMembership, Types,
+    Entry, LeaderId, LogId, Outcomes, Payload, ServerAddress, ServerId, SnapshotMeta, StoredMembership, Types,
 };
 use super::{SnapshotEncoder, StateMachine};
 
@@ -29,7 +29,7 @@ const TURN_MAX: Duration = Duration::from_millis(10);
 /// A larger entry may take longer than that by itself, so another thread applies it.
 const QUICK_ENTRY_BYTES_MAX: usize = 32 << 10;
 
-type LibrarySnapshot = Snapshot<LeaderId, NodeId, ServerAddress, SnapshotFile>;
+type LibrarySnapshot = Snapshot<LeaderId, ServerId, ServerAddress, SnapshotFile>;
 
 /// Any [`StateMachine`]. Behind this trait, all of them have one type for the raft library. So the library is not
 /// compiled again for the state machine of the tests.

@@ -22,7 +22,7 @@ use super::types::{self, LeaderId, LogId, Payload, SnapshotMeta};
 use super::{ProposeError, RaftNode, RaftSettings, ServerAddress, SnapshotEncoder, StateMachine};
 
 /// Long enough for a loaded machine; a test that waits this long fails.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TEST_TIMEOUT: Duration = Duration::from_secs(20);
 
 #[tokio::test]
 async fn an_entry_that_cannot_be_read_stops_the_node_with_the_way_out() {
@@ -35,19 +35,19 @@ async fn an_entry_that_cannot_be_read_stops_the_node_with_the_way_out() {
     let (node, _) = start().await;
     let node = node.unwrap();
     let mut leadership = node.leadership();
-    timeout(PATIENCE, leadership.wait_for(|leadership| leadership.leader))
+    timeout(TEST_TIMEOUT, leadership.wait_for(|leadership| leadership.leader))
         .await
         .unwrap()
         .unwrap();
     node.propose(entry([1])).await.unwrap();
-    let refusal = timeout(PATIENCE, node.propose(entry([UNREADABLE])))
+    let refusal = timeout(TEST_TIMEOUT, node.propose(entry([UNREADABLE])))
         .await
         .unwrap();
     assert!(
         matches!(refusal, Err(ProposeError::Stopped { .. })),
         "{refusal:?}"
     );
-    let why = timeout(PATIENCE, node.failed()).await.unwrap();
+    let why = timeout(TEST_TIMEOUT, node.failed()).await.unwrap();
     for part in [
         "cannot be read",
         "a word of the future",
@@ -60,7 +60,7 @@ async fn an_entry_that_cannot_be_read_stops_the_node_with_the_way_out() {
     // Nor does it go on by being started again.
     let (node, seen) = start().await;
     let why = match node {
-        Ok(node) => timeout(PATIENCE, node.failed()).await.unwrap(),
+        Ok(node) => timeout(TEST_TIMEOUT, node.failed()).await.unwrap(),
         Err(error) => error.to_string(),
     };
     assert!(why.contains("newer bosun"), "{why}");
@@ -83,7 +83,7 @@ impl StateMachine for SlowMachine {
 
     fn restore(&mut self, _content: &mut dyn Read) -> io::Result<()> {
         let Slow(go_on) = self.0.get_mut().unwrap();
-        go_on.recv_timeout(PATIENCE).map_err(io::Error::other)
+        go_on.recv_timeout(TEST_TIMEOUT).map_err(io::Error::other)
     }
 }
 

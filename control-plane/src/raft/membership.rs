@@ -15,7 +15,7 @@ use openraft::{ChangeMembers, Instant};
 use super::StateMachine;
 use super::election::leadership::Leader;
 use super::node::{RaftNode, leader};
-use super::types::{LogId, NodeId, RaftMetrics, ServerAddress, ServerMetricsWatch};
+use super::types::{LogId, RaftMetrics, ServerAddress, ServerId, ServerMetricsWatch};
 
 /// The servers of the cluster at one moment.
 #[derive(Clone, Debug, Default)]
@@ -25,7 +25,7 @@ pub struct Members {
     /// No change is under way: the newest membership is agreed on and has one set of voters.
     pub settled: bool,
     /// The voters whose promotion is not complete. Until it is, the cluster needs a majority without them.
-    pub promoting: BTreeSet<NodeId>,
+    pub promoting: BTreeSet<ServerId>,
     /// The index of the newest entry in this server's log.
     pub last_index: u64,
     /// The entry that set this membership; a change decided on it fails once there is a newer one.
@@ -36,7 +36,7 @@ pub struct Members {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
     /// Its number.
-    pub node_id: NodeId,
+    pub server_id: ServerId,
     /// Its name and address.
     pub server: ServerAddress,
     /// It votes; otherwise it is a learner.
@@ -50,9 +50,9 @@ pub struct Member {
 #[cfg(test)]
 impl Member {
     /// For tests of what is decided on data keys: a voter that has keys with these numbers, see [`Self::key_numbers`].
-    pub(crate) fn with_keys(node_id: NodeId, name: &str, data_keys: &str) -> Self {
+    pub(crate) fn with_keys(server_id: ServerId, name: &str, data_keys: &str) -> Self {
         Self {
-            node_id,
+            server_id,
             server: ServerAddress {
                 name: name.to_owned(),
                 address: name.to_owned(),
@@ -74,8 +74,8 @@ impl Member {
 
 impl Members {
     /// The member with this number.
-    pub fn find(&self, node_id: NodeId) -> Option<&Member> {
-        self.servers.iter().find(|member| member.node_id == node_id)
+    pub fn find(&self, server_id: ServerId) -> Option<&Member> {
+        self.servers.iter().find(|member| member.server_id == server_id)
     }
 
     /// Those that vote.
@@ -97,30 +97,30 @@ impl Members {
 
     fn from_metrics(metrics: &RaftMetrics) -> Self {
         let stored = &metrics.membership_config;
-        let voters: BTreeSet<NodeId> = stored.membership().voter_ids().collect();
-        let heard = |node_id: &NodeId| {
-            if *node_id == metrics.id {
+        let voters: BTreeSet<ServerId> = stored.membership().voter_ids().collect();
+        let heard = |server_id: &ServerId| {
+            if *server_id == metrics.id {
                 return Some(Duration::ZERO);
             }
-            let at = metrics.heartbeat.as_ref()?.get(node_id)?.as_ref()?;
+            let at = metrics.heartbeat.as_ref()?.get(server_id)?.as_ref()?;
             Some(at.elapsed())
         };
-        let matched = |node_id: &NodeId| {
-            let known = metrics.replication.as_ref()?.get(node_id)?.as_ref()?;
+        let matched = |server_id: &ServerId| {
+            let known = metrics.replication.as_ref()?.get(server_id)?.as_ref()?;
             Some(known.index)
         };
-        let member = |(node_id, server): (&NodeId, &ServerAddress)| Member {
-            node_id: *node_id,
+        let member = |(server_id, server): (&ServerId, &ServerAddress)| Member {
+            server_id: *server_id,
             server: server.clone(),
-            voter: voters.contains(node_id),
-            heard: heard(node_id),
-            matched_index: matched(node_id),
+            voter: voters.contains(server_id),
+            heard: heard(server_id),
+            matched_index: matched(server_id),
         };
         let agreed = metrics
             .committed_membership_config
             .membership()
             .get_joint_config();
-        let is_promoting = |node_id: &&NodeId| agreed.iter().any(|voters| !voters.contains(node_id));
+        let is_promoting = |server_id: &&ServerId| agreed.iter().any(|voters| !voters.contains(server_id));
         Self {
             promoting: voters.iter().filter(is_promoting).copied().collect(),
             servers: stored.membership().nodes().map(member).collect(),
@@ -140,26 +140,26 @@ pub enum MembershipChange {
         /// Its name and address.
         server: ServerAddress,
         /// Learners to be taken out in the same step.
-        replacing: BTreeSet<NodeId>,
+        replacing: BTreeSet<ServerId>,
     },
     /// Let a learner vote, in place of these voters, which are taken out in the same step.
     Promote {
         /// The learner.
-        node_id: NodeId,
+        server_id: ServerId,
         /// Voters whose place it takes.
-        replacing: BTreeSet<NodeId>,
+        replacing: BTreeSet<ServerId>,
     },
     /// Take a server out.
     Remove {
         /// The server.
-        node_id: NodeId,
+        server_id: ServerId,
         /// Whether it votes.
         voter: bool,
     },
     /// Give a server another name or address.
     Update {
         /// The server.
-        node_id: NodeId,
+        server_id: ServerId,
         /// What is true of it now.
         server: ServerAddress,
     },
@@ -194,7 +194,7 @@ impl<M: StateMachine> RaftNode<M> {
         &self,
         members: &Members,
         change: MembershipChange,
-    ) -> Result<NodeId, ChangeError> {
+    ) -> Result<ServerId, ChangeError> {
         let (subject, change) = self.to_library(change);
         // Unchanged since the decision: so two servers that ask at once cannot get one number.
         let unchanged = Precondition::LastMembershipLogId {
@@ -224,36 +224,36 @@ impl<M: StateMachine> RaftNode<M> {
         }
     }
 
-    fn to_library(&self, change: MembershipChange) -> (NodeId, ChangeMembers<NodeId, ServerAddress>) {
+    fn to_library(&self, change: MembershipChange) -> (ServerId, ChangeMembers<ServerId, ServerAddress>) {
         match change {
             MembershipChange::Add { server, replacing } => {
                 let last = self.inner.log.extent().last;
-                let node_id = last.map_or(0, |last| last.index) + 1;
-                let add = ChangeMembers::AddNodes(BTreeMap::from([(node_id, server)]));
+                let server_id = last.map_or(0, |last| last.index) + 1;
+                let add = ChangeMembers::AddNodes(BTreeMap::from([(server_id, server)]));
                 (
-                    node_id,
+                    server_id,
                     ChangeMembers::Batch(vec![ChangeMembers::RemoveNodes(replacing), add]),
                 )
             }
-            MembershipChange::Promote { node_id, replacing } => {
-                let add = ChangeMembers::AddVoterIds(BTreeSet::from([node_id]));
+            MembershipChange::Promote { server_id, replacing } => {
+                let add = ChangeMembers::AddVoterIds(BTreeSet::from([server_id]));
                 (
-                    node_id,
+                    server_id,
                     ChangeMembers::Batch(vec![ChangeMembers::RemoveVoters(replacing), add]),
                 )
             }
-            MembershipChange::Remove { node_id, voter } => {
-                let ids = BTreeSet::from([node_id]);
+            MembershipChange::Remove { server_id, voter } => {
+                let ids = BTreeSet::from([server_id]);
                 let change = if voter {
                     ChangeMembers::RemoveVoters(ids)
                 } else {
                     ChangeMembers::RemoveNodes(ids)
                 };
-                (node_id, change)
+                (server_id, change)
             }
-            MembershipChange::Update { node_id, server } => (
-                node_id,
-                ChangeMembers::SetNodes(BTreeMap::from([(node_id, server)])),
+            MembershipChange::Update { server_id, server } => (
+                server_id,
+                ChangeMembers::SetNodes(BTreeMap::from([(server_id, server)])),
             ),
             MembershipChange::Settle => (0, ChangeMembers::AddVoterIds(BTreeSet::new())),
         }
@@ -263,7 +263,7 @@ impl<M: StateMachine> RaftNode<M> {
 /// Calls `changed` with the addresses of the others whenever the membership changes, until the library stops.
 pub(super) async fn follow_addresses(
     mut metrics: ServerMetricsWatch,
-    changed: impl Fn(BTreeMap<NodeId, String>),
+    changed: impl Fn(BTreeMap<ServerId, String>),
 ) {
     let mut known = None;
     loop {
@@ -273,7 +273,7 @@ pub(super) async fn follow_addresses(
             let nodes = stored.membership().nodes();
             changed(
                 nodes
-                    .map(|(node_id, server)| (*node_id, server.address.clone()))
+                    .map(|(server_id, server)| (*server_id, server.address.clone()))
                     .collect(),
             );
         }

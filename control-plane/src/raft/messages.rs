@@ -96,9 +96,9 @@ pub(super) fn entry_from_wire(entry: wire::LogEntry) -> Result<Entry, Malformed>
 
 pub(super) fn membership_to_wire(membership: &Membership) -> wire::Membership {
     let configurations = membership.get_joint_config().iter();
-    let servers = membership.nodes().map(|(node_id, server)| {
+    let servers = membership.nodes().map(|(server_id, server)| {
         (
-            *node_id,
+            *server_id,
             wire::Server {
                 name: server.name.clone(),
                 address: server.address.clone(),
@@ -126,9 +126,9 @@ pub(super) fn membership_from_wire(membership: wire::Membership) -> Result<Membe
     let servers: BTreeMap<u64, ServerAddress> = membership
         .servers
         .into_iter()
-        .map(|(node_id, server)| {
+        .map(|(server_id, server)| {
             (
-                node_id,
+                server_id,
                 ServerAddress {
                     name: server.name,
                     address: server.address,

@@ -11,10 +11,10 @@
 //! ```
 
 mod apply_thread;
-mod catch_up;
 mod clocks;
 mod election;
 mod error;
+mod linearizable_read;
 mod machine;
 #[cfg(test)]
 mod machine_tests;
@@ -59,7 +59,7 @@ pub(crate) use storage::restoring::create_with_state;
 pub use storage::snapshots::{read_message, write_message};
 pub(crate) use storage::stored_servers::{stored_members, stored_servers};
 pub(crate) use storage::sync_times::SLOW_SYNC;
-pub use types::{NodeId, ServerAddress};
+pub use types::{ServerAddress, ServerId};
 
 /// The largest entry that may be proposed, in bytes: the log would write a larger one and could not read it back.
 pub const ENTRY_BYTES_MAX: usize = storage::log::RECORD_BYTES_MAX - (1 << 20);

@@ -33,7 +33,7 @@ use super::storage::housekeeping::{Housekeeping, SnapshotDue};
 use super::storage::log::Log;
 use super::storage::opening::open;
 use super::storage::snapshots::Snapshots;
-use super::types::{NodeId, Outcomes, ServerAddress, Types};
+use super::types::{Outcomes, ServerAddress, ServerId, Types};
 use super::{ENTRY_BYTES_MAX, StateMachine, membership};
 
 /// How long a leader may be silent, or lack its majority, before the cluster counts as one without a leader. Several elections on a busy
@@ -57,7 +57,7 @@ impl<M: StateMachine> Clone for RaftNode<M> {
 }
 
 pub(super) struct Inner {
-    pub(super) node_id: NodeId,
+    pub(super) server_id: ServerId,
     cluster_id: String,
     host: Host,
     pub(super) raft: Raft<Types, OpenraftMachine>,
@@ -71,7 +71,7 @@ pub(super) struct Inner {
     pub(super) timing: Timing,
     last_contact: LastContact,
     /// How long a leader relies on earlier answers when there are no new ones.
-    patience: Duration,
+    election_timeout: Duration,
     /// Ended when the node is dropped.
     _tasks: JoinSet<()>,
 }
@@ -80,7 +80,7 @@ pub(super) struct Inner {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RaftStatus {
     /// This server.
-    pub node_id: NodeId,
+    pub server_id: ServerId,
     /// `Leader`, `Follower`, `Candidate`, `Learner` or `Shutdown`.
     pub state: String,
     /// The current term.
@@ -88,7 +88,7 @@ pub struct RaftStatus {
     /// The leader, if one is known.
     pub leader: Option<Leader>,
     /// The servers that vote.
-    pub voters: Vec<NodeId>,
+    pub voters: Vec<ServerId>,
     /// Index of the last entry in this server's log.
     pub last_index: Option<u64>,
     /// Index of the last entry its state machine has applied.
@@ -126,7 +126,7 @@ impl<M: StateMachine> RaftNode<M> {
         let encryption = Encryption::new(settings.data_keys.clone(), Arc::clone(&host.entropy));
         let (log, snapshots, machine) = open(&settings, &host, &encryption, machine).await?;
         let peers = Peers::new(host.clone(), &settings.cluster_id, LogEvidence::new(log.clone()))?;
-        let starting = Raft::new(settings.node_id, config, peers.clone(), log.clone(), machine);
+        let starting = Raft::new(settings.server_id, config, peers.clone(), log.clone(), machine);
         let raft = HostRuntime::scope(Arc::clone(&host.entropy), starting)
             .await
             .map_err(refused)?;
@@ -152,7 +152,7 @@ impl<M: StateMachine> RaftNode<M> {
             membership::follow_addresses(raft.server_metrics(), move |new| book.set_addresses(new));
         bosun_host::spawn_in(&mut tasks, following);
         let inner = Inner {
-            node_id: settings.node_id,
+            server_id: settings.server_id,
             cluster_id: settings.cluster_id,
             host,
             raft,
@@ -165,7 +165,7 @@ impl<M: StateMachine> RaftNode<M> {
             peers,
             timing,
             last_contact,
-            patience: settings.election_timeout_max,
+            election_timeout: settings.election_timeout_max,
             _tasks: tasks,
         };
         Ok(Self {
@@ -177,7 +177,7 @@ impl<M: StateMachine> RaftNode<M> {
     /// The gRPC service that the other servers call; to be served at the address this server is known by.
     pub fn service(&self) -> InterceptedService<RaftServer<RaftService>, CheckClusterId> {
         let Inner {
-            node_id,
+            server_id,
             cluster_id,
             host,
             raft,
@@ -186,7 +186,7 @@ impl<M: StateMachine> RaftNode<M> {
             ..
         } = &*self.inner;
         let service = RaftService::server(
-            *node_id,
+            *server_id,
             host.clone(),
             raft.clone(),
             snapshots.clone(),
@@ -246,8 +246,8 @@ impl<M: StateMachine> RaftNode<M> {
     }
 
     /// This server's number.
-    pub fn node_id(&self) -> NodeId {
-        self.inner.node_id
+    pub fn server_id(&self) -> ServerId {
+        self.inner.server_id
     }
 
     /// The leader. The receiver wakes when it changes.
@@ -278,9 +278,9 @@ impl<M: StateMachine> RaftNode<M> {
         let metrics = metrics.borrow_watched();
         let stored = &metrics.membership_config;
         LeaderContact {
-            node_id: self.inner.node_id,
+            server_id: self.inner.server_id,
             silence,
-            patience: self.inner.patience,
+            election_timeout: self.inner.election_timeout,
             voters_made_by: stored.log_id().as_ref().map_or((0, 0, 0), |log_id| {
                 (log_id.leader_id.term, log_id.leader_id.node_id, log_id.index)
             }),
@@ -323,7 +323,7 @@ impl<M: StateMachine> RaftNode<M> {
         let metrics = self.inner.raft.metrics().borrow_watched().clone();
         let purged = self.inner.log.extent().purged;
         RaftStatus {
-            node_id: self.inner.node_id,
+            server_id: self.inner.server_id,
             state: format!("{:?}", metrics.state),
             term: metrics.current_term,
             leader: self.inner.leadership.borrow().current.clone(),
@@ -338,8 +338,8 @@ impl<M: StateMachine> RaftNode<M> {
 
     /// Says where a server really is, should it have moved while the servers could not agree on that. Holds until the next change of
     /// the membership.
-    pub fn learn_address(&self, node_id: NodeId, address: &str) {
-        self.inner.peers.learn_address(node_id, address);
+    pub fn learn_address(&self, server_id: ServerId, address: &str) {
+        self.inner.peers.learn_address(server_id, address);
     }
 
     /// Takes a snapshot now, regardless of the policy.
@@ -351,7 +351,7 @@ impl<M: StateMachine> RaftNode<M> {
     }
 
     /// Hands the lead to another voter. Returns when asked, not when done: watch the leadership.
-    pub async fn transfer_leader(&self, target: NodeId) -> Result<(), ReadError> {
+    pub async fn transfer_leader(&self, target: ServerId) -> Result<(), ReadError> {
         self.inner.timing.end_probes();
         let asked = self.inner.raft.trigger().transfer_leader(target).await;
         asked.map_err(|_| ReadError::Stopped {
@@ -418,7 +418,7 @@ async fn form_or_resume(
     if !initialized && let Some(servers) = &settings.bootstrap {
         return raft.initialize(servers.clone()).await.map_err(refused);
     }
-    let alone = raft.voter_ids().eq([settings.node_id]);
+    let alone = raft.voter_ids().eq([settings.server_id]);
     if alone {
         raft.trigger().elect(false).await.map_err(refused)?;
     }
@@ -435,7 +435,7 @@ fn refused(error: impl fmt::Display) -> StartError {
 pub(super) fn leader(forward: ForwardToLeader<Types>) -> Option<Leader> {
     let server: ServerAddress = forward.leader_node?;
     Some(Leader {
-        node_id: forward.leader_id?,
+        server_id: forward.leader_id?,
         server,
     })
 }

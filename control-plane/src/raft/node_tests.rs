@@ -21,7 +21,7 @@ mod stalled_tests;
 mod suspended_tests;
 
 /// Long enough for a loaded machine; a test that waits this long fails.
-const PATIENCE: Duration = Duration::from_mins(1);
+const TEST_TIMEOUT: Duration = Duration::from_mins(1);
 
 fn single(directory: &Path) -> RaftSettings {
     let server = ServerAddress {
@@ -49,7 +49,7 @@ fn sorted(seen: &Seen) -> Vec<u64> {
 
 async fn until(node: &RaftNode<TestMachine>, wanted: impl FnMut(&Leadership) -> bool) -> Leadership {
     let mut leadership = node.leadership();
-    timeout(PATIENCE, leadership.wait_for(wanted))
+    timeout(TEST_TIMEOUT, leadership.wait_for(wanted))
         .await
         .unwrap()
         .unwrap()
@@ -59,14 +59,14 @@ async fn until(node: &RaftNode<TestMachine>, wanted: impl FnMut(&Leadership) -> 
 #[tokio::test]
 async fn a_single_server_leads_without_waiting_for_an_election_and_keeps_its_state_over_restarts() {
     let directory = tempfile::tempdir().unwrap();
-    let patient = || RaftSettings {
+    let with_long_timeouts = || RaftSettings {
         // Nobody could sit through these within the test.
         election_timeout_min: Duration::from_mins(10),
         election_timeout_max: Duration::from_mins(20),
         ..single(directory.path())
     };
     for round in 0..3_u64 {
-        let (node, seen) = start(patient()).await;
+        let (node, seen) = start(with_long_timeouts()).await;
         until(&node, |leadership| leadership.leader).await;
         let outcomes = node.propose(entry([round * 2, round * 2 + 1])).await.unwrap();
         let applied = usize::try_from(round).unwrap() * 2;
@@ -87,7 +87,7 @@ async fn raft_goes_on_while_all_other_tasks_wait() {
     let start = Instant::now();
     // This loop occupies the only thread of the other tasks.
     while !node.leadership().borrow().leader {
-        assert!(start.elapsed() < PATIENCE, "raft waits, too");
+        assert!(start.elapsed() < TEST_TIMEOUT, "raft waits, too");
         std::thread::yield_now();
     }
     node.shutdown().await;
@@ -140,7 +140,7 @@ async fn snapshots_are_made_by_size_and_carry_the_state_over_a_restart() {
     let (node, _) = start(settings()).await;
     until(&node, |leadership| leadership.leader).await;
     let mut written = 0;
-    let deadline = tokio::time::Instant::now() + PATIENCE;
+    let deadline = tokio::time::Instant::now() + TEST_TIMEOUT;
     while node.status().purged_index.is_none() {
         assert!(
             tokio::time::Instant::now() < deadline,
@@ -177,7 +177,7 @@ async fn a_failing_disk_stops_the_node_and_loses_nothing_acknowledged() {
     until(&node, |leadership| leadership.leader).await;
     node.propose(entry([1])).await.unwrap();
     disk.fail_syncs(1);
-    let refusal = timeout(PATIENCE, node.propose(entry([2])))
+    let refusal = timeout(TEST_TIMEOUT, node.propose(entry([2])))
         .await
         .unwrap()
         .unwrap_err();
@@ -185,7 +185,7 @@ async fn a_failing_disk_stops_the_node_and_loses_nothing_acknowledged() {
         matches!(&refusal, ProposeError::Stopped { reason } if reason.contains("/data/log")),
         "{refusal}"
     );
-    let reason = timeout(PATIENCE, node.failed()).await.unwrap();
+    let reason = timeout(TEST_TIMEOUT, node.failed()).await.unwrap();
     assert!(reason.contains("/data/log"), "{reason}");
     assert!(!until(&node, |leadership| !leadership.leader).await.leader);
     node.shutdown().await;
@@ -207,7 +207,7 @@ async fn a_directory_of_which_a_part_is_missing_is_refused_by_name() {
     until(&node, |leadership| leadership.leader).await;
     node.propose(entry([1])).await.unwrap();
     node.snapshot().await.unwrap();
-    let deadline = tokio::time::Instant::now() + PATIENCE;
+    let deadline = tokio::time::Instant::now() + TEST_TIMEOUT;
     while node.status().snapshot_index.is_none() {
         assert!(tokio::time::Instant::now() < deadline);
         tokio::task::yield_now().await;
@@ -294,7 +294,7 @@ impl Cluster {
     }
 
     async fn restart(&mut self, id: u64) {
-        let deadline = tokio::time::Instant::now() + PATIENCE;
+        let deadline = tokio::time::Instant::now() + TEST_TIMEOUT;
         let incoming = loop {
             match listen(self.addresses[&id]) {
                 Ok(incoming) => break incoming,
@@ -329,7 +329,7 @@ impl Cluster {
 
     /// Proposes one entry as a client does: at the leader, again while there is none.
     async fn propose_all(&self, numbers: std::ops::Range<u64>) {
-        let deadline = tokio::time::Instant::now() + PATIENCE;
+        let deadline = tokio::time::Instant::now() + TEST_TIMEOUT;
         loop {
             let leader = self.leader().await;
             match self.running[&leader].node.propose(entry(numbers.clone())).await {
@@ -345,7 +345,7 @@ impl Cluster {
     /// Waits until every running server has applied exactly 0 to `count`.
     async fn converge(&self, count: u64) {
         let wanted: Vec<u64> = (0..count).collect();
-        let deadline = tokio::time::Instant::now() + PATIENCE;
+        let deadline = tokio::time::Instant::now() + TEST_TIMEOUT;
         for (id, member) in &self.running {
             loop {
                 let seen = member.seen.lock().unwrap().clone();
@@ -400,7 +400,7 @@ async fn a_follower_names_the_leader_and_the_lead_can_be_handed_over() {
     };
     assert_eq!(
         named.server.address,
-        cluster.addresses[&named.node_id].to_string()
+        cluster.addresses[&named.server_id].to_string()
     );
 
     cluster.running[&leader]
@@ -422,7 +422,11 @@ async fn nobody_reads_without_a_majority() {
         cluster.stop(id).await;
     }
     // It may not know yet that it is alone; its state may be old all the same.
-    let refusal = cluster.running[&leader].node.catch_up().await.unwrap_err();
+    let refusal = cluster.running[&leader]
+        .node
+        .linearizable_read()
+        .await
+        .unwrap_err();
     assert!(
         matches!(
             refusal,
@@ -439,12 +443,12 @@ async fn a_follower_that_is_behind_reads_when_it_has_applied_what_was_acknowledg
     let leader = cluster.leader().await;
     let follower = &cluster.running[&(1..=3).find(|id| *id != leader).unwrap()];
     until(&follower.node, |leadership| leadership.current.is_some()).await;
-    follower.node.catch_up().await.unwrap();
+    follower.node.linearizable_read().await.unwrap();
     let held = HeldMachine::new(&follower.seen);
     cluster.propose(1).await;
-    let mut reading = std::pin::pin!(follower.node.catch_up());
+    let mut reading = std::pin::pin!(follower.node.linearizable_read());
     // Enough for an answer from the leader, which is not enough.
-    cluster.running[&leader].node.catch_up().await.unwrap();
+    cluster.running[&leader].node.linearizable_read().await.unwrap();
     for _ in 0..100 {
         assert!(futures::poll!(&mut reading).is_pending());
         tokio::task::yield_now().await;
@@ -469,7 +473,7 @@ async fn a_follower_that_was_away_too_long_is_sent_a_snapshot() {
     let away = if cluster.leader().await == 3 { 2 } else { 3 };
     cluster.stop(away).await;
     let mut written = 1;
-    let deadline = tokio::time::Instant::now() + PATIENCE;
+    let deadline = tokio::time::Instant::now() + TEST_TIMEOUT;
     loop {
         let leader = cluster.leader().await;
         if cluster.running[&leader].node.status().purged_index > Some(10) {

@@ -10,7 +10,7 @@ use tokio::sync::watch;
 
 use super::error::StartError;
 use super::storage::log::LogLimits;
-use super::types::{NodeId, ServerAddress};
+use super::types::{ServerAddress, ServerId};
 
 /// How long a disk or a vote may take before the server counts as failed. Several times as long as the slowest fsync that is supported.
 pub(super) const STALL_MAX: Duration = Duration::from_secs(5);
@@ -45,14 +45,14 @@ impl Default for StorageLimits {
 #[derive(Clone, Debug)]
 pub struct RaftSettings {
     /// This server's number; never given to another server of the cluster, not even after this one is gone.
-    pub node_id: NodeId,
+    pub server_id: ServerId,
     /// The cluster it belongs to; messages from servers of another one are refused.
     pub cluster_id: String,
     /// The directory that holds `log/` and `snapshots/`. The caller holds the lock on the data directory around it.
     pub directory: PathBuf,
     /// The servers to form a new cluster with if the directory is empty, this one among them; exactly one server of
     /// a new cluster is given this. `None` waits to be taken in by an existing cluster. Ignored once there is data.
-    pub bootstrap: Option<BTreeMap<NodeId, ServerAddress>>,
+    pub bootstrap: Option<BTreeMap<ServerId, ServerAddress>>,
     /// The data keys on this server's disk. It reads entries and snapshots with them, and encrypts with the newest one that
     /// all servers have.
     pub data_keys: watch::Receiver<DataKeys>,
@@ -70,9 +70,9 @@ pub struct RaftSettings {
 
 impl RaftSettings {
     /// The defaults for a server with the given number and directory.
-    pub fn new(node_id: NodeId, directory: impl Into<PathBuf>) -> Self {
+    pub fn new(server_id: ServerId, directory: impl Into<PathBuf>) -> Self {
         Self {
-            node_id,
+            server_id,
             cluster_id: String::new(),
             directory: directory.into(),
             bootstrap: None,
@@ -86,10 +86,10 @@ impl RaftSettings {
     }
 
     /// The same, forming a new cluster of one if the directory is empty.
-    pub fn single(node_id: NodeId, server: ServerAddress, directory: impl Into<PathBuf>) -> Self {
+    pub fn single(server_id: ServerId, server: ServerAddress, directory: impl Into<PathBuf>) -> Self {
         Self {
-            bootstrap: Some(BTreeMap::from([(node_id, server)])),
-            ..Self::new(node_id, directory)
+            bootstrap: Some(BTreeMap::from([(server_id, server)])),
+            ..Self::new(server_id, directory)
         }
     }
 

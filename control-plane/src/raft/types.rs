@@ -11,7 +11,7 @@ use openraft::impls::leader_id_adv;
 use super::runtime::HostRuntime;
 
 /// The number of a server. Never reused within a cluster.
-pub type NodeId = u64;
+pub type ServerId = u64;
 
 /// What servers know about each other.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -136,18 +136,18 @@ openraft::declare_raft_types!(
     pub(super) Types:
         D = Proposal,
         R = Outcomes,
-        NodeId = NodeId,
+        NodeId = ServerId,
         Node = ServerAddress,
         AsyncRuntime = HostRuntime,
 );
 
-pub(super) type LeaderId = leader_id_adv::LeaderId<u64, NodeId>;
+pub(super) type LeaderId = leader_id_adv::LeaderId<u64, ServerId>;
 pub(super) type LogId = openraft::LogId<LeaderId>;
 pub(super) type Vote = openraft::impls::Vote<LeaderId>;
-pub(super) type Payload = openraft::EntryPayload<Proposal, NodeId, ServerAddress>;
+pub(super) type Payload = openraft::EntryPayload<Proposal, ServerId, ServerAddress>;
 pub(super) type Entry = openraft::Entry<LeaderId, Payload>;
-pub(super) type Membership = openraft::Membership<NodeId, ServerAddress>;
-pub(super) type StoredMembership = openraft::StoredMembership<LeaderId, NodeId, ServerAddress>;
+pub(super) type Membership = openraft::Membership<ServerId, ServerAddress>;
+pub(super) type StoredMembership = openraft::StoredMembership<LeaderId, ServerId, ServerAddress>;
 /// What the library reports about itself.
 pub(super) type RaftMetrics = openraft::RaftMetrics<Types>;
 /// The library's reports about itself: several for each entry.
@@ -156,4 +156,4 @@ pub(super) type MetricsWatch =
 /// Its reports about the leader and the members only. They do not come with each entry.
 pub(super) type ServerMetricsWatch =
     openraft::type_config::alias::WatchReceiverOf<Types, openraft::metrics::RaftServerMetrics<Types>>;
-pub(super) type SnapshotMeta = openraft::SnapshotMeta<LeaderId, NodeId, ServerAddress>;
+pub(super) type SnapshotMeta = openraft::SnapshotMeta<LeaderId, ServerId, ServerAddress>;

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use bosun_core::state::Snapshot;
 use bosun_proto::api::StateDigest;
 
-use crate::raft::NodeId;
+use crate::raft::ServerId;
 
 /// What is wrong with the data of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,9 +30,9 @@ pub(crate) struct Findings {
     /// The latest digest of this server's state.
     pub(crate) digest: Option<StateDigest>,
     /// The servers whose digest was not this server's when the two were last compared.
-    pub(crate) differing: BTreeSet<NodeId>,
+    pub(crate) differing: BTreeSet<ServerId>,
     /// The servers that say that they have stopped serving.
-    pub(crate) stopped: BTreeMap<NodeId, ServerFault>,
+    pub(crate) stopped: BTreeMap<ServerId, ServerFault>,
 }
 
 impl Comparison {
@@ -41,7 +41,7 @@ impl Comparison {
     }
 
     /// What is known to be wrong with another server.
-    pub(crate) fn fault_of(&self, server: NodeId) -> Option<ServerFault> {
+    pub(crate) fn fault_of(&self, server: ServerId) -> Option<ServerFault> {
         let findings = self.findings();
         let differs = findings.differing.contains(&server);
         let stopped = findings.stopped.get(&server).copied();
@@ -49,7 +49,7 @@ impl Comparison {
     }
 
     /// Whether the state of another server is known to differ.
-    pub(crate) fn differs(&self, server: NodeId) -> bool {
+    pub(crate) fn differs(&self, server: ServerId) -> bool {
         self.fault_of(server) == Some(ServerFault::Differs)
     }
 }

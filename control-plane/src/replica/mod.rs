@@ -39,7 +39,7 @@ use crate::traces::timed;
 /// Access to the replicated state. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Replica {
-    node: SharedValue<RaftNode<ReplicatedState>>,
+    raft: SharedValue<RaftNode<ReplicatedState>>,
     proposer: Proposer,
     reads: Reads,
     snapshots: watch::Receiver<SharedValue<Snapshot>>,
@@ -58,11 +58,11 @@ impl Replica {
         let (state, snapshots) = ReplicatedState::new(time_zones::newest(&*host.disk));
         let history_mark = state.history_mark.clone();
         let comparison = state.comparison.clone();
-        let node = RaftNode::start(settings, host.clone(), state).await?;
-        let proposer = Proposer::start(node.clone(), snapshots.clone());
-        let reads = Reads::start(node.clone());
+        let raft = RaftNode::start(settings, host.clone(), state).await?;
+        let proposer = Proposer::start(raft.clone(), snapshots.clone());
+        let reads = Reads::start(raft.clone());
         Ok(Self {
-            node: SharedValue::new(node),
+            raft: SharedValue::new(raft),
             proposer,
             reads,
             snapshots,
@@ -106,10 +106,10 @@ impl Replica {
         &self.comparison
     }
 
-    /// The state with everything that any server acknowledged before the call.
+    /// A linearizable read: the state with everything that any server acknowledged before the call.
     pub(crate) async fn current(&self) -> Result<SharedValue<Snapshot>, ReadError> {
-        let caught_up = timed("catch up with the leader", self.reads.catch_up()).await;
-        caught_up.map_err(|error| self.explain(error))?;
+        let read = timed("catch up with the leader", self.reads.linearizable_read()).await;
+        read.map_err(|error| self.explain(error))?;
         Ok(self.snapshot())
     }
 
@@ -134,7 +134,7 @@ impl Replica {
 
     /// Why the cluster has no leader, for clients that have not said who they are. `None` if it has one.
     pub(crate) fn leader_problem(&self) -> Option<String> {
-        if self.node.is_led() {
+        if self.raft.is_led() {
             return None;
         }
         let outage = self.outage.borrow();
@@ -158,31 +158,31 @@ impl Replica {
 
     /// The leader, as far as this server knows.
     pub(crate) fn leadership(&self) -> watch::Receiver<Leadership> {
-        self.node.leadership()
+        self.raft.leadership()
     }
 
     /// The term in which this server leads. `None` unless its majority has answered so recently that no other leader
     /// can have been elected, which might already have given up a node.
     pub(crate) fn certain_term(&self) -> Option<u64> {
-        let contact = self.node.certain_contact()?;
-        let leadership = self.node.leadership();
+        let contact = self.raft.certain_contact()?;
+        let leadership = self.raft.leadership();
         let leadership = leadership.borrow();
         (leadership.elected && leadership.term == contact.term).then_some(contact.term)
     }
 
-    /// The raft node itself.
-    pub(crate) fn node(&self) -> &RaftNode<ReplicatedState> {
-        &self.node
+    /// This server's part in raft.
+    pub(crate) fn raft(&self) -> &RaftNode<ReplicatedState> {
+        &self.raft
     }
 
     /// The time by this server's clock, or that of the majority if this clock is wrong.
     pub(crate) fn now(&self) -> Time {
-        self.node.clocks().now().0
+        self.raft.clocks().now().0
     }
 
     /// The same host, whose wall clock shows [`Self::now`].
     pub(crate) fn with_majority_time(&self, host: Host) -> Host {
-        let clock = std::sync::Arc::new(self.node.clocks().clone());
+        let clock = std::sync::Arc::new(self.raft.clocks().clone());
         Host { clock, ..host }
     }
 
@@ -233,10 +233,10 @@ impl Replica {
         let formats = writes.iter().map(|write| write.kind().info().entry_format);
         let needed = formats.max()?;
         // Nearly always. Saves the copy of the members.
-        if needed <= self.node.entry_format() {
+        if needed <= self.raft.entry_format() {
             return None;
         }
-        let members = self.node.members();
+        let members = self.raft.members();
         let older = members
             .servers
             .into_iter()

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use crate::raft::{NodeId, SLOW_SYNC};
+use crate::raft::{SLOW_SYNC, ServerId};
 
 /// A server whose timer is this late is overloaded, or was stopped.
 pub(crate) const LATE_TIMER: Duration = Duration::from_secs(1);
@@ -19,7 +19,7 @@ pub(crate) struct Outage {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Voter {
     /// Its number.
-    pub(crate) node_id: NodeId,
+    pub(crate) server_id: ServerId,
     /// Its name and its address.
     pub(crate) server: String,
     /// Whether it answers the server that has asked. That one answers itself.
@@ -47,8 +47,8 @@ impl Outage {
     }
 
     /// Whether the server with this number answers; `None` for one that does not vote.
-    pub(crate) fn answers(&self, node_id: NodeId) -> Option<bool> {
-        let voter = self.voters.iter().find(|voter| voter.node_id == node_id)?;
+    pub(crate) fn answers(&self, server_id: ServerId) -> Option<bool> {
+        let voter = self.voters.iter().find(|voter| voter.server_id == server_id)?;
         Some(voter.answers)
     }
 
@@ -103,8 +103,8 @@ mod tests {
     /// Servers a, b and so on, with - for one that is silent, o for an overloaded one, s for a slow disk, and + for the others.
     fn outage(answers: &str) -> Outage {
         let servers = (1..).zip('a'..).zip(answers.chars());
-        let voters = servers.map(|((node_id, name), sign)| Voter {
-            node_id,
+        let voters = servers.map(|((server_id, name), sign)| Voter {
+            server_id,
             server: format!("{name} ({name}:7600)"),
             answers: sign != '-',
             is_overloaded: sign == 'o',

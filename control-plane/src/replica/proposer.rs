@@ -56,10 +56,10 @@ pub(super) struct Proposer {
 }
 
 impl Proposer {
-    pub(super) fn start(node: RaftNode<ReplicatedState>, snapshots: Snapshots) -> Self {
+    pub(super) fn start(raft: RaftNode<ReplicatedState>, snapshots: Snapshots) -> Self {
         let (queue, waiting) = mpsc::channel(COMMANDS_WAITING_MAX);
         let commits = Arc::<DurationCounts>::default();
-        bosun_host::spawn(group(node, snapshots, waiting, Arc::clone(&commits)));
+        bosun_host::spawn(group(raft, snapshots, waiting, Arc::clone(&commits)));
         Self { queue, commits }
     }
 
@@ -113,7 +113,7 @@ fn check_size(bytes: usize) -> Result<(), ProposeError> {
 }
 
 async fn group(
-    node: RaftNode<ReplicatedState>,
+    raft: RaftNode<ReplicatedState>,
     snapshots: Snapshots,
     mut waiting: mpsc::Receiver<QueuedCommand>,
     commits: Arc<DurationCounts>,
@@ -134,23 +134,23 @@ async fn group(
             // It keeps one.
             drop(permit.split(SMALL_ENTRY_WEIGHT as usize - 1));
         }
-        let (node, snapshots, commits) = (node.clone(), snapshots.clone(), Arc::clone(&commits));
+        let (raft, snapshots, commits) = (raft.clone(), snapshots.clone(), Arc::clone(&commits));
         bosun_host::spawn(async move {
             let begin = Instant::now();
-            commit(&node, &snapshots, group).await;
+            commit(&raft, &snapshots, group).await;
             commits.add(begin.elapsed());
             drop(permit);
         });
     }
 }
 
-async fn commit(node: &RaftNode<ReplicatedState>, snapshots: &Snapshots, group: Vec<QueuedCommand>) {
+async fn commit(raft: &RaftNode<ReplicatedState>, snapshots: &Snapshots, group: Vec<QueuedCommand>) {
     let (commands, answers): (Vec<_>, Vec<_>) = group
         .into_iter()
         .map(|queued| (queued.command, queued.answer))
         .unzip();
     // A server whose program was replaced by an older one reads less than it has said.
-    let format = node.entry_format().min(ENTRY_FORMAT);
+    let format = raft.entry_format().min(ENTRY_FORMAT);
     let entry = {
         let snapshot = snapshots.borrow().clone();
         let commands = commands.into_iter();
@@ -161,7 +161,7 @@ async fn commit(node: &RaftNode<ReplicatedState>, snapshots: &Snapshots, group: 
             format,
         }
     };
-    let results = match node.propose(entry).await {
+    let results = match raft.propose(entry).await {
         Ok(outcomes) => outcomes.into_iter().map(Ok).collect(),
         Err(error) => vec![Err(error); answers.len()],
     };
@@ -187,7 +187,7 @@ mod tests {
         let (host, disk) = bosun_host_testing::host(1, WallTime::UNIX_EPOCH);
         let replica = leading(&host).await;
         disk.set_sync_times(|| Duration::from_millis(10));
-        let before = replica.node().status().last_index;
+        let before = replica.raft().status().last_index;
         // One each millisecond.
         let proposals = (0..200).map(|millis| {
             let replica = &replica;
@@ -203,7 +203,7 @@ mod tests {
         for outcome in futures::future::join_all(proposals).await {
             assert!(matches!(outcome, Ok(Outcome::Applied(_))), "{outcome:?}");
         }
-        let entries = replica.node().status().last_index.unwrap() - before.unwrap();
+        let entries = replica.raft().status().last_index.unwrap() - before.unwrap();
         assert!(entries <= 50, "{entries} entries for 200 commands");
     }
 

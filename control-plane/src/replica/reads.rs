@@ -1,4 +1,4 @@
-//! Consistent reads. Readers that wait at the same time share one question to the leader.
+//! Linearizable reads. Readers that wait at the same time share one question to the leader.
 
 use std::time::Duration;
 
@@ -24,41 +24,41 @@ pub(super) struct Reads {
 }
 
 impl Reads {
-    pub(super) fn start(node: RaftNode<ReplicatedState>) -> Self {
+    pub(super) fn start(raft: RaftNode<ReplicatedState>) -> Self {
         let (queue, waiting) = mpsc::channel(READERS_WAITING_MAX);
-        bosun_host::spawn(rounds(node, waiting));
+        bosun_host::spawn(rounds(raft, waiting));
         Self { queue }
     }
 
     /// Returns when the state contains everything that was acknowledged before the call.
-    pub(super) async fn catch_up(&self) -> Result<(), ReadError> {
-        let (answer, caught_up) = oneshot::channel();
+    pub(super) async fn linearizable_read(&self) -> Result<(), ReadError> {
+        let (answer, outcome) = oneshot::channel();
         let stopped = || ReadError::Stopped {
             reason: "it is shutting down".into(),
         };
         self.queue.send(answer).await.map_err(|_| stopped())?;
-        caught_up.await.map_err(|_| stopped())?
+        outcome.await.map_err(|_| stopped())?
     }
 }
 
 /// Readers that arrive during a round wait for the next one, because the leader may already have answered this one.
-async fn rounds(node: RaftNode<ReplicatedState>, mut waiting: mpsc::Receiver<ReaderWaiting>) {
+async fn rounds(raft: RaftNode<ReplicatedState>, mut waiting: mpsc::Receiver<ReaderWaiting>) {
     let mut readers = Vec::new();
     while waiting.recv_many(&mut readers, READERS_WAITING_MAX).await > 0 {
-        let caught_up = round(&node).await;
+        let outcome = round(&raft).await;
         for reader in readers.drain(..) {
             // The reader may have given up.
-            drop(reader.send(caught_up.clone()));
+            drop(reader.send(outcome.clone()));
         }
     }
 }
 
-async fn round(node: &RaftNode<ReplicatedState>) -> Result<(), ReadError> {
+async fn round(raft: &RaftNode<ReplicatedState>) -> Result<(), ReadError> {
     let deadline = Instant::now() + LEADER_SEARCH_MAX;
-    let mut leadership = node.leadership();
+    let mut leadership = raft.leadership();
     loop {
         leadership.mark_unchanged();
-        let error = match node.catch_up().await {
+        let error = match raft.linearizable_read().await {
             Ok(()) => return Ok(()),
             Err(error @ (ReadError::Stopped { .. } | ReadError::Behind { .. })) => return Err(error),
             Err(error) => error,

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bosun_client::with_causes;
 use bosun_host::WallTime;
-use bosun_proto::api::Tail;
+use bosun_proto::api::Tail as RetainedLog;
 use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use object_store::path::Path;
@@ -44,9 +44,14 @@ impl Archive {
         self.root.parts().chain(parts).collect()
     }
 
-    fn path(&self, tail: &Tail) -> Path {
-        let name = format!("{}.{}.log", tail.container, tail.run);
-        self.folder(&[&tail.namespace, &tail.pod, &tail.pod_uid, &name])
+    fn path(&self, retained_log: &RetainedLog) -> Path {
+        let name = format!("{}.{}.log", retained_log.container, retained_log.run);
+        self.folder(&[
+            &retained_log.namespace,
+            &retained_log.pod,
+            &retained_log.pod_uid,
+            &name,
+        ])
     }
 
     /// Writes a small object to check that the store accepts writes.
@@ -66,14 +71,14 @@ impl Archive {
 
     /// Writes output that is complete. Returns the indexes of those runs whose whole output the store still needs,
     /// because it was cut or could not be written now.
-    pub(super) async fn keep(&self, tails: &[Tail]) -> Vec<u32> {
-        let mut lacking: BTreeMap<u32, &Tail> = (0..)
-            .zip(tails)
-            .filter(|(_, tail)| !tail.lines.is_empty())
+    pub(super) async fn keep(&self, retained_logs: &[RetainedLog]) -> Vec<u32> {
+        let mut lacking: BTreeMap<u32, &RetainedLog> = (0..)
+            .zip(retained_logs)
+            .filter(|(_, retained_log)| !retained_log.lines.is_empty())
             .collect();
-        let whole = lacking.iter().filter(|(_, tail)| !tail.cut);
+        let whole = lacking.iter().filter(|(_, retained_log)| !retained_log.cut);
         let whole: Vec<(u32, Path, Bytes)> = whole
-            .map(|(place, tail)| (*place, self.path(tail), tail.lines.clone()))
+            .map(|(place, retained_log)| (*place, self.path(retained_log), retained_log.lines.clone()))
             .collect();
         let writes = stream::iter(whole).map(|(place, path, lines)| {
             let store = Arc::clone(&self.store);
@@ -105,8 +110,8 @@ impl Archive {
     ///
     /// # Errors
     /// The store's error.
-    pub(super) async fn write(&self, tail: &Tail, lines: Bytes) -> Result<(), String> {
-        let written = self.store.put(&self.path(tail), lines.into()).await;
+    pub(super) async fn write(&self, retained_log: &RetainedLog, lines: Bytes) -> Result<(), String> {
+        let written = self.store.put(&self.path(retained_log), lines.into()).await;
         written.map(drop).map_err(|error| reason(&error))
     }
 
@@ -114,8 +119,12 @@ impl Archive {
     ///
     /// # Errors
     /// Why it could not be read, for people.
-    pub(super) async fn read(&self, tail: &Tail, bytes_max: usize) -> Result<Option<Bytes>, String> {
-        let path = self.path(tail);
+    pub(super) async fn read(
+        &self,
+        retained_log: &RetainedLog,
+        bytes_max: usize,
+    ) -> Result<Option<Bytes>, String> {
+        let path = self.path(retained_log);
         let read = async {
             let object = self.store.get(&path).await?;
             if object.meta.size > bytes_max as u64 {
@@ -139,14 +148,14 @@ impl Archive {
 
     /// All runs of the pod with this uid or, without a uid, of the latest pod with this name. Used when the servers no
     /// longer have any of them.
-    pub(super) async fn find(&self, namespace: &str, pod: &str, uid: &str) -> Vec<Tail> {
+    pub(super) async fn find(&self, namespace: &str, pod: &str, uid: &str) -> Vec<RetainedLog> {
         let folder = self.folder(&[namespace, pod]);
         let listed = self.store.list(Some(&folder)).try_collect::<Vec<_>>();
         let Ok(Ok(mut objects)) = timeout(ARCHIVE_TIMEOUT, listed).await else {
             return Vec::new();
         };
         objects.sort_by_key(|object| object.last_modified);
-        let mut tails = Vec::new();
+        let mut retained_logs = Vec::new();
         for object in objects {
             let parts: Vec<String> = object
                 .location
@@ -163,7 +172,7 @@ impl Archive {
             if !uid.is_empty() && of_uid != uid {
                 continue;
             }
-            tails.push(Tail {
+            retained_logs.push(RetainedLog {
                 namespace: namespace.to_owned(),
                 pod: pod.to_owned(),
                 pod_uid: of_uid.clone(),
@@ -171,12 +180,14 @@ impl Archive {
                 run,
                 finished_at: Some(WallTime::from(object.last_modified).into()),
                 cut: true,
-                ..Tail::default()
+                ..RetainedLog::default()
             });
         }
-        let last = tails.last().map(|tail| tail.pod_uid.clone());
-        tails.retain(|tail| Some(&tail.pod_uid) == last.as_ref());
-        tails
+        let last = retained_logs
+            .last()
+            .map(|retained_log| retained_log.pod_uid.clone());
+        retained_logs.retain(|retained_log| Some(&retained_log.pod_uid) == last.as_ref());
+        retained_logs
     }
 }
 
@@ -191,8 +202,8 @@ mod tests {
 
     use super::*;
 
-    fn tail(pod_uid: &str, run: u32, lines: &'static str, cut: bool) -> Tail {
-        Tail {
+    fn retained_log(pod_uid: &str, run: u32, lines: &'static str, cut: bool) -> RetainedLog {
+        RetainedLog {
             namespace: "n".into(),
             pod: "p".into(),
             pod_uid: pod_uid.into(),
@@ -200,7 +211,7 @@ mod tests {
             run,
             lines: lines.into(),
             cut,
-            ..Tail::default()
+            ..RetainedLog::default()
         }
     }
 
@@ -208,7 +219,10 @@ mod tests {
     async fn what_is_whole_is_written_and_found_by_name_alone() {
         let archive = Archive::new(Arc::new(InMemory::new()), Path::from("logs/of/mine"));
         assert_eq!(archive.find("n", "p", "").await, []);
-        let (old, cut) = (tail("old", 0, "1", false), tail("new", 0, "end", true));
+        let (old, cut) = (
+            retained_log("old", 0, "1", false),
+            retained_log("new", 0, "end", true),
+        );
         let lacking = archive.keep(&[old.clone(), cut.clone()]).await;
         assert_eq!(lacking, [1], "what was cut is wanted as a whole");
         assert_eq!(archive.read(&old, 1).await.unwrap().as_deref(), Some(&b"1"[..]));

@@ -2,16 +2,16 @@
 
 use std::ops::ControlFlow;
 
-use bosun_proto::api::{FindTailsRequest, FindTailsResponse, Tail};
+use bosun_proto::api::{FindTailsRequest, FindTailsResponse, Tail as RetainedLog};
 use prost::Message as _;
 
 use super::selection::{FOUND_BYTES_MAX, is_selected};
 use crate::record_files::{FileRecord, RecordFiles, hash};
 
 /// The files with retained logs.
-pub(super) type LogFiles = RecordFiles<Tail>;
+pub(super) type LogFiles = RecordFiles<RetainedLog>;
 
-impl FileRecord for Tail {
+impl FileRecord for RetainedLog {
     const SUFFIX: &'static str = ".tails";
     const GIVES_WAY: bool = true;
 
@@ -42,16 +42,16 @@ pub(super) fn find(files: &LogFiles, wanted: &FindTailsRequest) -> FindTailsResp
     let is_wanted = |[of_pod, of_owner]: &[u64; 2]| key == if by_pod { *of_pod } else { *of_owner };
     let mut found = FindTailsResponse::default();
     let mut bytes = 0;
-    files.read_newest(is_wanted, |tail| {
-        if !is_selected(&tail, wanted) {
+    files.read_newest(is_wanted, |retained_log| {
+        if !is_selected(&retained_log, wanted) {
             return ControlFlow::Continue(());
         }
-        bytes += tail.encoded_len();
+        bytes += retained_log.encoded_len();
         if bytes > FOUND_BYTES_MAX {
             found.more = true;
             return ControlFlow::Break(());
         }
-        found.tails.push(tail);
+        found.tails.push(retained_log);
         ControlFlow::Continue(())
     });
     found

@@ -23,15 +23,15 @@ fn open(disk: &SimulatedDisk) -> LogFiles {
     LogFiles::open(Arc::new(disk.clone()), Path::new("/data/tails"), LIMITS)
 }
 
-fn tail(pod: &str, length: usize) -> Tail {
-    Tail {
+fn retained_log(pod: &str, length: usize) -> RetainedLog {
+    RetainedLog {
         namespace: "n".into(),
         pod: pod.into(),
         pod_uid: format!("uid of {pod}"),
         owner_kind: "Job".into(),
         owner_name: "j".into(),
         lines: vec![b'x'; length].into(),
-        ..Tail::default()
+        ..RetainedLog::default()
     }
 }
 
@@ -44,7 +44,7 @@ fn pods(store: &LogFiles, wanted: FindTailsRequest) -> Vec<String> {
     find(store, &wanted)
         .tails
         .into_iter()
-        .map(|tail| tail.pod)
+        .map(|retained_log| retained_log.pod)
         .collect()
 }
 
@@ -61,8 +61,8 @@ fn of_job(store: &LogFiles) -> Vec<String> {
 fn what_is_kept_is_found_by_pod_and_by_owner_also_after_a_restart() {
     let disk = SimulatedDisk::new();
     let mut store = open(&disk);
-    store.keep(&[tail("a", 10), tail("b", 20)], at(0));
-    store.keep(&[tail("c", 30)], at(1));
+    store.keep(&[retained_log("a", 10), retained_log("b", 20)], at(0));
+    store.keep(&[retained_log("c", 30)], at(1));
     for _ in 0..2 {
         let named = |pod: &str| FindTailsRequest {
             pod: pod.into(),
@@ -78,7 +78,7 @@ fn what_is_kept_is_found_by_pod_and_by_owner_also_after_a_restart() {
         assert_eq!(pods(&store, other), [""; 0]);
         store = open(&disk);
     }
-    store.keep(&[tail("d", 10)], at(2));
+    store.keep(&[retained_log("d", 10)], at(2));
     assert_eq!(of_job(&store), ["d", "c", "b", "a"]);
     assert_eq!(
         disk.list(Path::new("/data/tails")).unwrap().len(),
@@ -100,7 +100,7 @@ fn size_and_age_are_limited() {
     let disk = SimulatedDisk::new();
     let mut store = open(&disk);
     for number in 0..100 {
-        store.keep(&[tail(&number.to_string(), 6000)], at(0));
+        store.keep(&[retained_log(&number.to_string(), 6000)], at(0));
         let bytes = bytes(&disk);
         assert!(bytes <= LIMITS.bytes, "{bytes} bytes");
     }
@@ -114,16 +114,23 @@ fn size_and_age_are_limited() {
 }
 
 #[test]
-fn damage_costs_the_tail_that_has_it() {
+fn damage_costs_the_retained_log_that_has_it() {
     let disk = SimulatedDisk::new();
-    open(&disk).keep(&[tail("a", 100), tail("b", 100), tail("c", 100)], at(0));
+    open(&disk).keep(
+        &[
+            retained_log("a", 100),
+            retained_log("b", 100),
+            retained_log("c", 100),
+        ],
+        at(0),
+    );
     let name = disk.list(Path::new("/data/tails")).unwrap().remove(0);
     let path = Path::new("/data/tails").join(name);
     let length = disk.read(&path).unwrap().len();
     disk.tamper(&path, |bytes| bytes[length / 2] ^= 1).unwrap();
     let mut store = open(&disk);
     assert_eq!(of_job(&store), ["c", "a"]);
-    store.keep(&[tail("d", 100)], at(1));
+    store.keep(&[retained_log("d", 100)], at(1));
     assert_eq!(of_job(&store), ["d", "c", "a"]);
     // Damages the length of the first record. The records after it can no longer be found.
     disk.tamper(&path, |bytes| bytes[3] = 0xff).unwrap();
@@ -131,15 +138,15 @@ fn damage_costs_the_tail_that_has_it() {
 }
 
 #[test]
-fn a_full_disk_costs_tails_until_it_has_room_again() {
+fn a_full_disk_costs_retained_logs_until_it_has_room_again() {
     let disk = SimulatedDisk::new();
     let mut store = open(&disk);
-    store.keep(&[tail("a", 9000)], at(0));
+    store.keep(&[retained_log("a", 9000)], at(0));
     disk.set_capacity(Some(FREE_BYTES_MIN));
-    store.keep(&[tail("d", 9000)], at(0));
+    store.keep(&[retained_log("d", 9000)], at(0));
     assert_eq!(of_job(&store), [""; 0]);
     assert_eq!(bytes(&disk), 0, "the room is the raft log's");
     disk.set_capacity(None);
-    store.keep(&[tail("e", 9000)], at(0));
+    store.keep(&[retained_log("e", 9000)], at(0));
     assert_eq!(of_job(&store), ["e"]);
 }

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use bosun_core::refusal::Refusal;
 use bosun_host::Host;
-use bosun_proto::api::{FindTailsRequest, FindTailsResponse, LogsRequest, Tail};
+use bosun_proto::api::{FindTailsRequest, FindTailsResponse, LogsRequest, Tail as RetainedLog};
 use bytes::Bytes;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio_util::sync::CancellationToken;
@@ -40,7 +40,7 @@ pub(crate) struct RetainedLogs {
     host: Host,
     others: PeerServers,
     archive: Option<Archive>,
-    store: Arc<RecordStore<Tail>>,
+    store: Arc<RecordStore<RetainedLog>>,
     whole_turns: Arc<Semaphore>,
 }
 
@@ -76,16 +76,16 @@ impl RetainedLogs {
 
     /// Stores the output of runs here and, unless another server sends them (`local`), on the other servers. Returns
     /// the indexes of the runs whose whole output is still needed.
-    pub(crate) async fn keep(&self, tails: Vec<Tail>, local: bool) -> Vec<u32> {
+    pub(crate) async fn keep(&self, retained_logs: Vec<RetainedLog>, local: bool) -> Vec<u32> {
         if !local {
-            self.others.replicate(&tails);
+            self.others.replicate(&retained_logs);
         }
         let now = self.host.clock.wall();
-        let kept = tails.clone();
+        let kept = retained_logs.clone();
         self.store.with(move |files| files.keep(&kept, now)).await;
         // This comes last because it can take long.
         match &self.archive {
-            Some(archive) if !local => archive.keep(&tails).await,
+            Some(archive) if !local => archive.keep(&retained_logs).await,
             _ => Vec::new(),
         }
     }
@@ -99,26 +99,36 @@ impl RetainedLogs {
     ///
     /// # Errors
     /// Why it could not be stored, for people.
-    pub(crate) async fn keep_whole(&self, tail: &Tail, lines: Bytes) -> Result<(), Status> {
+    pub(crate) async fn keep_whole(&self, retained_log: &RetainedLog, lines: Bytes) -> Result<(), Status> {
         let none = || {
             Status::unimplemented("this server has no object store: it was started without --archive-logs")
         };
         let archive = self.archive.as_ref().ok_or_else(none)?;
-        archive.write(tail, lines).await.map_err(Status::unavailable)
+        archive
+            .write(retained_log, lines)
+            .await
+            .map_err(Status::unavailable)
     }
 
     /// Replaces the last lines by the whole output, as far as the answer has room and the object store is fast enough.
-    async fn complete(&self, tails: &mut [Tail]) {
+    async fn complete(&self, retained_logs: &mut [RetainedLog]) {
         let Some(archive) = &self.archive else { return };
-        let taken: usize = tails.iter().map(|tail| tail.lines.len()).sum();
+        let taken: usize = retained_logs
+            .iter()
+            .map(|retained_log| retained_log.lines.len())
+            .sum();
         let mut room = FOUND_BYTES_MAX.saturating_sub(taken);
         let completed = async {
-            for tail in tails.iter_mut().rev().filter(|tail| tail.cut) {
-                match archive.read(tail, room).await {
+            for retained_log in retained_logs
+                .iter_mut()
+                .rev()
+                .filter(|retained_log| retained_log.cut)
+            {
+                match archive.read(retained_log, room).await {
                     Ok(Some(whole)) => {
-                        room = (room + tail.lines.len()).saturating_sub(whole.len());
-                        tail.lines = whole;
-                        tail.cut = false;
+                        room = (room + retained_log.lines.len()).saturating_sub(whole.len());
+                        retained_log.lines = whole;
+                        retained_log.cut = false;
                     }
                     Ok(None) => {}
                     // The other runs would fail, too.
@@ -187,20 +197,20 @@ impl RetainedLogs {
             uid: pod_uid.to_owned(),
             ..FindTailsRequest::default()
         };
-        let tails = self.find_ends(&wanted).await.tails;
-        if tails.is_empty() {
+        let retained_logs = self.find_ends(&wanted).await.tails;
+        if retained_logs.is_empty() {
             return Ok(None);
         }
-        let Some(tail) = selection::choose_run(&tails, request, run)? else {
+        let Some(retained_log) = selection::choose_run(&retained_logs, request, run)? else {
             return Ok(Some(Bytes::new()));
         };
         let lines = match &self.archive {
-            Some(archive) if tail.cut => match archive.read(tail, FOUND_BYTES_MAX).await {
+            Some(archive) if retained_log.cut => match archive.read(retained_log, FOUND_BYTES_MAX).await {
                 Ok(Some(whole)) => whole,
-                Err(problem) if tail.lines.is_empty() => return Err(Refusal::Unavailable(problem)),
-                Ok(None) | Err(_) => tail.lines.clone(),
+                Err(problem) if retained_log.lines.is_empty() => return Err(Refusal::Unavailable(problem)),
+                Ok(None) | Err(_) => retained_log.lines.clone(),
             },
-            _ => tail.lines.clone(),
+            _ => retained_log.lines.clone(),
         };
         Ok(Some(selection::select_lines(
             &lines,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bosun_host::{Host, Network};
 use bosun_proto::api::tails_client::TailsClient;
-use bosun_proto::api::{FindTailsRequest, FindTailsResponse, KeepTailsRequest, Tail};
+use bosun_proto::api::{FindTailsRequest, FindTailsResponse, KeepTailsRequest, Tail as RetainedLog};
 use futures::future::join_all;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
@@ -50,7 +50,7 @@ impl PeerServers {
 
     /// Connections with the other servers that vote. They are dialled when they are used.
     pub(crate) fn channels(&self) -> Vec<Channel> {
-        let (_, mut addresses) = self.replica.node().voter_addresses();
+        let (_, mut addresses) = self.replica.raft().voter_addresses();
         addresses.retain(|address| *address != self.address);
         let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
         channels.retain(|address, _| addresses.contains(address));
@@ -70,14 +70,14 @@ impl PeerServers {
     }
 
     /// Sends the output of runs to the other servers, which store it as well.
-    pub(super) fn replicate(&self, tails: &[Tail]) {
+    pub(super) fn replicate(&self, retained_logs: &[RetainedLog]) {
         for mut client in self.clients() {
             let Ok(permit) = Arc::clone(&self.under_way).try_acquire_owned() else {
                 tracing::debug!("the other servers are too slow; only this server has some retained logs");
                 return;
             };
             let request = KeepTailsRequest {
-                tails: tails.to_vec(),
+                tails: retained_logs.to_vec(),
                 local: true,
             };
             bosun_host::spawn(async move {

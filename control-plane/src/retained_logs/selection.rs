@@ -5,70 +5,85 @@ use std::collections::BTreeMap;
 use bosun_core::refusal::Refusal;
 use bosun_host::WallTime;
 use bosun_proto::Time;
-use bosun_proto::api::{FindTailsRequest, FindTailsResponse, LogsRequest, Tail};
+use bosun_proto::api::{FindTailsRequest, FindTailsResponse, LogsRequest, Tail as RetainedLog};
 use bytes::Bytes;
 
 /// The most output in one answer, in bytes.
 pub(crate) const FOUND_BYTES_MAX: usize = 32 << 20;
 
 /// Whether a run belongs to the requested pod or owner.
-pub(super) fn is_selected(tail: &Tail, wanted: &FindTailsRequest) -> bool {
+pub(super) fn is_selected(retained_log: &RetainedLog, wanted: &FindTailsRequest) -> bool {
     let uid = if wanted.pod.is_empty() {
-        (&tail.owner_kind, &tail.owner_name) == (&wanted.owner_kind, &wanted.owner_name)
+        (&retained_log.owner_kind, &retained_log.owner_name) == (&wanted.owner_kind, &wanted.owner_name)
     } else {
-        tail.pod == wanted.pod
+        retained_log.pod == wanted.pod
     };
-    uid && tail.namespace == wanted.namespace
-        && (wanted.uid.is_empty() || *uid_of(tail, wanted) == wanted.uid)
+    uid && retained_log.namespace == wanted.namespace
+        && (wanted.uid.is_empty() || *uid_of(retained_log, wanted) == wanted.uid)
 }
 
 /// The uid of the requested pod or owner in this run.
-fn uid_of<'a>(tail: &'a Tail, wanted: &FindTailsRequest) -> &'a String {
+fn uid_of<'a>(retained_log: &'a RetainedLog, wanted: &FindTailsRequest) -> &'a String {
     if wanted.pod.is_empty() {
-        &tail.owner_uid
+        &retained_log.owner_uid
     } else {
-        &tail.pod_uid
+        &retained_log.pod_uid
     }
 }
 
 /// Combines the answers of several servers: each run once, and only of the latest pod or owner with the name.
 pub(super) fn merge(answers: Vec<FindTailsResponse>, wanted: &FindTailsRequest) -> FindTailsResponse {
     let mut more = answers.iter().any(|answer| answer.more);
-    let mut runs: BTreeMap<_, Tail> = BTreeMap::new();
-    for tail in answers.into_iter().flat_map(|answer| answer.tails) {
-        let run = (tail.pod_uid.clone(), tail.container.clone(), tail.run);
+    let mut runs: BTreeMap<_, RetainedLog> = BTreeMap::new();
+    for retained_log in answers.into_iter().flat_map(|answer| answer.tails) {
+        let run = (
+            retained_log.pod_uid.clone(),
+            retained_log.container.clone(),
+            retained_log.run,
+        );
         // A restarted agent may send a run again, with fewer lines.
         let known = runs.get(&run);
-        if known.is_none_or(|known| known.lines.len() < tail.lines.len()) {
-            runs.insert(run, tail);
+        if known.is_none_or(|known| known.lines.len() < retained_log.lines.len()) {
+            runs.insert(run, retained_log);
         }
     }
-    let mut tails: Vec<Tail> = runs.into_values().collect();
-    tails.sort_by_key(|tail| tail.finished_at);
-    if let Some(last) = tails.last().map(|tail| uid_of(tail, wanted).clone()) {
-        tails.retain(|tail| *uid_of(tail, wanted) == last);
+    let mut retained_logs: Vec<RetainedLog> = runs.into_values().collect();
+    retained_logs.sort_by_key(|retained_log| retained_log.finished_at);
+    if let Some(last) = retained_logs
+        .last()
+        .map(|retained_log| uid_of(retained_log, wanted).clone())
+    {
+        retained_logs.retain(|retained_log| *uid_of(retained_log, wanted) == last);
     }
     let mut bytes = 0;
-    let fitting = tails.iter().rev().take_while(|tail| {
-        bytes += tail.lines.len();
+    let fitting = retained_logs.iter().rev().take_while(|retained_log| {
+        bytes += retained_log.lines.len();
         bytes <= FOUND_BYTES_MAX
     });
-    let surplus = tails.len() - fitting.count();
+    let surplus = retained_logs.len() - fitting.count();
     more |= surplus > 0;
-    tails.drain(..surplus);
-    FindTailsResponse { tails, more }
+    retained_logs.drain(..surplus);
+    FindTailsResponse {
+        tails: retained_logs,
+        more,
+    }
 }
 
 /// The run that a request selects; `None` if its container wrote nothing. With `run`, only that one.
 pub(super) fn choose_run<'a>(
-    tails: &'a [Tail],
+    retained_logs: &'a [RetainedLog],
     request: &LogsRequest,
     run: Option<u32>,
-) -> Result<Option<&'a Tail>, Refusal> {
-    let mut containers: Vec<&str> = tails.iter().map(|tail| tail.container.as_str()).collect();
+) -> Result<Option<&'a RetainedLog>, Refusal> {
+    let mut containers: Vec<&str> = retained_logs
+        .iter()
+        .map(|retained_log| retained_log.container.as_str())
+        .collect();
     containers.sort_unstable();
     containers.dedup();
-    let default = tails.first().map_or("", |tail| &tail.default_container);
+    let default = retained_logs
+        .first()
+        .map_or("", |retained_log| &retained_log.default_container);
     let container = match (request.container.as_str(), default, containers.as_slice()) {
         ("", "", [only]) => only,
         ("", "", _) => {
@@ -79,12 +94,15 @@ pub(super) fn choose_run<'a>(
         ("", default, _) => default,
         (name, ..) => name,
     };
-    let mut runs: Vec<&Tail> = tails.iter().filter(|tail| tail.container == container).collect();
+    let mut runs: Vec<&RetainedLog> = retained_logs
+        .iter()
+        .filter(|retained_log| retained_log.container == container)
+        .collect();
     if let Some(run) = run {
-        return Ok(runs.into_iter().find(|tail| tail.run == run));
+        return Ok(runs.into_iter().find(|retained_log| retained_log.run == run));
     }
-    runs.sort_by_key(|tail| std::cmp::Reverse(tail.run));
-    let Some(tail) = runs.get(usize::from(request.previous)) else {
+    runs.sort_by_key(|retained_log| std::cmp::Reverse(retained_log.run));
+    let Some(retained_log) = runs.get(usize::from(request.previous)) else {
         if !request.previous && (request.container.is_empty() || request.container == default) {
             // The container ended successfully and wrote nothing.
             return Ok(None);
@@ -94,7 +112,7 @@ pub(super) fn choose_run<'a>(
             "pod \"{pod}\" has gone, and no such output of its container {container} was kept; there is some of: {containers}"
         )));
     };
-    Ok(Some(tail))
+    Ok(Some(retained_log))
 }
 
 /// The lines that a request selects.
@@ -139,23 +157,23 @@ fn split_timestamp(line: &[u8]) -> (Option<WallTime>, &[u8], &[u8]) {
 mod tests {
     use super::*;
 
-    fn tail(uid: &str, container: &str, run: u32, at: i64, text: &'static str) -> Tail {
-        Tail {
+    fn retained_log(uid: &str, container: &str, run: u32, at: i64, text: &'static str) -> RetainedLog {
+        RetainedLog {
             pod: "p".into(),
             pod_uid: uid.into(),
             container: container.into(),
             run,
             finished_at: Some(WallTime::from_timestamp(at, 0).unwrap().into()),
             lines: text.into(),
-            ..Tail::default()
+            ..RetainedLog::default()
         }
     }
 
-    fn shown(tails: &[Tail], request: LogsRequest) -> Result<String, String> {
+    fn shown(retained_logs: &[RetainedLog], request: LogsRequest) -> Result<String, String> {
         let now = "2026-01-01T00:01:00Z".parse().unwrap();
-        match choose_run(tails, &request, None) {
-            Ok(tail) => {
-                let text = tail.map(|tail| select_lines(&tail.lines, &request, now));
+        match choose_run(retained_logs, &request, None) {
+            Ok(retained_log) => {
+                let text = retained_log.map(|retained_log| select_lines(&retained_log.lines, &request, now));
                 Ok(String::from_utf8(text.unwrap_or_default().to_vec()).unwrap())
             }
             Err(refusal) => Err(format!("{refusal:?}")),
@@ -165,9 +183,9 @@ mod tests {
     #[test]
     fn what_a_request_asks_for_is_cut_out_of_the_last_run() {
         const LINES: &str = "2026-01-01T00:00:10.000000000Z a b\n2026-01-01T00:00:50.000000000Z\n2026-01-01T00:00:50.000000000Z c\n";
-        let tails = [
-            tail("u", "main", 0, 1, "2026-01-01T00:00:01.0Z old\n"),
-            tail("u", "main", 1, 2, LINES),
+        let retained_logs = [
+            retained_log("u", "main", 0, 1, "2026-01-01T00:00:01.0Z old\n"),
+            retained_log("u", "main", 1, 2, LINES),
         ];
         let all = LogsRequest::default;
         for (request, expected) in [
@@ -224,38 +242,48 @@ mod tests {
                 "a ",
             ),
         ] {
-            assert_eq!(shown(&tails, request.clone()).unwrap(), expected, "{request:?}");
+            assert_eq!(
+                shown(&retained_logs, request.clone()).unwrap(),
+                expected,
+                "{request:?}"
+            );
         }
     }
 
     #[test]
     fn a_container_is_named_or_the_default_or_the_only_one() {
-        let mut tails = [tail("u", "a", 0, 1, "A"), tail("u", "b", 0, 2, "B")];
+        let mut retained_logs = [
+            retained_log("u", "a", 0, 1, "A"),
+            retained_log("u", "b", 0, 2, "B"),
+        ];
         let of = |container: &str| LogsRequest {
             container: container.into(),
             ..LogsRequest::default()
         };
-        assert_eq!(shown(&tails, of("b")).unwrap(), "B");
-        assert_eq!(shown(&tails[..1], of("")).unwrap(), "A");
-        assert!(shown(&tails, of("")).unwrap_err().contains("a, b"));
-        assert!(shown(&tails, of("c")).unwrap_err().contains("a, b"));
-        let of_run = |run| choose_run(&tails, &of("b"), Some(run)).unwrap();
-        assert_eq!((of_run(0), of_run(1)), (Some(&tails[1]), None));
-        for tail in &mut tails {
-            tail.default_container = "silent".into();
+        assert_eq!(shown(&retained_logs, of("b")).unwrap(), "B");
+        assert_eq!(shown(&retained_logs[..1], of("")).unwrap(), "A");
+        assert!(shown(&retained_logs, of("")).unwrap_err().contains("a, b"));
+        assert!(shown(&retained_logs, of("c")).unwrap_err().contains("a, b"));
+        let of_run = |run| choose_run(&retained_logs, &of("b"), Some(run)).unwrap();
+        assert_eq!((of_run(0), of_run(1)), (Some(&retained_logs[1]), None));
+        for retained_log in &mut retained_logs {
+            retained_log.default_container = "silent".into();
         }
-        assert_eq!(shown(&tails, of("")).unwrap(), "");
+        assert_eq!(shown(&retained_logs, of("")).unwrap(), "");
     }
 
     #[test]
     fn the_answers_of_servers_become_one() {
-        let answer = |tails: &[Tail]| FindTailsResponse {
-            tails: tails.to_vec(),
+        let answer = |retained_logs: &[RetainedLog]| FindTailsResponse {
+            tails: retained_logs.to_vec(),
             more: false,
         };
-        let old = tail("old", "main", 0, 1, "old");
-        let (first, second) = (tail("new", "main", 0, 2, "1"), tail("new", "main", 1, 3, "2"));
-        let brought_again = tail("new", "main", 0, 2, "");
+        let old = retained_log("old", "main", 0, 1, "old");
+        let (first, second) = (
+            retained_log("new", "main", 0, 2, "1"),
+            retained_log("new", "main", 1, 3, "2"),
+        );
+        let brought_again = retained_log("new", "main", 0, 2, "");
         let wanted = FindTailsRequest {
             pod: "p".into(),
             ..FindTailsRequest::default()

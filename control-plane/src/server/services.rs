@@ -18,10 +18,10 @@ use tonic::service::Routes;
 use tonic_health::pb::health_server::{Health, HealthServer};
 use tower::util::BoxCloneService;
 
-use crate::api::call_rights::CallRights;
+use crate::api::authentication::Authenticator;
+use crate::api::authorization::grpc_calls::CallAuthorizer;
 use crate::api::forward::{Forwarder, Forwarding};
 use crate::api::grpc::{InvitationsService, ObjectsService};
-use crate::api::guard::Guard;
 use crate::api::interceptor::Intercepted;
 use crate::api::jobs::JobsService;
 use crate::api::operations::Api;
@@ -50,7 +50,7 @@ pub(super) fn with_forwarding(
     forwarder: Forwarder,
     end: CancellationToken,
 ) -> BoxCloneService<CallerRequest, Response<Body>, Infallible> {
-    let routes = Intercepted::new(CallRights(api), deliver(routes));
+    let routes = Intercepted::new(CallAuthorizer(api), deliver(routes));
     let routes = Forwarding::new(forwarder, routes);
     BoxCloneService::new(Intercepted::new(StreamsByWebSocket { end }, routes))
 }
@@ -149,7 +149,7 @@ pub(super) fn invitations(
     replica: &Replica,
     host: &Host,
     keyring: Option<Keyring>,
-    guard: &Guard,
+    authenticator: &Authenticator,
     membership_loop: &MembershipLoop,
 ) -> InvitationsServer<InvitationsService> {
     InvitationsServer::new(InvitationsService {
@@ -157,7 +157,7 @@ pub(super) fn invitations(
         registration: Registration::new(replica.clone(), host.clone()),
         authority: keyring.map(|keyring| keyring.authority),
         host: host.clone(),
-        guard: guard.clone(),
+        authenticator: authenticator.clone(),
         address: membership_loop.server.address.clone(),
     })
 }

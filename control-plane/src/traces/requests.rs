@@ -8,7 +8,7 @@ use std::mem;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
 
-use bosun_core::access::rights::{AccessRequest, AccessTarget};
+use bosun_core::access::rbac::{AccessRequest, AccessTarget};
 use bosun_core::traces::{Attribute, Span, SpanKind};
 use bosun_host::Encryption;
 use bosun_proto::Time;
@@ -29,7 +29,7 @@ use crate::shared_value::SharedValue;
 /// How many parts the span of a request may have. A request that deletes thousands of objects commits thousands of changes.
 pub(super) const PARTS_MAX: usize = 100;
 
-/// The routes of a server behind its guard.
+/// The routes of a server behind its authenticator.
 type Routes = BoxCloneService<CallerRequest, Response<Body>, Infallible>;
 
 tokio::task_local! {
@@ -129,7 +129,7 @@ fn is_about_objects(path: &str) -> bool {
         || service.is_some_and(|(service, _)| service == objects_server::SERVICE_NAME)
 }
 
-/// The scheme of the address to which a request was sent. The guard has noted whether it came by TLS. If another server has forwarded it,
+/// The scheme of the address to which a request was sent. The authenticator has noted whether it came by TLS. If another server has forwarded it,
 /// this is about the connection between the two servers.
 fn scheme_of(request: &Request<Body>) -> &'static str {
     match request.extensions().get::<Encryption>() {

@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::future::ready;
 use std::time::Duration;
 
-use bosun_core::access::rights::{AccessRequest, AccessTarget, AccessedObject};
+use bosun_core::access::rbac::{AccessRequest, AccessTarget, AccessedObject};
 use bosun_core::traces::{Attribute, SpanKind};
 use bosun_host::{Encryption, WallTime};
 use bytes::Bytes;

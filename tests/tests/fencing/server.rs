@@ -103,9 +103,9 @@ impl Server {
     fn answer(&self, here: Instant, ask_for_silence: bool) -> LeaderContactResponse {
         let voters: Vec<u64> = (0..self.count as u64).collect();
         let contact = LeaderContact {
-            node_id: self.place as u64,
+            server_id: self.place as u64,
             silence: self.last_contact.silence(here),
-            patience: PATIENCE,
+            election_timeout: PATIENCE,
             voters_made_by: (1, 0, 1),
             voters: vec![voters.clone()],
         };
@@ -115,7 +115,7 @@ impl Server {
             self.office.is_none()
         };
         LeaderContactResponse {
-            server_id: contact.node_id,
+            server_id: contact.server_id,
             knows_no_leader,
             leads: false,
             replaced_uids: Vec::new(),

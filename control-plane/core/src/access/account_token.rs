@@ -8,7 +8,7 @@ use bosun_proto::core_v1::{Pod, ServiceAccount};
 use bosun_proto::{Key, Kind, Resource, Time};
 use serde::{Deserialize, Serialize};
 
-use super::rights::Subject;
+use super::rbac::Subject;
 use crate::kinds::pod;
 use crate::refusal::{FieldError, Refusal};
 use crate::stamp::Stamp;

@@ -1,21 +1,21 @@
 //! Who may use the cluster: whose key or token a request comes with, whom an Invitation lets in, what ends with a deletion,
-//! what agents may say, and what people and programs may do ([`rights`]). Pure.
+//! what agents may say, and what people and programs may do ([`rbac`]). Pure.
 //!
 //! Keys are known by their hash, and so are the secrets of Invitations: 64 hexadecimal digits, as in the names of
 //! Credentials. The caller computes them.
 
 mod account_token;
-mod agent_messages;
+mod agent_authorization;
 mod deletion;
 mod founding;
 mod invitation;
 mod key_owner;
-pub mod rights;
+pub mod rbac;
 
 pub use account_token::{
     BoundObject, BoundObjects, CLOCK_DIFFERENCE_MAX, TOKEN_AUDIENCE, TokenClaims, TokenError, issue_token,
 };
-pub use agent_messages::{AgentMessage, MessageTopic, check_message, relay_id};
+pub use agent_authorization::{AgentMessage, MessageTopic, check_message, relay_id};
 pub(crate) use deletion::{end_access, lasting_bindings};
 pub use founding::{bootstrap, is_founded};
 pub use invitation::{InvitationError, KeyRegistration, admit_node, admit_user};

@@ -2,7 +2,7 @@
 
 use bosun_proto::Object;
 
-use crate::access::rights::role_key;
+use crate::access::rbac::role_key;
 use crate::kinds::bindings::role_ref;
 use crate::state::Snapshot;
 

@@ -43,7 +43,7 @@ pub use server_side_apply::{ServerSideApply, server_side_apply};
 pub use tracked::{tracked, with_undo_tracked};
 pub use update::{finalize, request_key, update, update_status};
 
-use crate::access::rights::default_role_warning;
+use crate::access::rbac::default_role_warning;
 use crate::kinds;
 use crate::refusal::Refusal;
 use crate::state::{Snapshot, Write};

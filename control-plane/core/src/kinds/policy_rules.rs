@@ -1,5 +1,5 @@
 //! What Roles and ClusterRoles have in common: the checks of their rules, and the column. What the rules allow is decided in
-//! [`crate::access::rights`].
+//! [`crate::access::rbac`].
 
 use bosun_proto::Kind;
 use bosun_proto::meta_v1::ObjectMeta;

@@ -11,7 +11,7 @@ use bosun_proto::core_v1::{
     SeccompProfile, Toleration, Volume, VolumeProjection,
 };
 
-use super::{suspicious, tolerated};
+use super::{pod_warnings, tolerated};
 
 /// At most this many warnings are sent: more do not help. The last one then says how many were left out.
 const WARNINGS_MAX: usize = 40;
@@ -383,7 +383,7 @@ impl Warnings {
         self.of(IN_PODS, spec, path);
         for text in tolerated::of_pod(spec, path)
             .into_iter()
-            .chain(suspicious::of_pod(spec, path))
+            .chain(pod_warnings::of_pod(spec, path))
         {
             self.add(text);
         }
@@ -395,7 +395,7 @@ impl Warnings {
                 let path = format!("{path}.{field}[{index}]");
                 self.of(IN_CONTAINERS, container, &path);
                 self.of_environment(container, &path);
-                for text in suspicious::of_container(container, &path) {
+                for text in pod_warnings::of_container(container, &path) {
                     self.add(text);
                 }
                 if container.command.is_empty() && container.args.is_empty() {

@@ -8,7 +8,7 @@ use bosun_proto::core_v1::{Pod, Secret};
 use bosun_proto::{Key, Kind, Object, Resource};
 
 use super::{Fixture, objects_from_yaml};
-use crate::access::rights::{self, AccessRequest, AccessTarget, Subject};
+use crate::access::rbac::{self, AccessRequest, AccessTarget, Subject};
 use crate::kinds;
 use crate::liveness::NodeHealth;
 use crate::state::{ResourceAmounts, Write};
@@ -313,7 +313,7 @@ fn monitoring_account() {
     ];
     let example = include_str!("../../../../examples/monitoring/account.yaml");
     let mut fixture = apply(example, &expected);
-    for write in rights::bootstrap(&fixture.snapshot()) {
+    for write in rbac::bootstrap(&fixture.snapshot()) {
         if let Write::Create(role) = write {
             fixture.create(role);
         }
@@ -324,7 +324,7 @@ fn monitoring_account() {
             verb: "get",
             target: AccessTarget::Path(path),
         };
-        let decided = rights::require(&fixture.snapshot(), &prometheus, &request);
+        let decided = rbac::require(&fixture.snapshot(), &prometheus, &request);
         assert_eq!(decided.is_ok(), expected, "{path}: {decided:?}");
     }
 }
@@ -386,7 +386,7 @@ fn api_access() {
         ("list", Kind::Secret, false),
     ] {
         let request = AccessRequest::on_kind(verb, kind, "default", "");
-        let decided = rights::require(&fixture.snapshot(), &janitor, &request);
+        let decided = rbac::require(&fixture.snapshot(), &janitor, &request);
         assert_eq!(decided.is_ok(), expected, "{verb} {kind}: {decided:?}");
     }
 }

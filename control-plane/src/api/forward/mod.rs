@@ -39,7 +39,7 @@ use super::protocol::Protocol;
 use crate::caller::CallerRequest;
 use crate::headers::{FORWARDED_BY, NOT_LED, REQUEST_ID, UNDECIDED};
 use crate::leader_channel::{Destination, LeaderChannel};
-use crate::raft::{Leader, Leadership, NodeId, change_before};
+use crate::raft::{Leader, Leadership, ServerId, change_before};
 use crate::replica::Outage;
 
 /// How long a request waits for a leader that accepts it: several elections on an idle machine.
@@ -50,7 +50,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(20);
 /// What forwarding needs to know. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Forwarder {
-    node_id: NodeId,
+    server_id: ServerId,
     leadership: watch::Receiver<Leadership>,
     outages: watch::Receiver<Option<Outage>>,
     channel: LeaderChannel,
@@ -71,9 +71,9 @@ enum Attempt {
 
 impl Forwarder {
     /// A forwarder for the server with this number.
-    pub(crate) fn new(node_id: NodeId, leadership: watch::Receiver<Leadership>, host: &Host) -> Self {
+    pub(crate) fn new(server_id: ServerId, leadership: watch::Receiver<Leadership>, host: &Host) -> Self {
         Self {
-            node_id,
+            server_id,
             leadership,
             outages: watch::channel(None).1,
             channel: LeaderChannel::new(Arc::clone(&host.network)),
@@ -119,7 +119,7 @@ impl Forwarder {
         let mut in_doubt = None;
         loop {
             let seen = leadership.borrow_and_update().clone();
-            let refused = match Destination::of(&seen, self.node_id) {
+            let refused = match Destination::of(&seen, self.server_id) {
                 Destination::NoLeader => no_leader(protocol),
                 Destination::Leader(leader) if was_forwarded => not_leader(protocol, &leader),
                 destination => {
@@ -201,7 +201,7 @@ impl Forwarder {
     /// The pause before the next attempt. If there was no leader to send the request to, only a change of leader helps.
     /// Thousands of heartbeats may wait for that, so they do not wake up again and again.
     fn pause(&self, seen: &Leadership) -> Duration {
-        match Destination::of(seen, self.node_id) {
+        match Destination::of(seen, self.server_id) {
             Destination::NoLeader => LEADER_SEARCH_MAX,
             Destination::Leader(_) | Destination::ThisServer => RETRY_PAUSE,
         }
@@ -212,7 +212,7 @@ impl Forwarder {
             || seen
                 .current
                 .as_ref()
-                .is_some_and(|leader| leader.node_id == self.node_id)
+                .is_some_and(|leader| leader.server_id == self.server_id)
     }
 }
 

@@ -10,8 +10,8 @@ use tower::ServiceExt;
 use super::leader_calls::LeaderCall;
 use super::replayable_body::SendGuard;
 use super::{Attempt, Forwarder, classify};
+use crate::api::authentication::remove_checked_headers;
 use crate::api::ended_stream::end_when;
-use crate::api::guard::remove_checked_headers;
 use crate::api::protocol::Protocol;
 use crate::caller::CallerRequest;
 use crate::headers::{CALLER, CLIENT, FORWARDED_BY};
@@ -37,7 +37,7 @@ impl Forwarder {
             mut request,
         } = request;
         let protocol = Protocol::of(request.uri().path());
-        let mark = HeaderValue::from(self.node_id);
+        let mark = HeaderValue::from(self.server_id);
         let headers = request.headers_mut();
         remove_checked_headers(headers);
         headers.insert(FORWARDED_BY, mark);
@@ -63,7 +63,7 @@ impl Forwarder {
         };
         let sent = tokio::select! {
             answer = channel.oneshot(request) => answer,
-            () = leader_changed(&self.leadership, leader.node_id, term) => {
+            () = leader_changed(&self.leadership, leader.server_id, term) => {
                 return failed_attempt(protocol, leader, "it no longer leads", &guard, call);
             }
         };
@@ -79,9 +79,9 @@ impl Forwarder {
             | LeaderCall::Stream => response,
             LeaderCall::Subscription => {
                 let forwarder = self.clone();
-                let node_id = leader.node_id;
+                let server_id = leader.server_id;
                 let over = async move {
-                    leader_changed(&forwarder.leadership, node_id, term).await;
+                    leader_changed(&forwarder.leadership, server_id, term).await;
                     status_of(Refusal::NotLed("the lead has changed: ask again".into()))
                 };
                 let broken = |error: &Status| {

@@ -65,7 +65,7 @@ fn request(path: &str) -> Request<Body> {
 }
 
 /// A server that answers what reaches its routes with `answer`.
-fn peer<A>(network: &Arc<Pipes>, node_id: u64, leader: Option<u64>, answer: A) -> TestServer
+fn peer<A>(network: &Arc<Pipes>, server_id: u64, leader: Option<u64>, answer: A) -> TestServer
 where
     A: Fn() -> BoxFuture<'static, Response<Body>> + Clone + Send + Sync + 'static,
 {
@@ -83,17 +83,17 @@ where
             Ok::<_, Infallible>(answer().await)
         }
     });
-    let (lead, leadership) = watch::channel(led_by(node_id, leader));
+    let (lead, leadership) = watch::channel(led_by(server_id, leader));
     let forwarder = Forwarder::new(
-        node_id,
+        server_id,
         leadership,
         &Host {
             network: network.clone(),
-            ..bosun_host_testing::host(node_id, bosun_host::WallTime::UNIX_EPOCH).0
+            ..bosun_host_testing::host(server_id, bosun_host::WallTime::UNIX_EPOCH).0
         },
     );
     let service = Forwarding::new(forwarder, Routes::new(inner));
-    let incoming = network.serve(&server(node_id).server.address);
+    let incoming = network.serve(&server(server_id).server.address);
     let anybody = Requester::new(Caller::Anybody, &HeaderMap::new(), AuditedRequest::default());
     let serving = tonic::transport::Server::builder()
         .serve_with_incoming(CallsFor::new(anybody, service.clone()), incoming);

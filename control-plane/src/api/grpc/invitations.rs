@@ -1,6 +1,6 @@
 //! The Invitations service: lets people in, and their browsers.
 
-use bosun_core::access::rights::AccessRequest;
+use bosun_core::access::rbac::AccessRequest;
 use bosun_host::Host;
 use bosun_identity::Authority;
 use bosun_proto::api::invitations_server::Invitations;
@@ -11,7 +11,7 @@ use bosun_proto::api::{
 use bosun_proto::{Key, Kind};
 use tonic::{Request, Response, Status};
 
-use crate::api::guard::Guard;
+use crate::api::authentication::Authenticator;
 use crate::audit::{AuditedRequest, Identity};
 use crate::caller::{Caller, caller_of};
 use crate::registration::Registration;
@@ -28,7 +28,7 @@ pub(crate) struct InvitationsService {
     pub(crate) authority: Option<Authority>,
     pub(crate) host: Host,
     /// Knows the browsers that have signed in.
-    pub(crate) guard: Guard,
+    pub(crate) authenticator: Authenticator,
     /// Where the other servers reach this one.
     pub(crate) address: String,
 }
@@ -44,7 +44,7 @@ impl InvitationsService {
     }
 
     fn servers(&self) -> Vec<String> {
-        let (_, servers) = self.replica.node().voter_addresses();
+        let (_, servers) = self.replica.raft().voter_addresses();
         servers
     }
 }
@@ -120,7 +120,10 @@ impl Invitations for InvitationsService {
                 ));
             }
         }
-        let (sessions, seconds) = (self.guard.page_sessions(), request.get_ref().session_seconds);
+        let (sessions, seconds) = (
+            self.authenticator.page_sessions(),
+            request.get_ref().session_seconds,
+        );
         let secret = sessions.create_link(&caller, seconds, &*self.host.entropy);
         let secret = secret.ok_or_else(|| {
             Status::resource_exhausted(
@@ -131,7 +134,7 @@ impl Invitations for InvitationsService {
         Ok(Response::new(CreatePageLinkResponse {
             secret: secret.reveal(),
             address: self.address.clone(),
-            certificate_digest: self.guard.certificate_digest(),
+            certificate_digest: self.authenticator.certificate_digest(),
         }))
     }
 }

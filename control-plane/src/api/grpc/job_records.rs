@@ -20,7 +20,7 @@ impl job_records_server::JobRecords for JobRecordsService {
     ) -> Result<Response<FindJobRecordsResponse>, Status> {
         let (requester, _, request) = Requester::of_call(request)?;
         let wanted = job_records::access(&request.namespace);
-        let operations = self.0.permit(requester, &wanted).await.map_err(status_of)?;
+        let operations = self.0.authorize(requester, &wanted).await.map_err(status_of)?;
         let found = operations.job_records(request).await;
         found.map(Response::new).map_err(status_of)
     }

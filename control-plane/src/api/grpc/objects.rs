@@ -2,7 +2,7 @@
 
 use std::pin::Pin;
 
-use bosun_core::access::rights::AccessRequest;
+use bosun_core::access::rbac::AccessRequest;
 use bosun_core::admission::{DeleteRequest, Patch, PatchType, ServerSideApply, request_key};
 use bosun_core::managed_fields::FieldManager;
 use bosun_core::refusal::Refusal;
@@ -50,7 +50,7 @@ impl Author {
 
 impl ObjectsService {
     /// The operations for a request about an object or, with an empty name, about a new one. `part` is its subresource, or empty.
-    async fn permit(
+    async fn authorize(
         &self,
         requester: Requester,
         verb: &str,
@@ -58,18 +58,18 @@ impl ObjectsService {
         part: &str,
     ) -> Result<Operations, Status> {
         let wanted = AccessRequest::on_object(verb, key).at(part);
-        self.0.permit(requester, &wanted).await.map_err(status_of)
+        self.0.authorize(requester, &wanted).await.map_err(status_of)
     }
 
     /// The operations for a request about all objects that it selects.
-    async fn permit_all(
+    async fn authorize_all(
         &self,
         requester: Requester,
         verb: &str,
         selection: &Selection,
     ) -> Result<Operations, Status> {
         let wanted = selection.access(verb);
-        self.0.permit(requester, &wanted).await.map_err(status_of)
+        self.0.authorize(requester, &wanted).await.map_err(status_of)
     }
 
     /// Opens a stream to the pod that its first message names.
@@ -82,7 +82,9 @@ impl ObjectsService {
         let mut input = input.boxed();
         let start = first_message(&mut input).await.map_err(status_of)?;
         let pod = pod_key(&start.namespace, &start.pod);
-        let operations = self.permit(requester, "create", &pod, kind.subresource()).await?;
+        let operations = self
+            .authorize(requester, "create", &pod, kind.subresource())
+            .await?;
         let output = operations.open_stream(kind, start, input).await;
         Ok(Response::new(output.map_err(status_of)?))
     }
@@ -99,7 +101,7 @@ impl Objects for ObjectsService {
     async fn get(&self, request: Request<api::GetRequest>) -> Result<Response<api::Object>, Status> {
         let (requester, _, request) = Requester::of_call(request)?;
         let key = key_of(request.kind, &request.namespace, &request.name).map_err(status_of)?;
-        let operations = self.permit(requester, "get", &key, "").await?;
+        let operations = self.authorize(requester, "get", &key, "").await?;
         let freshness = Freshness::parse(&request.resource_version).map_err(status_of)?;
         let object = operations.get(&key, freshness).await.map_err(status_of)?;
         Ok(Response::new(object.to_wire()))
@@ -113,7 +115,7 @@ impl Objects for ObjectsService {
             &request.label_selector,
             &request.field_selector,
         )?;
-        let operations = self.permit_all(requester, "list", &selection).await?;
+        let operations = self.authorize_all(requester, "list", &selection).await?;
         let page = page_of(&operations, &selection, &request).await;
         let page = page.map_err(status_of)?;
         Ok(Response::new(api::ListResponse {
@@ -135,7 +137,7 @@ impl Objects for ObjectsService {
             &request.label_selector,
             &request.field_selector,
         )?;
-        let operations = self.permit_all(requester, "watch", &selection).await?;
+        let operations = self.authorize_all(requester, "watch", &selection).await?;
         let freshness = Freshness::parse(&request.resource_version).map_err(status_of)?;
         let watch = operations.watch(selection, freshness).await.map_err(status_of)?;
         Ok(Response::new(Box::pin(watch_stream(
@@ -154,7 +156,7 @@ impl Objects for ObjectsService {
             name: Name::default(),
             ..request_key(&object)
         };
-        let operations = self.permit(author.requester, "create", &new, "").await?;
+        let operations = self.authorize(author.requester, "create", &new, "").await?;
         let options = WriteOptions::dry_run(request.dry_run);
         written(operations.create(author.request_id, object, &options).await)
     }
@@ -166,7 +168,7 @@ impl Objects for ObjectsService {
         let (author, request) = Author::of(request)?;
         let object = object_of(request.object).map_err(status_of)?;
         let operations = self
-            .permit(author.requester, "update", &request_key(&object), "")
+            .authorize(author.requester, "update", &request_key(&object), "")
             .await?;
         let options = WriteOptions::dry_run(request.dry_run);
         written(operations.update(author.request_id, object, &options).await)
@@ -179,7 +181,7 @@ impl Objects for ObjectsService {
         let (author, request) = Author::of(request)?;
         let object = object_of(request.object).map_err(status_of)?;
         let operations = self
-            .permit(author.requester, "update", &request_key(&object), "status")
+            .authorize(author.requester, "update", &request_key(&object), "status")
             .await?;
         let options = WriteOptions::dry_run(request.dry_run);
         let updated = operations.update_status(author.request_id, object, &options);
@@ -193,7 +195,7 @@ impl Objects for ObjectsService {
         let (author, request) = Author::of(request)?;
         let key = key_of(request.kind, &request.namespace, &request.name).map_err(status_of)?;
         let part = if request.status { "status" } else { "" };
-        let operations = self.permit(author.requester, "patch", &key, part).await?;
+        let operations = self.authorize(author.requester, "patch", &key, part).await?;
         let patch_type = match request.r#type() {
             api::patch_request::Type::Merge => PatchType::Merge,
             api::patch_request::Type::Json => PatchType::Json,
@@ -215,7 +217,7 @@ impl Objects for ObjectsService {
     ) -> Result<Response<api::ServerSideApplyResponse>, Status> {
         let (author, request) = Author::of(request)?;
         let key = key_of(request.kind, &request.namespace, &request.name).map_err(status_of)?;
-        let operations = self.permit(author.requester, "patch", &key, "").await?;
+        let operations = self.authorize(author.requester, "patch", &key, "").await?;
         let applied = apply(&operations, author.request_id, &key, &request).await;
         Ok(Response::new(applied.map_err(status_of)?))
     }
@@ -226,7 +228,7 @@ impl Objects for ObjectsService {
     ) -> Result<Response<api::DeleteResponse>, Status> {
         let (author, request) = Author::of(request)?;
         let key = key_of(request.kind, &request.namespace, &request.name).map_err(status_of)?;
-        let operations = self.permit(author.requester, "delete", &key, "").await?;
+        let operations = self.authorize(author.requester, "delete", &key, "").await?;
         let options = request.options.unwrap_or_default();
         let request = DeleteRequest { key, options };
         deleted(operations.delete(author.request_id, &request).await)
@@ -238,7 +240,9 @@ impl Objects for ObjectsService {
     ) -> Result<Response<api::DeleteResponse>, Status> {
         let (author, request) = Author::of(request)?;
         let key = pod_key(&request.namespace, &request.pod);
-        let operations = self.permit(author.requester, "create", &key, "eviction").await?;
+        let operations = self
+            .authorize(author.requester, "create", &key, "eviction")
+            .await?;
         let options = request.options.unwrap_or_default();
         let request = DeleteRequest { key, options };
         deleted(operations.evict(author.request_id, &request).await)
@@ -247,7 +251,9 @@ impl Objects for ObjectsService {
     async fn bind(&self, request: Request<api::BindRequest>) -> Result<Response<api::WriteResponse>, Status> {
         let (author, request) = Author::of(request)?;
         let key = pod_key(&request.namespace, &request.pod);
-        let operations = self.permit(author.requester, "create", &key, "binding").await?;
+        let operations = self
+            .authorize(author.requester, "create", &key, "binding")
+            .await?;
         let api::BindRequest { uid, node, .. } = request;
         written(operations.bind(author.request_id, &key, &uid, &node, false).await)
     }
@@ -263,7 +269,9 @@ impl Objects for ObjectsService {
             &request.label_selector,
             &request.field_selector,
         )?;
-        let operations = self.permit_all(requester, "deletecollection", &selection).await?;
+        let operations = self
+            .authorize_all(requester, "deletecollection", &selection)
+            .await?;
         let part = delete_part(&operations, &selection, request).await;
         Ok(Response::new(part.map_err(status_of)?))
     }
@@ -275,7 +283,7 @@ impl Objects for ObjectsService {
         let (author, request) = Author::of(request)?;
         let object = object_of(request.object).map_err(status_of)?;
         let operations = self
-            .permit(author.requester, "update", &request_key(&object), "finalize")
+            .authorize(author.requester, "update", &request_key(&object), "finalize")
             .await?;
         let finalized = operations.finalize(author.request_id, object, request.dry_run);
         written(finalized.await)
@@ -284,7 +292,7 @@ impl Objects for ObjectsService {
     async fn logs(&self, request: Request<api::LogsRequest>) -> Result<Response<Self::LogsStream>, Status> {
         let (requester, _, request) = Requester::of_call(request)?;
         let pod = pod_key(&request.namespace, &request.pod);
-        let operations = self.permit(requester, "get", &pod, "log").await?;
+        let operations = self.authorize(requester, "get", &pod, "log").await?;
         if request.follow && !request.previous {
             operations.until_started(&request).await.map_err(status_of)?;
         }

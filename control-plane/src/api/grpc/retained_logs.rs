@@ -1,6 +1,6 @@
 //! The Tails service.
 
-use bosun_core::access::rights::AccessRequest;
+use bosun_core::access::rbac::AccessRequest;
 use bosun_proto::api::tails_server;
 use bosun_proto::api::{
     FindTailsRequest, FindTailsResponse, KeepTailsRequest, KeepTailsResponse, KeepWholeResponse, Tail,
@@ -100,7 +100,7 @@ impl tails_server::Tails for RetainedLogsService {
         // Without a name, the output of all pods of a Job or ReplicaSet is wanted.
         let pod = Key::new(Kind::Pod, &request.namespace, &request.pod);
         let wanted = AccessRequest::on_object("get", &pod).at("log");
-        let operations = self.api.permit(requester, &wanted).await;
+        let operations = self.api.authorize(requester, &wanted).await;
         let operations = operations.map_err(status_of)?;
         Ok(Response::new(operations.retained_logs(request).await))
     }

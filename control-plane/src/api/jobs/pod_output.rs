@@ -8,7 +8,9 @@ use bosun_core::kinds::{job, node};
 use bosun_core::refusal::Refusal;
 use bosun_proto::Resource as _;
 use bosun_proto::api::job_event::Event;
-use bosun_proto::api::{ContainerExit, ContainerRun, FindTailsRequest, JobOutput, JobOutputGap, Tail};
+use bosun_proto::api::{
+    ContainerExit, ContainerRun, FindTailsRequest, JobOutput, JobOutputGap, Tail as RetainedLog,
+};
 use bosun_proto::core_v1::{Container, ContainerStateTerminated, Node, Pod};
 use bosun_proto::cursor::{PodPosition, RunPosition};
 use futures::StreamExt;
@@ -184,15 +186,17 @@ impl ContainerOutput<'_> {
         if is_told && matches!(delivered, Delivered::Everything) {
             return None;
         }
-        let tail = self.retained(&pod).await;
-        match (delivered, &tail) {
+        let retained_log = self.retained(&pod).await;
+        match (delivered, &retained_log) {
             (Delivered::Everything, _) => {}
-            (Delivered::Nothing | Delivered::Failed(_), Some(tail)) => self.read_retained(tail).await,
+            (Delivered::Nothing | Delivered::Failed(_), Some(retained_log)) => {
+                self.read_retained(retained_log).await;
+            }
             (Delivered::Nothing, None) if self.position.lines == 0 => {}
             (Delivered::Nothing, None) => self.send_gap("its node no longer has the output".into()).await,
             (Delivered::Failed(why), None) => self.send_gap(why).await,
         }
-        tail.as_ref().map(end_of)
+        retained_log.as_ref().map(end_of)
     }
 
     /// Asks the node until it has delivered the run, or the run has ended and the node is given up.
@@ -262,30 +266,31 @@ impl ContainerOutput<'_> {
         Ok(lines)
     }
 
-    async fn retained(&self, pod: &Pod) -> Option<Tail> {
+    async fn retained(&self, pod: &Pod) -> Option<RetainedLog> {
         let wanted = FindTailsRequest {
             namespace: pod.metadata().namespace.clone(),
             pod: pod.metadata().name.clone(),
             uid: pod.metadata().uid.clone(),
             ..FindTailsRequest::default()
         };
-        let mut tails = self
+        let mut retained_logs = self
             .of_pod
             .operations
             .retained_logs(wanted)
             .await
             .tails
             .into_iter();
-        tails.find(|tail| tail.container == self.name && tail.run == self.position.run)
+        retained_logs
+            .find(|retained_log| retained_log.container == self.name && retained_log.run == self.position.run)
     }
 
-    async fn read_retained(&mut self, tail: &Tail) {
+    async fn read_retained(&mut self, retained_log: &RetainedLog) {
         let mut lines = NewLines::after(self.position);
-        if tail.cut && !begins_before(&tail.lines, self.position) {
+        if retained_log.cut && !begins_before(&retained_log.lines, self.position) {
             self.send_gap("its node cannot deliver the output, and the servers retain only the end".into())
                 .await;
         }
-        for chunk in tail.lines.chunks(CHUNK_BYTES) {
+        for chunk in retained_log.lines.chunks(CHUNK_BYTES) {
             let new = lines.push(chunk);
             lines.take_gap();
             self.send_lines(&mut lines, new).await;

@@ -1,6 +1,6 @@
 //! The Jobs service: decides who may do what, and starts and cancels Jobs.
 
-use bosun_core::access::rights::AccessRequest;
+use bosun_core::access::rbac::AccessRequest;
 use bosun_core::admission::DeleteRequest;
 use bosun_core::kinds::job::outcome_of;
 use bosun_core::kinds::job::retry::manual_run;
@@ -109,11 +109,13 @@ impl Jobs for JobsService {
             let key = key_of(Kind::Job, &request.namespace, &request.name);
             let operations = self
                 .0
-                .permit(requester, &AccessRequest::on_object("get", &key))
+                .authorize(requester, &AccessRequest::on_object("get", &key))
                 .await?;
             let uid = lookup::uid_of(&operations, named(&key)?).await?;
-            let (mut snapshots, mut revocation) =
-                (operations.replica().subscribe(), operations.permit().revocation());
+            let (mut snapshots, mut revocation) = (
+                operations.replica().subscribe(),
+                operations.authorization().revocation(),
+            );
             loop {
                 let snapshot = snapshots.borrow_and_update().clone();
                 if let Some(result) = lookup::result(&operations, &snapshot, &key, &uid).await? {
@@ -139,7 +141,7 @@ impl Jobs for JobsService {
             let key = key_of(Kind::Job, &request.namespace, &request.name);
             let operations = self
                 .0
-                .permit(requester, &AccessRequest::on_object("delete", &key))
+                .authorize(requester, &AccessRequest::on_object("delete", &key))
                 .await?;
             let uid = lookup::uid_of(&operations, named(&key)?).await?;
             let snapshot = operations.replica().snapshot();
@@ -183,7 +185,7 @@ impl JobsService {
                 let key = key_of(Kind::CronJob, &request.namespace, name);
                 let operations = self
                     .0
-                    .permit(requester.clone(), &AccessRequest::on_object("get", &key))
+                    .authorize(requester.clone(), &AccessRequest::on_object("get", &key))
                     .await?;
                 let snapshot = operations.snapshot(Freshness::MostRecent).await?;
                 let cron_job = snapshot
@@ -209,7 +211,7 @@ impl JobsService {
     ) -> Result<Started, Refusal> {
         let key = job.key();
         let wanted = AccessRequest::on_kind("create", Kind::Job, &key.namespace, "");
-        let operations = self.0.permit(requester, &wanted).await?;
+        let operations = self.0.authorize(requester, &wanted).await?;
         let has_run = !request_key.is_empty() && is_found(lookup::uid_of(&operations, &key).await)?;
         if !has_run {
             match operations
@@ -256,9 +258,9 @@ impl JobsService {
         Ok(Reader {
             of_job: self
                 .0
-                .permit(requester.clone(), &AccessRequest::on_object("get", job))
+                .authorize(requester.clone(), &AccessRequest::on_object("get", job))
                 .await?,
-            of_output: self.0.permit(requester.clone(), &output).await?,
+            of_output: self.0.authorize(requester.clone(), &output).await?,
         })
     }
 }
@@ -272,8 +274,8 @@ struct Reader {
 impl Reader {
     fn events(self, cursor: Cursor, created_at: Option<u64>, warnings: Vec<String>) -> Events {
         let events = follower::events(self.of_output.clone(), cursor, created_at, warnings);
-        let events = self.of_output.permit().revocation().limit(events);
-        self.of_job.permit().revocation().limit(events)
+        let events = self.of_output.authorization().revocation().limit(events);
+        self.of_job.authorization().revocation().limit(events)
     }
 }
 

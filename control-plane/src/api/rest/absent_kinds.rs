@@ -6,7 +6,7 @@ use std::convert::Infallible;
 
 use axum::body::Body;
 use axum::response::Response;
-use bosun_core::access::rights::{AccessTarget, AccessedObject};
+use bosun_core::access::rbac::{AccessTarget, AccessedObject};
 use bosun_core::state::Snapshot;
 use bosun_proto::absent_kinds::{ABSENT_KINDS, AbsentKind};
 use bosun_proto::meta_v1::{Status, StatusDetails};

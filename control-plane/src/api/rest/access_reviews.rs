@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use axum::response::Response;
-use bosun_core::access::rights::{
+use bosun_core::access::rbac::{
     AccessRequest, AccessTarget, AccessedObject, Subject, Verdict, decide, rules_of,
 };
 use bosun_core::refusal::Refusal;

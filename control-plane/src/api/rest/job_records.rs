@@ -2,7 +2,7 @@
 //! shows the same.
 
 use axum::response::Response;
-use bosun_core::access::rights::AccessTarget;
+use bosun_core::access::rbac::AccessTarget;
 use bosun_core::job_records::{self, COLUMNS, GROUP, KIND, RESOURCE, VERSION};
 use bosun_core::refusal::Refusal;
 use bosun_proto::Kind;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::response::Response;
-use bosun_core::access::rights::{AccessTarget, AccessedObject};
+use bosun_core::access::rbac::{AccessTarget, AccessedObject};
 use bosun_core::state::Snapshot;
 use bosun_proto::core_v1::Pod;
 use bosun_proto::meta_v1::ObjectMeta;

@@ -134,7 +134,7 @@ impl RestServer {
         // An invalid selector is refused later, by the code that uses it.
         let fields = query.text("fieldSelector").parse().unwrap_or_default();
         let access = route.access(&path, (&head.method, &query), selected_name(&fields));
-        let operations = self.api.permit(requester.clone(), &access).await?;
+        let operations = self.api.authorize(requester.clone(), &access).await?;
         let rest = Rest {
             api: self.api,
             operations,
@@ -238,7 +238,7 @@ pub(crate) fn refused(refusal: Refusal) -> Response {
     RestError::from(refusal).into_response()
 }
 
-/// The response to a request that the guard refuses, with code 401 or 403. The message is also sent as a warning, because
+/// The response to a request that the authenticator refuses, with code 401 or 403. The message is also sent as a warning, because
 /// kubectl prints no other text when its first request is refused.
 pub(crate) fn blocked(code: StatusCode, message: String) -> Response {
     // Some clients look for the word in the message before they renew their credentials.

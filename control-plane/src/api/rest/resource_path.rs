@@ -1,6 +1,6 @@
 //! Paths of the API. They follow from the kind table, so a new kind needs no change here.
 
-use bosun_core::access::rights::{AccessTarget, AccessedObject};
+use bosun_core::access::rbac::{AccessTarget, AccessedObject};
 use bosun_core::refusal::Refusal;
 use bosun_proto::{Key, Kind};
 use http::Uri;

@@ -1,6 +1,6 @@
 //! What a path names, and the right that a request for it needs. The right is decided before anything else happens.
 
-use bosun_core::access::rights::{AccessRequest, AccessTarget};
+use bosun_core::access::rbac::{AccessRequest, AccessTarget};
 use http::Method;
 
 use super::absent_kinds::AbsentKindPath;

@@ -1,7 +1,7 @@
 //! Tokens of ServiceAccounts: issues them, and tells other programs whose they are.
 
 use axum::response::Response;
-use bosun_core::access::rights::Subject;
+use bosun_core::access::rbac::Subject;
 use bosun_core::access::{TOKEN_AUDIENCE, TokenClaims, issue_token};
 use bosun_core::refusal::Refusal;
 use bosun_core::stamp::Stamp;

@@ -171,8 +171,8 @@ impl WatchWriter {
         let mut text = Vec::new();
         while text.is_empty() {
             if pending.as_slice().is_empty() {
-                let patience = self.bookmarks.then_some(BOOKMARK_INTERVAL);
-                let next = tokio::time::timeout_at(self.until, self.watch.next_within(patience)).await;
+                let idle_timeout = self.bookmarks.then_some(BOOKMARK_INTERVAL);
+                let next = tokio::time::timeout_at(self.until, self.watch.next_within(idle_timeout)).await;
                 match next {
                     Err(_) | Ok(Ok(None)) => return None,
                     Ok(Err(refusal)) => {
@@ -264,8 +264,8 @@ mod tests {
     use bosun_proto::Kind;
 
     use super::*;
+    use crate::api::authorization::Revocation;
     use crate::api::list::Selection;
-    use crate::api::permit::Revocation;
     use crate::api::rest::view::View;
     use crate::shared_value::SharedValue;
 

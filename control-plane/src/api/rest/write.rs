@@ -1,7 +1,7 @@
 //! Create, replace, patch and delete.
 
 use axum::response::Response;
-use bosun_core::access::rights::AccessRequest;
+use bosun_core::access::rbac::AccessRequest;
 use bosun_core::admission::{
     DeleteRequest, Patch, PatchType, ServerSideApply, UnknownFields, without_stray_namespace,
 };
@@ -149,7 +149,7 @@ impl Rest {
                 {
                     request.target.view.check_new(&object)?;
                     let wanted = AccessRequest::on_object("create", &key);
-                    let operations = self.api.permit(self.requester.clone(), &wanted).await?;
+                    let operations = self.api.authorize(self.requester.clone(), &wanted).await?;
                     let written = operations.create(id, object, &options).await?;
                     warnings.retain(|warning| warning != NO_VERSION);
                     return self.object_response(request, StatusCode::CREATED, written, warnings);

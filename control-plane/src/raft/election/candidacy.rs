@@ -26,7 +26,7 @@ use crate::raft::clocks::Clocks;
 use crate::raft::network::Peers;
 use crate::raft::settings::STALL_MAX;
 use crate::raft::storage::sync_times::VoteWrites;
-use crate::raft::types::{NodeId, ServerAddress, Types, Vote};
+use crate::raft::types::{ServerAddress, ServerId, Types, Vote};
 
 /// The pause between two checks whether an election may begin, or is still needed. Much shorter than an election timeout.
 const CHECK_PAUSE: Duration = Duration::from_millis(20);
@@ -57,7 +57,7 @@ impl Candidacy {
             let (now, seen) = (clock.instant(), self.activity());
             let after_leader = seen
                 .leader_heard
-                .map(|heard| heard + self.voting.patience + timeout);
+                .map(|heard| heard + self.voting.election_timeout + timeout);
             let after_vote = seen
                 .votes
                 .ended
@@ -65,7 +65,7 @@ impl Candidacy {
             let due = after_leader.max(after_vote).unwrap_or(now).max(not_before);
             if now < due {
                 // A leader that appears meanwhile shortens a wait that has grown.
-                sleep_until(due.min(now + self.voting.patience + timeout)).await;
+                sleep_until(due.min(now + self.voting.election_timeout + timeout)).await;
             } else if !self.may_stand() {
                 self.voting.log.sync_times().note_leader();
                 not_before = now + timeout;
@@ -157,10 +157,10 @@ impl Candidacy {
     /// Asks one voter until it would vote for this server, and returns its number.
     async fn until_granted(
         &self,
-        voter: NodeId,
+        voter: ServerId,
         server: &ServerAddress,
         request: &VoteRequest<Types>,
-    ) -> NodeId {
+    ) -> ServerId {
         loop {
             // So the winner has compared its clock with those of a majority before it leads.
             let answer = self

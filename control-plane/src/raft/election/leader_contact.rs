@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::raft::types::NodeId;
+use crate::raft::types::ServerId;
 
 /// How much faster or slower than true time a clock may run, in hundredths.
 pub const CLOCK_DRIFT_PERCENT: u32 = 1;
@@ -18,7 +18,7 @@ pub const CLOCK_DRIFT_PERCENT: u32 = 1;
 /// goes on while the machine is suspended ([`bosun_host::Clock::boot_instant`]): a leader that wakes up must not trust the
 /// majority that it had before.
 ///
-/// At each moment between `since` and `until` there was an answered call to a majority that was sent at most a patience
+/// At each moment between `since` and `until` there was an answered call to a majority that was sent at most one election timeout
 /// (the longest election timeout) before that moment, and this server knew of the answers by then. So another leader can
 /// only have been elected after the last of these calls was sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,11 +78,16 @@ impl QuorumContact {
 
     /// The contact at `now`, after `previous`. It is a new one when the previous was not certain any more, even if only for
     /// a moment: nobody can say what happened meanwhile.
-    pub fn next(previous: Option<Self>, seen: Seen, patience: Duration, now: Instant) -> Option<Self> {
+    pub fn next(
+        previous: Option<Self>,
+        seen: Seen,
+        election_timeout: Duration,
+        now: Instant,
+    ) -> Option<Self> {
         let until = if seen.alone {
             None
         } else {
-            let until = seen.acknowledged? + patience;
+            let until = seen.acknowledged? + election_timeout;
             if now >= until {
                 return None;
             }
@@ -127,15 +132,15 @@ impl LastContact {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeaderContact {
     /// This server.
-    pub node_id: NodeId,
+    pub server_id: ServerId,
     /// How long it has had no contact with a leader.
     pub silence: Duration,
     /// The longest time for which a leader without answers still goes by its older contact.
-    pub patience: Duration,
+    pub election_timeout: Duration,
     /// Which entry of the log made the voters: term, leader and index; zeros before the first.
-    pub voters_made_by: (u64, NodeId, u64),
+    pub voters_made_by: (u64, ServerId, u64),
     /// The voters; two sets while they change, of each of which a majority is needed.
-    pub voters: Vec<Vec<NodeId>>,
+    pub voters: Vec<Vec<ServerId>>,
 }
 
 impl LeaderContact {
@@ -144,7 +149,7 @@ impl LeaderContact {
     pub fn knows_no_leader(&self, round: Duration) -> bool {
         let fast = 100 + CLOCK_DRIFT_PERCENT;
         let slow = 100 - CLOCK_DRIFT_PERCENT;
-        self.silence > (round + self.patience) * fast / slow
+        self.silence > (round + self.election_timeout) * fast / slow
     }
 }
 
@@ -152,7 +157,7 @@ impl LeaderContact {
 mod tests {
     use super::*;
 
-    const PATIENCE: Duration = Duration::from_millis(300);
+    const ELECTION_TIMEOUT: Duration = Duration::from_millis(300);
 
     /// Plays what was seen at which millisecond; (since, until) after each.
     fn play(steps: &[(u64, u64, bool, Option<u64>)]) -> Vec<Option<(u64, Option<u64>)>> {
@@ -166,7 +171,7 @@ mod tests {
                 alone: *alone,
                 acknowledged: acknowledged.map(at),
             };
-            contact = QuorumContact::next(contact, seen, PATIENCE, at(*now));
+            contact = QuorumContact::next(contact, seen, ELECTION_TIMEOUT, at(*now));
             contact.map(|contact| (millis(contact.since), contact.until.map(millis)))
         };
         steps.iter().map(step).collect()
@@ -205,7 +210,7 @@ mod tests {
         let mut clocks = ClockReadings::default();
         assert_eq!(clocks.boot_instant(at(0)), None);
         for (instant, boot_instant) in [(100, 100), (150, 150), (200, 9_200), (250, 9_250)] {
-            clocks.note(at(boot_instant), at(instant), PATIENCE);
+            clocks.note(at(boot_instant), at(instant), ELECTION_TIMEOUT);
         }
         let shown = |instant| clocks.boot_instant(at(instant));
         assert_eq!(shown(99), None);
@@ -213,7 +218,7 @@ mod tests {
         // Somewhere between these readings it was suspended for nine seconds.
         assert_eq!(shown(190), Some(at(190)));
         assert_eq!(shown(210), Some(at(9_210)));
-        clocks.note(at(9_451), at(451), PATIENCE);
+        clocks.note(at(9_451), at(451), ELECTION_TIMEOUT);
         assert_eq!(clocks.boot_instant(at(120)), None);
         assert_eq!(clocks.boot_instant(at(151)), Some(at(151)));
     }
@@ -231,9 +236,9 @@ mod tests {
     #[test]
     fn no_leader_is_said_only_when_every_leader_has_lost_its_contact_before_the_round() {
         let answer = |silence| LeaderContact {
-            node_id: 1,
+            server_id: 1,
             silence: Duration::from_millis(silence),
-            patience: PATIENCE,
+            election_timeout: ELECTION_TIMEOUT,
             voters_made_by: (1, 1, 1),
             voters: vec![vec![1, 2, 3]],
         };

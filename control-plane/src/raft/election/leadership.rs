@@ -10,7 +10,7 @@ use tokio::sync::watch;
 
 use super::leader_contact::{ClockReadings, LastContact, QuorumContact, Seen};
 use super::probes::AcceptedProbes;
-use crate::raft::types::{MetricsWatch, NodeId, ServerAddress, ServerMetricsWatch, Types};
+use crate::raft::types::{MetricsWatch, ServerAddress, ServerId, ServerMetricsWatch, Types};
 
 /// The shortest pause between two checks of the library's reports while the leadership does not change. Each entry causes several
 /// reports. The lease on the contact with the majority is much longer, so this delay does not matter to it.
@@ -20,7 +20,7 @@ const LOOK_PAUSE: Duration = Duration::from_millis(10);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Leader {
     /// Its number.
-    pub node_id: NodeId,
+    pub server_id: ServerId,
     /// Where it is.
     pub server: ServerAddress,
 }
@@ -47,9 +47,9 @@ impl Leadership {
     /// What `metrics` and the answers of the majority mean now, with a lease of the given length.
     fn from_metrics(metrics: &RaftMetrics<Types>, quorum: Option<Seen>, lease: Duration) -> Self {
         let membership = metrics.membership_config.membership();
-        let current = metrics.current_leader.and_then(|node_id| {
-            let server = membership.get_node(&node_id)?.clone();
-            Some(Leader { node_id, server })
+        let current = metrics.current_leader.and_then(|server_id| {
+            let server = membership.get_node(&server_id)?.clone();
+            Some(Leader { server_id, server })
         });
         let leads = metrics.state == ServerState::Leader && metrics.running_state.is_ok();
         // The first entry of a new leader comes after all those of earlier ones.

@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use super::voting::Voting;
 use crate::raft::network::Peers;
 use crate::raft::settings::STALL_MAX;
-use crate::raft::types::{NodeId, ServerAddress, Vote};
+use crate::raft::types::{ServerAddress, ServerId, Vote};
 
 /// The pause between two probes for a follower. Together with a round trip, it must be shorter than the time for which a leader is certain.
 const INTERVAL: Duration = Duration::from_millis(20);
@@ -27,7 +27,7 @@ const INTERVAL: Duration = Duration::from_millis(20);
 pub(in crate::raft) struct AcceptedProbes {
     term: u64,
     /// For each follower, when the latest one was sent.
-    sent: BTreeMap<NodeId, Instant>,
+    sent: BTreeMap<ServerId, Instant>,
 }
 
 impl AcceptedProbes {
@@ -35,8 +35,8 @@ impl AcceptedProbes {
     pub(in crate::raft) fn by_majority(
         &self,
         term: u64,
-        leader: NodeId,
-        sets: &[BTreeSet<NodeId>],
+        leader: ServerId,
+        sets: &[BTreeSet<ServerId>],
     ) -> Option<Instant> {
         if term != self.term {
             return None;
@@ -112,7 +112,7 @@ impl Probes {
                         for (follower, server) in self.late_followers(begin, &failed) {
                             on_their_way.push(async move {
                                 let probe = self.peers.probe(follower, &server, vote);
-                                (follower, sent, timeout(self.voting.patience, probe).await)
+                                (follower, sent, timeout(self.voting.election_timeout, probe).await)
                             });
                         }
                     }
@@ -126,18 +126,20 @@ impl Probes {
     fn late_followers(
         &self,
         begin: Instant,
-        failed: &BTreeMap<NodeId, Instant>,
-    ) -> Vec<(NodeId, ServerAddress)> {
+        failed: &BTreeMap<ServerId, Instant>,
+    ) -> Vec<(ServerId, ServerAddress)> {
         let metrics = self.voting.raft.metrics();
         let metrics = metrics.borrow_watched();
-        let is_late = |follower: &NodeId| {
+        let is_late = |follower: &ServerId| {
             let heard = metrics
                 .heartbeat
                 .as_ref()
                 .and_then(|heard| heard.get(follower)?.as_ref());
             let silence = heard.map_or_else(|| begin.elapsed(), |heard| heard.elapsed());
             let has_failed = failed.get(follower).is_some_and(|sent| sent.elapsed() <= silence);
-            *follower != metrics.id && !has_failed && (self.voting.patience / 3..STALL_MAX).contains(&silence)
+            *follower != metrics.id
+                && !has_failed
+                && (self.voting.election_timeout / 3..STALL_MAX).contains(&silence)
         };
         let membership = metrics.membership_config.membership();
         let late = membership.voter_ids().filter(is_late);
@@ -145,7 +147,7 @@ impl Probes {
             .collect()
     }
 
-    fn note_accepted(&self, term: u64, follower: NodeId, sent: Instant) {
+    fn note_accepted(&self, term: u64, follower: ServerId, sent: Instant) {
         self.accepted.send_modify(|accepted| {
             if accepted.term != term {
                 accepted.term = term;
@@ -169,7 +171,7 @@ mod tests {
             term: 7,
             sent: [(2, at(20)), (3, at(30)), (4, at(40))].into(),
         };
-        let check = |term, sets: &[&[NodeId]], expected: Option<u64>| {
+        let check = |term, sets: &[&[ServerId]], expected: Option<u64>| {
             let sets: Vec<_> = sets
                 .iter()
                 .map(|voters| voters.iter().copied().collect())

@@ -43,7 +43,7 @@ impl Timing {
         (raft, log, peers): (&Raft<Types, OpenraftMachine>, &Log, &Peers),
         tasks: &mut JoinSet<()>,
     ) -> (Self, watch::Receiver<Leadership>, LastContact) {
-        let patience = settings.election_timeout_max;
+        let election_timeout = settings.election_timeout_max;
         let senders = LeadershipSenders {
             leadership: watch::Sender::new(Leadership::default()),
             quorum: watch::Sender::new(None),
@@ -56,10 +56,10 @@ impl Timing {
                 log: log.clone(),
                 clock: Arc::clone(&host.clock),
                 quorum: senders.quorum.subscribe(),
-                patience,
+                election_timeout,
                 leader_heard: Arc::default(),
             },
-            clocks: Clocks::new(settings.node_id, Arc::clone(&host.clock)),
+            clocks: Clocks::new(settings.server_id, Arc::clone(&host.clock)),
             handed_over: watch::Sender::new(0),
         };
         // So a server that is alone knows the time before it leads.
@@ -71,7 +71,7 @@ impl Timing {
             peers: peers.clone(),
             clocks: timing.clocks.clone(),
             entropy: Arc::clone(&host.entropy),
-            timeouts: (settings.election_timeout_min, patience),
+            timeouts: (settings.election_timeout_min, election_timeout),
         };
         let probes = Probes {
             voting: timing.voting.clone(),
@@ -86,7 +86,7 @@ impl Timing {
             senders,
             Arc::clone(&host.clock),
             settings.heartbeat,
-            patience,
+            election_timeout,
         );
         spawn_in(tasks, heartbeats::send(raft.clone(), settings.heartbeat));
         spawn_in(tasks, probes.run());
@@ -128,7 +128,7 @@ impl<M: StateMachine> RaftNode<M> {
     /// The same for another server; `None` if its raft node does not answer. That has threads of its own, and so answers also on an
     /// overloaded server.
     pub async fn sync_time_of(&self, member: &Member) -> Option<Duration> {
-        let answer = self.inner.peers.ping(member.node_id, &member.server).await?;
+        let answer = self.inner.peers.ping(member.server_id, &member.server).await?;
         Some(answer.sync_time)
     }
 }

@@ -28,7 +28,7 @@ pub(in crate::raft) struct Voting {
     pub(in crate::raft) clock: Arc<dyn Clock>,
     pub(in crate::raft) quorum: watch::Receiver<Option<QuorumContact>>,
     /// For how long after a call of a leader this server votes for nobody else.
-    pub(in crate::raft) patience: Duration,
+    pub(in crate::raft) election_timeout: Duration,
     /// When the latest call of a leader has arrived, whether or not it could be answered.
     pub(in crate::raft) leader_heard: Arc<Mutex<Option<Instant>>>,
 }
@@ -74,7 +74,7 @@ impl Voting {
 
     /// Whether this server has just heard a leader, or certainly leads. Then it helps no candidate.
     pub(in crate::raft) fn has_leader(&self) -> bool {
-        let is_recent = |heard: Instant| self.clock.instant() < heard + self.patience;
+        let is_recent = |heard: Instant| self.clock.instant() < heard + self.election_timeout;
         let contact = *self.quorum.borrow();
         self.leader_heard().is_some_and(is_recent)
             || contact.is_some_and(|contact| contact.holds(self.clock.boot_instant()))

@@ -9,14 +9,14 @@ use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
 use super::rpc_messages;
 use crate::raft::messages::log_id_to_wire;
 use crate::raft::storage::log::Log;
-use crate::raft::types::{LogId, NodeId, Types};
+use crate::raft::types::{LogId, ServerId, Types};
 
 /// What this server knows about its own log and those of its followers. Clones share it.
 #[derive(Clone)]
 pub(in crate::raft) struct LogEvidence {
     log: Log,
     /// The newest entry that each follower has acknowledged.
-    acknowledged: Arc<Mutex<BTreeMap<NodeId, LogId>>>,
+    acknowledged: Arc<Mutex<BTreeMap<ServerId, LogId>>>,
 }
 
 impl LogEvidence {
@@ -28,7 +28,7 @@ impl LogEvidence {
     }
 
     /// Takes in the answer of a follower.
-    pub(in crate::raft) fn note(&self, follower: NodeId, answer: &StreamAppendResult<Types>) {
+    pub(in crate::raft) fn note(&self, follower: ServerId, answer: &StreamAppendResult<Types>) {
         if let Ok(Some(matched)) = answer {
             let mut acknowledged = self.lock();
             acknowledged.retain(|_, known| known.leader_id >= matched.leader_id);
@@ -41,7 +41,7 @@ impl LogEvidence {
     /// an older one.
     pub(in crate::raft) fn append_to_wire(
         &self,
-        follower: NodeId,
+        follower: ServerId,
         request: AppendEntriesRequest<Types>,
     ) -> wire::AppendRequest {
         let acknowledged = self.lock().get(&follower).copied();
@@ -57,7 +57,7 @@ impl LogEvidence {
         self.log.leader_changes()
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, LogId>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<ServerId, LogId>> {
         self.acknowledged.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

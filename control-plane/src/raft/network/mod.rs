@@ -51,7 +51,7 @@ use super::error::StartError;
 use super::messages::vote_from_wire;
 use super::storage::log::RECORD_BYTES_MAX;
 use super::storage::snapshots::SnapshotFile;
-use super::types::{LeaderId, LogId, NodeId, ServerAddress, Types, Vote};
+use super::types::{LeaderId, LogId, ServerAddress, ServerId, Types, Vote};
 use crate::server_channel;
 
 /// How long a follower may leave entries unanswered before the connection to it is given up. Longer than a slow disk
@@ -64,7 +64,7 @@ const READ_INDEX_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Entries go many to a message, as long as they are small; the largest one that the log takes must fit behind them.
 pub(super) const MESSAGE_BYTES_MAX: usize = RECORD_BYTES_MAX + (16 << 20);
 
-type LibrarySnapshot = Snapshot<LeaderId, NodeId, ServerAddress, SnapshotFile>;
+type LibrarySnapshot = Snapshot<LeaderId, ServerId, ServerAddress, SnapshotFile>;
 type AppendResults<'s> = BoxStream<'s, Result<StreamAppendResult<Types>, RPCError<Types>>>;
 
 /// What a connection is used for.
@@ -87,10 +87,10 @@ pub(super) struct Peers {
 
 #[derive(Default)]
 struct PeerState {
-    connections: BTreeMap<(NodeId, ConnectionUse), PeerConnection>,
+    connections: BTreeMap<(ServerId, ConnectionUse), PeerConnection>,
     /// The addresses of the other servers. The library passes an address only when it creates a peer, and keeps that
     /// peer when the server moves.
-    addresses: BTreeMap<NodeId, String>,
+    addresses: BTreeMap<ServerId, String>,
     progress: FollowerProgress,
 }
 
@@ -116,24 +116,24 @@ impl Peers {
     }
 
     /// Sets the addresses of the cluster's servers. Closes connections to removed servers and to old addresses.
-    pub(super) fn set_addresses(&self, addresses: BTreeMap<NodeId, String>) {
+    pub(super) fn set_addresses(&self, addresses: BTreeMap<ServerId, String>) {
         let mut shared = self.lock();
         shared
             .connections
-            .retain(|(node_id, _), connection| addresses.get(node_id) == Some(&connection.address));
+            .retain(|(server_id, _), connection| addresses.get(server_id) == Some(&connection.address));
         shared.addresses = addresses;
         shared.progress = FollowerProgress::default();
     }
 
-    pub(super) fn learn_address(&self, node_id: NodeId, address: &str) {
-        self.lock().addresses.insert(node_id, address.to_owned());
+    pub(super) fn learn_address(&self, server_id: ServerId, address: &str) {
+        self.lock().addresses.insert(server_id, address.to_owned());
     }
 
     fn lock(&self) -> MutexGuard<'_, PeerState> {
         self.shared.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn peer(&self, target: NodeId, server: &ServerAddress, connection_use: ConnectionUse) -> RaftPeer {
+    fn peer(&self, target: ServerId, server: &ServerAddress, connection_use: ConnectionUse) -> RaftPeer {
         RaftPeer {
             peers: self.clone(),
             target,
@@ -146,15 +146,15 @@ impl Peers {
 impl RaftNetworkFactory<Types> for Peers {
     type Network = RaftPeer;
 
-    async fn new_client(&mut self, target: NodeId, server: &ServerAddress) -> RaftPeer {
+    async fn new_client(&mut self, target: ServerId, server: &ServerAddress) -> RaftPeer {
         self.peer(target, server, ConnectionUse::Entries)
     }
 
-    async fn new_heartbeat_client(&mut self, target: NodeId, server: &ServerAddress) -> RaftPeer {
+    async fn new_heartbeat_client(&mut self, target: ServerId, server: &ServerAddress) -> RaftPeer {
         self.peer(target, server, ConnectionUse::Heartbeat)
     }
 
-    async fn new_snapshot_client(&mut self, target: NodeId, server: &ServerAddress) -> RaftPeer {
+    async fn new_snapshot_client(&mut self, target: ServerId, server: &ServerAddress) -> RaftPeer {
         self.peer(target, server, ConnectionUse::Snapshot)
     }
 }
@@ -180,7 +180,7 @@ struct Answers {
 /// One other server, over one connection.
 pub(super) struct RaftPeer {
     peers: Peers,
-    target: NodeId,
+    target: ServerId,
     address: String,
     connection_use: ConnectionUse,
 }
@@ -216,21 +216,21 @@ impl RaftPeer {
         Ok(client)
     }
 
-    /// Waits for `call`, but not longer than `patience`; gives the connection up when it fails.
+    /// Waits for `call`, but not longer than `timeout`; gives the connection up when it fails.
     async fn bounded<T>(
         &self,
-        patience: Duration,
+        timeout: Duration,
         call: impl Future<Output = Result<T, Status>>,
     ) -> Result<T, Unreachable<Types>> {
-        let answer = tokio::time::timeout(patience, call).await;
-        self.answered(answer.ok(), patience)
+        let answer = tokio::time::timeout(timeout, call).await;
+        self.answered(answer.ok(), timeout)
     }
 
     /// What an answer, or its absence, means for the connection.
     fn answered<T>(
         &self,
         answer: Option<Result<T, Status>>,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<T, Unreachable<Types>> {
         match answer {
             Some(Ok(answer)) => {
@@ -241,7 +241,7 @@ impl RaftPeer {
                 self.peers.give_up(self.target, self.connection_use);
                 Err(unreachable_for(&status))
             }
-            None => Err(self.silent(patience)),
+            None => Err(self.silent(timeout)),
         }
     }
 
@@ -253,18 +253,18 @@ impl RaftPeer {
     }
 
     /// No answer has come in time. Gives up the connection if that has lasted for too long.
-    fn silent(&self, patience: Duration) -> Unreachable<Types> {
+    fn silent(&self, timeout: Duration) -> Unreachable<Types> {
         let key = (self.target, self.connection_use);
         let mut shared = self.peers.lock();
         if let Some(connection) = shared.connections.get_mut(&key)
-            && connection.silence.continues(Instant::now(), patience)
+            && connection.silence.continues(Instant::now(), timeout)
         {
             shared.connections.remove(&key);
         }
-        Unreachable::from_string(format!("no answer from {} within {patience:?}", self.address))
+        Unreachable::from_string(format!("no answer from {} within {timeout:?}", self.address))
     }
 
-    async fn append<S>(&self, mut input: S, patience: Duration) -> Result<AppendResults<'_>, RPCError<Types>>
+    async fn append<S>(&self, mut input: S, timeout: Duration) -> Result<AppendResults<'_>, RPCError<Types>>
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
@@ -303,7 +303,7 @@ impl RaftPeer {
                 evidence.append_to_wire(target, request)
             });
         let mut client = self.client()?;
-        let messages = self.bounded(patience, client.append(requests)).await?;
+        let messages = self.bounded(timeout, client.append(requests)).await?;
         let state = Some(Answers {
             messages: messages.into_inner(),
             received: 0,
@@ -312,7 +312,7 @@ impl RaftPeer {
         });
         Ok(futures::stream::unfold(state, move |state| {
             let _held = &guard;
-            self.next_answer(state, Arc::clone(&sent), patience)
+            self.next_answer(state, Arc::clone(&sent), timeout)
         })
         .boxed())
     }
@@ -332,7 +332,7 @@ impl RaftPeer {
         &self,
         state: Option<Answers>,
         sent: Arc<SentRequests>,
-        patience: Duration,
+        timeout: Duration,
     ) -> Option<(
         Result<StreamAppendResult<Types>, RPCError<Types>>,
         Option<Answers>,
@@ -345,7 +345,7 @@ impl RaftPeer {
         }
         let received = answers.received;
         let failure = loop {
-            match tokio::time::timeout(patience, answers.messages.message()).await {
+            match tokio::time::timeout(timeout, answers.messages.message()).await {
                 Ok(Ok(Some(answer))) => {
                     self.has_answered();
                     match rpc_messages::append_result_from_wire(answer) {
@@ -365,11 +365,11 @@ impl RaftPeer {
                 Ok(Ok(None)) => return None,
                 Ok(Err(status)) => break unreachable_for(&status),
                 Err(_) if sent.count.load(Ordering::Relaxed) > received => {
-                    return Some((Err(RPCError::Unreachable(self.silent(patience))), None));
+                    return Some((Err(RPCError::Unreachable(self.silent(timeout))), None));
                 }
                 // All is answered, but the end of the stream is missing. The library sends nothing more before that.
                 Err(_) if sent.have_ended.load(Ordering::Relaxed) => {
-                    drop(self.silent(patience));
+                    drop(self.silent(timeout));
                     return None;
                 }
                 Err(_) => {}
@@ -388,7 +388,7 @@ fn unreachable_for(status: &Status) -> Unreachable<Types> {
 impl Peers {
     /// Asks the leader how far the log must be applied for a current read; the error says why it did not answer.
     pub(super) async fn read_index(&self, leader: &Leader) -> Result<u64, String> {
-        let peer = self.peer(leader.node_id, &leader.server, ConnectionUse::Reads);
+        let peer = self.peer(leader.server_id, &leader.server, ConnectionUse::Reads);
         // Its own text begins with words of the library.
         let told = |unreachable: Unreachable<Types>| {
             let reason = std::error::Error::source(&unreachable).map(ToString::to_string);
@@ -396,13 +396,13 @@ impl Peers {
         };
         let mut client = peer.client().map_err(told)?;
         let request = wire::ReadIndexRequest {
-            target: leader.node_id,
+            target: leader.server_id,
         };
         let answer = peer.bounded(READ_INDEX_TIMEOUT, client.read_index(request)).await;
         Ok(answer.map_err(told)?.into_inner().index)
     }
 
-    fn give_up(&self, target: NodeId, connection_use: ConnectionUse) {
+    fn give_up(&self, target: ServerId, connection_use: ConnectionUse) {
         self.lock().connections.remove(&(target, connection_use));
     }
 }
@@ -434,11 +434,11 @@ impl RaftNetworkV2<Types> for RaftPeer {
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
-        let patience = match self.connection_use {
+        let timeout = match self.connection_use {
             ConnectionUse::Heartbeat => option.soft_ttl(),
             ConnectionUse::Entries | ConnectionUse::Snapshot | ConnectionUse::Reads => APPEND_TIMEOUT,
         };
-        Box::pin(self.append(input, patience))
+        Box::pin(self.append(input, timeout))
     }
 
     async fn vote(

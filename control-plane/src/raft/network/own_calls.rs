@@ -10,7 +10,7 @@ use tonic::metadata::MetadataMap;
 
 use super::{ConnectionUse, Peers, rpc_messages};
 use crate::headers::SYNC_MS;
-use crate::raft::types::{NodeId, ServerAddress, Types, Vote};
+use crate::raft::types::{ServerAddress, ServerId, Types, Vote};
 
 /// How long a pre-vote may take. It waits for no disk, but may need a new connection.
 const PRE_VOTE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -29,7 +29,7 @@ impl Peers {
     /// need.
     pub(in crate::raft) async fn pre_vote(
         &self,
-        target: NodeId,
+        target: ServerId,
         server: &ServerAddress,
         request: &VoteRequest<Types>,
     ) -> Option<PeerAnswer> {
@@ -47,14 +47,14 @@ impl Peers {
     }
 
     /// Asks a server for nothing but the headers of its answer, by a pre-vote for a term that is long over.
-    pub(in crate::raft) async fn ping(&self, target: NodeId, server: &ServerAddress) -> Option<PeerAnswer> {
+    pub(in crate::raft) async fn ping(&self, target: ServerId, server: &ServerAddress) -> Option<PeerAnswer> {
         let request = VoteRequest::new(Vote::new(0, 0), None);
         self.pre_vote(target, server, &request).await
     }
 
     /// Sends a heartbeat that names no entry, and returns whether the follower has accepted it. It never gives up the connection, because
     /// many of these calls are on their way at once: the late ones would end the next connection.
-    pub(in crate::raft) async fn probe(&self, target: NodeId, server: &ServerAddress, vote: Vote) -> bool {
+    pub(in crate::raft) async fn probe(&self, target: ServerId, server: &ServerAddress, vote: Vote) -> bool {
         let request = AppendEntriesRequest {
             vote,
             prev_log_id: None,

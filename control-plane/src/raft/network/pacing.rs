@@ -14,7 +14,7 @@ use openraft::raft::AppendEntriesRequest;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::raft::types::{NodeId, Types};
+use crate::raft::types::{ServerId, Types};
 
 /// How long a request that only says what is committed waits for an entry, which says that as well.
 const COMMIT_WAIT: Duration = Duration::from_millis(1);
@@ -45,11 +45,11 @@ pub(in crate::raft) fn one_at_a_time(
 
 /// The last entry that each follower has said it has. It only decides about pauses, so it may be outdated.
 #[derive(Default)]
-pub(in crate::raft) struct FollowerProgress(BTreeMap<NodeId, u64>);
+pub(in crate::raft) struct FollowerProgress(BTreeMap<ServerId, u64>);
 
 impl FollowerProgress {
     /// Notes that a follower has the log up to `index`. Returns the pause before its next request. `servers` includes the leader.
-    pub(in crate::raft) fn note(&mut self, follower: NodeId, index: u64, servers: usize) -> Duration {
+    pub(in crate::raft) fn note(&mut self, follower: ServerId, index: u64, servers: usize) -> Duration {
         let has_advanced = self.0.insert(follower, index) != Some(index);
         let others = self.0.iter().filter(|(other, _)| **other != follower);
         let faster = others.filter(|(_, reached)| **reached >= index).count();

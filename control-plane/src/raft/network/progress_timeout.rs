@@ -5,10 +5,10 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-/// Waits for `call` while `steps` changes; `None` when it has not changed for `patience`. Once the sender of `steps` is
-/// gone, everything is on its way, and the answer may take `patience` once more.
+/// Waits for `call` while `steps` changes; `None` when it has not changed for `stall_timeout`. Once the sender of `steps` is
+/// gone, everything is on its way, and the answer may take `stall_timeout` once more.
 pub(in crate::raft) async fn with_progress_timeout<T>(
-    patience: Duration,
+    stall_timeout: Duration,
     mut steps: watch::Receiver<u64>,
     call: impl Future<Output = T>,
 ) -> Option<T> {
@@ -16,9 +16,9 @@ pub(in crate::raft) async fn with_progress_timeout<T>(
     loop {
         tokio::select! {
             answer = &mut call => return Some(answer),
-            step = timeout(patience, steps.changed()) => match step {
+            step = timeout(stall_timeout, steps.changed()) => match step {
                 Ok(Ok(())) => {}
-                Ok(Err(_)) => return timeout(patience, call).await.ok(),
+                Ok(Err(_)) => return timeout(stall_timeout, call).await.ok(),
                 Err(_) => return None,
             }
         }
@@ -31,7 +31,7 @@ mod tests {
 
     use super::*;
 
-    const PATIENCE: Duration = Duration::from_secs(90);
+    const STALL_TIMEOUT: Duration = Duration::from_secs(90);
 
     /// Checks whether a transfer is waited for. It makes `steps` steps, each after `pause`, and its answer takes `answer`.
     async fn check(steps: u64, pause: Duration, answer: Duration, waited_for: bool) {
@@ -44,7 +44,7 @@ mod tests {
             drop(step);
             sleep(answer).await;
         };
-        let answered = with_progress_timeout(PATIENCE, seen, call).await;
+        let answered = with_progress_timeout(STALL_TIMEOUT, seen, call).await;
         assert_eq!(
             answered.is_some(),
             waited_for,
@@ -54,7 +54,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_slow_transfer_is_waited_for_and_one_that_stands_still_is_not() {
-        let (shorter, longer) = (PATIENCE * 9 / 10, PATIENCE * 11 / 10);
+        let (shorter, longer) = (STALL_TIMEOUT * 9 / 10, STALL_TIMEOUT * 11 / 10);
         check(1_000, shorter, shorter, true).await;
         check(1_000, shorter, longer, false).await;
         check(1, longer, Duration::ZERO, false).await;

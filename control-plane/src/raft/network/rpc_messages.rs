@@ -22,7 +22,7 @@ use crate::raft::messages::{
     snapshot_meta_to_wire, vote_from_wire, vote_to_wire as vote_message,
 };
 use crate::raft::storage::snapshots::SnapshotFile;
-use crate::raft::types::{LeaderId, LogId, NodeId, ServerAddress, Types, Vote};
+use crate::raft::types::{LeaderId, LogId, ServerAddress, ServerId, Types, Vote};
 
 /// Bytes of a snapshot per message.
 const SNAPSHOT_PART_BYTES: usize = 1 << 20;
@@ -31,7 +31,7 @@ const SNAPSHOT_PART_BYTES: usize = 1 << 20;
 const SNAPSHOT_PARTS_AHEAD: usize = 4;
 
 pub(in crate::raft) fn append_to_wire(
-    target: NodeId,
+    target: ServerId,
     request: AppendEntriesRequest<Types>,
 ) -> wire::AppendRequest {
     wire::AppendRequest {
@@ -82,7 +82,7 @@ pub(in crate::raft) fn append_result_from_wire(
     )
 }
 
-pub(in crate::raft) fn vote_to_wire(target: NodeId, request: &VoteRequest<Types>) -> wire::VoteRequest {
+pub(in crate::raft) fn vote_to_wire(target: ServerId, request: &VoteRequest<Types>) -> wire::VoteRequest {
     wire::VoteRequest {
         target,
         vote: Some(vote_message(&request.vote)),
@@ -118,7 +118,7 @@ pub(in crate::raft) fn vote_response_from_wire(
 }
 
 pub(in crate::raft) fn transfer_to_wire(
-    target: NodeId,
+    target: ServerId,
     request: &TransferLeaderRequest<Types>,
 ) -> wire::TransferLeaderRequest {
     wire::TransferLeaderRequest {
@@ -185,9 +185,9 @@ pub(in crate::raft) fn transfer_response_from_wire(
 /// end sent, so the receiver refuses it.
 pub(in crate::raft) fn snapshot_parts(
     host: &Host,
-    target: NodeId,
+    target: ServerId,
     vote: &Vote,
-    snapshot: Snapshot<LeaderId, NodeId, ServerAddress, SnapshotFile>,
+    snapshot: Snapshot<LeaderId, ServerId, ServerAddress, SnapshotFile>,
     leader_changes: &[LogId],
 ) -> io::Result<impl Stream<Item = wire::SnapshotPart> + Send + 'static> {
     let head = wire::SnapshotHead {

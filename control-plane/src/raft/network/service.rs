@@ -27,15 +27,15 @@ use crate::raft::messages::{
     log_id_from_wire, required, snapshot_meta_from_wire, vote_from_wire, vote_to_wire,
 };
 use crate::raft::storage::snapshots::{Draft, SnapshotFile, Snapshots};
-use crate::raft::types::{NodeId, SnapshotMeta, Types};
+use crate::raft::types::{ServerId, SnapshotMeta, Types};
 
 /// Parts of a snapshot that wait for the disk; more hold up the sender.
 const SNAPSHOT_PARTS_WAITING_MAX: usize = 4;
 
-/// The gRPC service between servers. It believes its callers, because the guard in front of all routes lets only those through
+/// The gRPC service between servers. It believes its callers, because the authenticator in front of all routes lets only those through
 /// who may do everything.
 pub struct RaftService {
-    node_id: NodeId,
+    server_id: ServerId,
     host: Host,
     raft: Raft<Types, OpenraftMachine>,
     snapshots: Snapshots,
@@ -49,7 +49,7 @@ pub struct RaftService {
 
 impl RaftService {
     pub(in crate::raft) fn server(
-        node_id: NodeId,
+        server_id: ServerId,
         host: Host,
         raft: Raft<Types, OpenraftMachine>,
         snapshots: Snapshots,
@@ -58,7 +58,7 @@ impl RaftService {
         voting: Voting,
     ) -> RaftServer<Self> {
         RaftServer::new(Self {
-            node_id,
+            server_id,
             host,
             raft,
             snapshots,
@@ -72,8 +72,8 @@ impl RaftService {
     }
 
     /// Refuses requests for another server, and all requests once the log has a fault.
-    fn check_target(&self, target: NodeId) -> Result<(), Status> {
-        check_target(self.node_id, target)?;
+    fn check_target(&self, target: ServerId) -> Result<(), Status> {
+        check_target(self.server_id, target)?;
         self.log_check.check_intact()
     }
 
@@ -137,12 +137,12 @@ async fn write_snapshot(
     ))
 }
 
-fn check_target(node_id: NodeId, target: NodeId) -> Result<(), Status> {
-    if target == node_id {
+fn check_target(server_id: ServerId, target: ServerId) -> Result<(), Status> {
+    if target == server_id {
         return Ok(());
     }
     Err(Status::failed_precondition(format!(
-        "this is server {node_id}, not {target}"
+        "this is server {server_id}, not {target}"
     )))
 }
 
@@ -162,12 +162,12 @@ impl RaftCalls for RaftService {
         &self,
         request: Request<Streaming<wire::AppendRequest>>,
     ) -> Result<Response<Self::AppendStream>, Status> {
-        let node_id = self.node_id;
+        let server_id = self.server_id;
         let answer_check = self.log_check.stream();
         let request_check = answer_check.clone();
         let requests = request.into_inner().map(move |request| {
             let request = request?;
-            check_target(node_id, request.target)?;
+            check_target(server_id, request.target)?;
             let acknowledged = request.acknowledged.map(|entry| entry.index);
             let request = rpc_messages::append_from_wire(request)?;
             request_check.check_request(&request, acknowledged)?;

@@ -7,7 +7,7 @@ const LARGE: u64 = 10_000;
 
 /// Three servers that have applied one command. Returns the leader, the follower that times out first, and the other follower.
 async fn start_with_one_slow_timer() -> (Cluster, u64, u64, u64) {
-    let cluster = Cluster::start(|settings| match settings.node_id {
+    let cluster = Cluster::start(|settings| match settings.server_id {
         3 => RaftSettings {
             election_timeout_min: Duration::from_secs(1),
             election_timeout_max: Duration::from_secs(2),
@@ -33,7 +33,7 @@ async fn leave_behind(cluster: &Cluster, behind: u64) -> HeldMachine {
         .status()
         .applied_index;
     for member in cluster.running.values() {
-        let wait = member.node.inner.raft.wait(Some(PATIENCE));
+        let wait = member.node.inner.raft.wait(Some(TEST_TIMEOUT));
         let knowing = wait.metrics(|it| it.local_committed.map(|id| id.index) >= committed, "commit");
         knowing.await.unwrap();
     }

@@ -57,7 +57,7 @@ impl Gate {
 
     async fn has_held(&self) {
         let mut held = self.0.held.subscribe();
-        timeout(PATIENCE, held.wait_for(|times| *times > 0))
+        timeout(TEST_TIMEOUT, held.wait_for(|times| *times > 0))
             .await
             .expect("a large message is sent")
             .expect("the gate is there");
@@ -140,7 +140,7 @@ impl AsyncWrite for Gated {
 
 /// Times that no busy machine exceeds. All servers share the thread of the test, and a large message occupies it for longer
 /// than the usual election timeout.
-fn patient(settings: RaftSettings) -> RaftSettings {
+fn with_long_timeouts(settings: RaftSettings) -> RaftSettings {
     RaftSettings {
         heartbeat: Duration::from_millis(500),
         // Nobody could sit through these within the test.
@@ -150,8 +150,8 @@ fn patient(settings: RaftSettings) -> RaftSettings {
     }
 }
 
-/// Three servers with [`patient`] settings. The first one leads from the beginning to the end.
-async fn start_patient(host: Host, settings: fn(RaftSettings) -> RaftSettings) -> Cluster {
+/// Three servers with [`with_long_timeouts`] settings. The first one leads from the beginning to the end.
+async fn start_with_long_timeouts(host: Host, settings: fn(RaftSettings) -> RaftSettings) -> Cluster {
     let cluster = Cluster::start_on(host, settings).await;
     let first = &cluster.running[&1].node.inner.raft;
     first.trigger().elect(false).await.unwrap();
@@ -174,7 +174,7 @@ async fn goes_on(cluster: &Cluster, gate: &Gate, slow: u64, numbers: std::ops::R
             break;
         }
         assert!(
-            held_at.elapsed() < PATIENCE,
+            held_at.elapsed() < TEST_TIMEOUT,
             "server {slow} is not heard: {heard:?}"
         );
         sleep(Duration::from_millis(1)).await;
@@ -184,20 +184,20 @@ async fn goes_on(cluster: &Cluster, gate: &Gate, slow: u64, numbers: std::ops::R
 #[tokio::test]
 async fn a_large_snapshot_on_its_way_holds_up_nobody() {
     let (gate, host) = Gate::new();
-    let mut cluster = start_patient(host, |settings| RaftSettings {
+    let mut cluster = start_with_long_timeouts(host, |settings| RaftSettings {
         storage: StorageLimits {
             snapshot_after_entries: 20,
             log_segment_bytes: 4 << 10,
             ..StorageLimits::default()
         },
-        ..patient(settings)
+        ..with_long_timeouts(settings)
     })
     .await;
     cluster.propose_all(0..LARGE).await;
     let away = if cluster.leader().await == 3 { 2 } else { 3 };
     cluster.stop(away).await;
     let mut written = LARGE;
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TEST_TIMEOUT;
     while cluster.running[&cluster.leader().await]
         .node
         .status()
@@ -218,7 +218,7 @@ async fn a_large_snapshot_on_its_way_holds_up_nobody() {
 #[tokio::test]
 async fn a_large_entry_on_its_way_holds_up_nobody() {
     let (gate, host) = Gate::new();
-    let cluster = start_patient(host, patient).await;
+    let cluster = start_with_long_timeouts(host, with_long_timeouts).await;
     cluster.propose(0).await;
     cluster.converge(1).await;
     let leader = cluster.leader().await;

@@ -39,7 +39,7 @@ async fn a_leader_that_wakes_up_does_not_trust_the_majority_it_had() {
                 }
             }
         };
-        timeout(PATIENCE, looking).await.unwrap()
+        timeout(TEST_TIMEOUT, looking).await.unwrap()
     };
     let before = certain().await;
     *clock.0.lock().unwrap() = Duration::from_secs(5);

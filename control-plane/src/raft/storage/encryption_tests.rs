@@ -16,7 +16,7 @@ use crate::raft::test_machine::{Seen, TestMachine, entry, server, settings};
 use crate::raft::{MembershipChange, RaftNode, StartError};
 
 /// In paused time.
-const PATIENCE: Duration = Duration::from_mins(1);
+const TEST_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The workers of a machine that has no thread left when the snapshots are listed for the first time.
 #[derive(Default)]
@@ -43,14 +43,14 @@ async fn start_on(host: Host, keys: &DataKeys) -> Result<(RaftNode<TestMachine>,
     let node = RaftNode::start(settings(keys), host, machine).await?;
     let mut leadership = node.leadership();
     let leads = leadership.wait_for(|leadership| leadership.leader);
-    drop(timeout(PATIENCE, leads).await);
+    drop(timeout(TEST_TIMEOUT, leads).await);
     Ok((node, seen))
 }
 
 /// Has the membership say which keys the server has.
 async fn tell(node: &RaftNode<TestMachine>, keys: &DataKeys) {
     let change = MembershipChange::Update {
-        node_id: 1,
+        server_id: 1,
         server: server(keys),
     };
     node.change_members(&node.members(), change).await.unwrap();
@@ -163,7 +163,7 @@ async fn a_server_without_the_key_of_an_entry_stops_and_names_the_way_out() {
     for other in [DataKeys::default(), DataKeys::generate().unwrap()] {
         let disk = disk.fork();
         let why = match start(&disk, &other).await {
-            Ok((node, _)) => timeout(PATIENCE, node.failed()).await.unwrap(),
+            Ok((node, _)) => timeout(TEST_TIMEOUT, node.failed()).await.unwrap(),
             Err(error) => error.to_string(),
         };
         for needed in ["data key 1", "Copy the file keyring", "nothing is lost"] {

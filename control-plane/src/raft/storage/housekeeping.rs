@@ -2,7 +2,7 @@
 //!
 //! The raft library counts entries only, and would keep the log back to the newest snapshot. Here bytes count as well,
 //! and the log reaches back to the newest snapshot but one, so that a rotten newest snapshot loses nothing. Snapshots are also
-//! made to get rid of plain text and of old data keys (`renewal.rs`).
+//! made to get rid of plain text and of old data keys (`reencryption.rs`).
 
 use std::io;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use super::encryption::Encryption;
 use super::log::Log;
-use super::renewal::{Renewal, RenewalStep, StoredKeys};
+use super::reencryption::{Reencryption, ReencryptionStep, StoredKeys};
 use super::snapshots::Snapshots;
 use crate::raft::machine::OpenraftMachine;
 use crate::raft::types::{LogId, MetricsWatch, Types};
@@ -61,7 +61,7 @@ impl Housekeeping {
         // The keys of the snapshots; `None` if they cannot be read.
         let mut kept = Some(StoredKeys::default());
         let mut snapshot_bytes = 0;
-        let mut renewal = Renewal::default();
+        let mut reencryption = Reencryption::default();
         loop {
             let (applied, snapshot, encryptor) = {
                 let metrics = metrics.borrow_and_update();
@@ -87,7 +87,10 @@ impl Housekeeping {
                 };
             }
             let is_outdated = match encryptor {
-                Some(encryptor) => self.renew(&mut renewal, encryptor.data_key(), kept.clone()).await,
+                Some(encryptor) => {
+                    self.reencrypt(&mut reencryption, encryptor.data_key(), kept.clone())
+                        .await
+                }
                 None => false,
             };
             // The same state is not asked for twice, should a snapshot fail or take long.
@@ -132,18 +135,23 @@ impl Housekeeping {
 
     /// Brings log and snapshots to the data key that is in use. Returns whether a snapshot is needed for that. `stored` has the
     /// keys of the snapshots.
-    async fn renew(&self, renewal: &mut Renewal, data_key: u64, mut stored: Option<StoredKeys>) -> bool {
+    async fn reencrypt(
+        &self,
+        reencryption: &mut Reencryption,
+        data_key: u64,
+        mut stored: Option<StoredKeys>,
+    ) -> bool {
         if let Some(stored) = &mut stored {
             stored.numbers.extend(self.log.data_keys());
         }
-        match renewal.next(data_key, stored.as_ref(), Instant::now()) {
-            RenewalStep::Wait => false,
-            RenewalStep::Snapshot => true,
-            RenewalStep::BeginSegment => {
+        match reencryption.next(data_key, stored.as_ref(), Instant::now()) {
+            ReencryptionStep::Wait => false,
+            ReencryptionStep::Snapshot => true,
+            ReencryptionStep::BeginSegment => {
                 // An error means that the log cannot be written, and then the node stops.
                 if self.log.begin_segment().await.is_ok() {
                     let last = self.log.extent().last;
-                    renewal.begin(last.map(|last| last.index), Instant::now());
+                    reencryption.begin(last.map(|last| last.index), Instant::now());
                     tracing::info!(
                         data_key,
                         "replacing files that are plain or have an older data key"
@@ -151,7 +159,7 @@ impl Housekeeping {
                 }
                 true
             }
-            RenewalStep::ForgetOlder => {
+            ReencryptionStep::ForgetOlder => {
                 self.encryption.needs_only(data_key);
                 false
             }

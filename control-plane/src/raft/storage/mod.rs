@@ -14,7 +14,7 @@ pub(super) mod housekeeping;
 pub(super) mod log;
 pub(super) mod opening;
 pub(super) mod recovering;
-pub(super) mod renewal;
+pub(super) mod reencryption;
 pub(super) mod restoring;
 pub(super) mod snapshots;
 #[cfg(test)]

@@ -16,7 +16,7 @@ use crate::raft::error::StartError;
 use crate::raft::membership::Member;
 use crate::raft::node::RaftNode;
 use crate::raft::settings::RaftSettings;
-use crate::raft::types::{LogId, Membership, NodeId, Payload, ServerAddress};
+use crate::raft::types::{LogId, Membership, Payload, ServerAddress, ServerId};
 use crate::raft::{SnapshotEncoder, StateMachine};
 
 /// The newest change is looked for among this many entries at the end of the log. Each new leader adds some without a change.
@@ -83,11 +83,11 @@ pub(crate) fn begin_alone(
 
 /// Only who they are: nobody has heard from them.
 pub(in crate::raft) fn members_of(membership: &Membership) -> Vec<Member> {
-    let voters: BTreeSet<NodeId> = membership.voter_ids().collect();
-    let member = |(node_id, server): (&NodeId, &ServerAddress)| Member {
-        node_id: *node_id,
+    let voters: BTreeSet<ServerId> = membership.voter_ids().collect();
+    let member = |(server_id, server): (&ServerId, &ServerAddress)| Member {
+        server_id: *server_id,
         server: server.clone(),
-        voter: voters.contains(node_id),
+        voter: voters.contains(server_id),
         heard: None,
         matched_index: None,
     };

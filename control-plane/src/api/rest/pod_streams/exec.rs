@@ -5,7 +5,9 @@ use std::time::Duration;
 use axum::extract::ws::Message;
 use bosun_proto::api::dialogue_input::Input;
 use bosun_proto::api::dialogue_output::Output;
-use bosun_proto::api::{ClientLeft, DataEnd, DialogueInput, DialogueOutput, TerminalSize};
+use bosun_proto::api::{
+    ClientLeft, DataEnd, DialogueInput as StreamInput, DialogueOutput as StreamOutput, TerminalSize,
+};
 use bosun_proto::meta_v1::{Status, StatusCause, StatusDetails};
 use futures::{SinkExt, StreamExt};
 use serde::Deserialize;
@@ -35,8 +37,8 @@ const REMAINING_INPUT_TIMEOUT: Duration = Duration::from_mins(10);
 /// Transfers data until the command ends or the client disconnects, and then tells the client how the command ended.
 pub(super) async fn transfer(
     kind: StreamKind,
-    input: mpsc::Sender<DialogueInput>,
-    output: Result<Streaming<DialogueOutput>, tonic::Status>,
+    input: mpsc::Sender<StreamInput>,
+    output: Result<Streaming<StreamOutput>, tonic::Status>,
     stdio: RequestedStdio,
     protocol: ChannelProtocol,
     mut to_client: ToClient,
@@ -82,8 +84,8 @@ pub(super) async fn transfer(
 /// `all_input` completes when all of it has been forwarded.
 async fn deliver_input(
     all_input: impl Future<Output = ()>,
-    input: &mpsc::Sender<DialogueInput>,
-    output: &mut Streaming<DialogueOutput>,
+    input: &mpsc::Sender<StreamInput>,
+    output: &mut Streaming<StreamOutput>,
 ) {
     let write = async {
         all_input.await;
@@ -123,7 +125,7 @@ fn exit_code_status(code: i32) -> Status {
 /// Sends the pod's output to the client. Returns the exit code, or why there is none; the outer error means that the
 /// client has gone.
 async fn send_output(
-    output: &mut Streaming<DialogueOutput>,
+    output: &mut Streaming<StreamOutput>,
     stdio: RequestedStdio,
     protocol: ChannelProtocol,
     to_client: &mut ToClient,
@@ -137,7 +139,7 @@ async fn send_output(
             }
         };
         let message = match received {
-            Ok(Some(DialogueOutput { output })) => match output {
+            Ok(Some(StreamOutput { output })) => match output {
                 Some(Output::Data(data)) if stdio.stdout => protocol.encode(STDOUT, &data),
                 Some(Output::Stderr(data)) if stdio.stderr => protocol.encode(STDERR, &data),
                 Some(Output::ExitCode(code)) => return Ok(Ok(code)),
@@ -158,7 +160,7 @@ async fn send_output(
 async fn send_input(
     from_client: &mut FromClient,
     protocol: ChannelProtocol,
-    input: &mpsc::Sender<DialogueInput>,
+    input: &mpsc::Sender<StreamInput>,
 ) {
     while let Some(Ok(received)) = from_client.next().await {
         let sent = match protocol.decode(received) {

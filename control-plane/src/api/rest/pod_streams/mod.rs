@@ -9,7 +9,7 @@ mod websocket;
 
 use axum::response::Response;
 use bosun_core::refusal::Refusal;
-use bosun_proto::api::DialogueStart;
+use bosun_proto::api::DialogueStart as StreamStart;
 use http::request::Parts;
 
 use super::Rest;
@@ -28,13 +28,13 @@ struct StreamRequest {
     kind: StreamKind,
     /// One stream to a command or container, or one to each port. With SPDY, clients name the ports only later, and
     /// there is one start without a real port.
-    starts: Vec<DialogueStart>,
+    starts: Vec<StreamStart>,
     stdio: RequestedStdio,
 }
 
 impl StreamRequest {
     /// The first start. A request always has one.
-    fn into_first_start(self) -> DialogueStart {
+    fn into_first_start(self) -> StreamStart {
         self.starts.into_iter().next().unwrap_or_default()
     }
 }
@@ -82,14 +82,14 @@ fn starts(
     target: &ResourcePath,
     query: &Query,
     is_spdy: bool,
-) -> Result<Vec<DialogueStart>, Refusal> {
-    let pod = DialogueStart {
+) -> Result<Vec<StreamStart>, Refusal> {
+    let pod = StreamStart {
         namespace: target.namespace.clone(),
         pod: target.name.clone(),
-        ..DialogueStart::default()
+        ..StreamStart::default()
     };
     match kind {
-        StreamKind::PortForward if is_spdy => return Ok(vec![DialogueStart { port: 1, ..pod }]),
+        StreamKind::PortForward if is_spdy => return Ok(vec![StreamStart { port: 1, ..pod }]),
         StreamKind::PortForward => return port_forward::starts(&pod, query),
         StreamKind::Exec | StreamKind::Attach => {}
     }
@@ -100,7 +100,7 @@ fn starts(
         let message = "stdin, stdout, stderr: at least one of them must be true";
         return Err(Refusal::BadRequest(message.into()));
     }
-    let start = DialogueStart {
+    let start = StreamStart {
         container: query.text("container").to_owned(),
         stdin: query.flag("stdin"),
         tty: query.flag("tty"),

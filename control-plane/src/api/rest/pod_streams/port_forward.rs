@@ -7,7 +7,9 @@ use axum::extract::ws::Message;
 use bosun_core::refusal::Refusal;
 use bosun_proto::api::dialogue_input::Input;
 use bosun_proto::api::dialogue_output::Output;
-use bosun_proto::api::{DialogueInput, DialogueOutput, DialogueStart};
+use bosun_proto::api::{
+    DialogueInput as StreamInput, DialogueOutput as StreamOutput, DialogueStart as StreamStart,
+};
 use futures::{SinkExt, StreamExt};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -27,12 +29,12 @@ const MESSAGES_WAITING_MAX: usize = 4;
 const REMAINING_INPUT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// One stream for each port that a request names.
-pub(super) fn starts(pod: &DialogueStart, query: &Query) -> Result<Vec<DialogueStart>, Refusal> {
+pub(super) fn starts(pod: &StreamStart, query: &Query) -> Result<Vec<StreamStart>, Refusal> {
     let ports = query.all("ports").flat_map(|ports| ports.split(','));
     let starts = ports.map(|port| {
         let number = port.parse().ok().filter(|port: &u16| *port != 0);
         let number = number.ok_or_else(|| Refusal::BadRequest(format!("ports: {port:?} is no port")))?;
-        Ok(DialogueStart {
+        Ok(StreamStart {
             port: number.into(),
             ..pod.clone()
         })
@@ -49,7 +51,7 @@ pub(super) fn starts(pod: &DialogueStart, query: &Query) -> Result<Vec<DialogueS
 /// Transfers data until all ports are closed or the client disconnects.
 pub(super) async fn transfer(
     client: &StreamClient,
-    starts: Vec<DialogueStart>,
+    starts: Vec<StreamStart>,
     protocol: ChannelProtocol,
     mut to_client: ToClient,
     mut from_client: FromClient,
@@ -99,7 +101,7 @@ pub(super) async fn transfer(
 async fn send_input(
     from_client: &mut FromClient,
     protocol: ChannelProtocol,
-    inputs: &[mpsc::Sender<DialogueInput>],
+    inputs: &[mpsc::Sender<StreamInput>],
 ) {
     while let Some(Ok(received)) = from_client.next().await {
         let Some(ChannelMessage::Data(channel, data)) = protocol.decode(received) else {
@@ -141,7 +143,7 @@ impl Port {
         &self,
         number: u16,
         client: StreamClient,
-        input: mpsc::Receiver<DialogueInput>,
+        input: mpsc::Receiver<StreamInput>,
     ) -> Result<(), Disconnected> {
         self.send_data(&number.to_le_bytes()).await?;
         self.send_error(&number.to_le_bytes()).await?;
@@ -151,7 +153,7 @@ impl Port {
         };
         loop {
             match output.message().await {
-                Ok(Some(DialogueOutput { output })) => match output {
+                Ok(Some(StreamOutput { output })) => match output {
                     Some(Output::Data(data)) => self.send_data(&data).await?,
                     // This protocol cannot close one direction alone.
                     Some(Output::End(_)) => return Ok(()),
@@ -171,7 +173,7 @@ mod tests {
     #[test]
     fn ports_are_named_one_by_one_or_with_commas() {
         let named = |query: &str| {
-            let starts = starts(&DialogueStart::default(), &Query::parse(Some(query)))?;
+            let starts = starts(&StreamStart::default(), &Query::parse(Some(query)))?;
             Ok::<_, Refusal>(starts.iter().map(|start| start.port).collect::<Vec<_>>())
         };
         assert_eq!(named("ports=80&ports=443"), Ok(vec![80, 443]));

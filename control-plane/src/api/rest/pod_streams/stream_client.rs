@@ -3,7 +3,9 @@
 use bosun_proto::api::dialogue_input::Input;
 use bosun_proto::api::objects_client::ObjectsClient;
 use bosun_proto::api::objects_server::ObjectsServer;
-use bosun_proto::api::{DialogueInput, DialogueOutput, DialogueStart};
+use bosun_proto::api::{
+    DialogueInput as StreamInput, DialogueOutput as StreamOutput, DialogueStart as StreamStart,
+};
 use bosun_proto::meta_v1::Status;
 use http::StatusCode;
 use prost::Message as _;
@@ -25,9 +27,7 @@ pub(in crate::api::rest) type StreamClient = ObjectsClient<CallsFor<ForwardedObj
 const INPUT_WAITING_MAX: usize = 4;
 
 /// A channel for the input of a stream. It already contains the first message, which says where the stream leads.
-pub(super) fn input_channel(
-    start: DialogueStart,
-) -> (mpsc::Sender<DialogueInput>, mpsc::Receiver<DialogueInput>) {
+pub(super) fn input_channel(start: StreamStart) -> (mpsc::Sender<StreamInput>, mpsc::Receiver<StreamInput>) {
     let (sender, receiver) = mpsc::channel(INPUT_WAITING_MAX);
     if sender.try_send(message(Input::Start(start))).is_err() {
         unreachable!("the channel is new");
@@ -35,16 +35,16 @@ pub(super) fn input_channel(
     (sender, receiver)
 }
 
-pub(super) fn message(input: Input) -> DialogueInput {
-    DialogueInput { input: Some(input) }
+pub(super) fn message(input: Input) -> StreamInput {
+    StreamInput { input: Some(input) }
 }
 
 /// Opens a stream and returns its output.
 pub(super) async fn open(
     mut client: StreamClient,
     kind: StreamKind,
-    input: mpsc::Receiver<DialogueInput>,
-) -> Result<Streaming<DialogueOutput>, tonic::Status> {
+    input: mpsc::Receiver<StreamInput>,
+) -> Result<Streaming<StreamOutput>, tonic::Status> {
     let input = ReceiverStream::new(input);
     let response = match kind {
         StreamKind::Exec => client.exec(input).await,

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use bosun_proto::api::dialogue_input::Input;
 use bosun_proto::api::dialogue_output::Output;
-use bosun_proto::api::{DialogueInput, DialogueOutput, DialogueStart};
+use bosun_proto::api::{
+    DialogueInput as StreamInput, DialogueOutput as StreamOutput, DialogueStart as StreamStart,
+};
 use bosun_proto::spdy::{Frame, data, refused};
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
@@ -21,7 +23,7 @@ const PORT_CONNECTIONS_MAX: usize = 1_000;
 /// One connection to a port.
 struct PortConnection {
     /// `None` once the client has sent everything.
-    input: Option<mpsc::Sender<DialogueInput>>,
+    input: Option<mpsc::Sender<StreamInput>>,
     error_stream: u32,
     transfer: AbortHandle,
 }
@@ -29,7 +31,7 @@ struct PortConnection {
 /// Transfers the data of all connections that a client opens, until the client disconnects.
 pub(super) async fn transfer(
     client: &StreamClient,
-    pod: &DialogueStart,
+    pod: &StreamStart,
     mut reader: FrameReader,
     sender: FrameSender,
 ) {
@@ -49,7 +51,7 @@ pub(super) async fn transfer(
                 if header(&headers, "streamtype") == "error" {
                     error_streams.insert(request_id.to_owned(), stream);
                 } else if let Some(error_stream) = error_streams.remove(request_id) {
-                    let (input, messages) = input_channel(DialogueStart {
+                    let (input, messages) = input_channel(StreamStart {
                         port: header(&headers, "port").parse().unwrap_or_default(),
                         ..pod.clone()
                     });
@@ -116,7 +118,7 @@ struct Port {
 }
 
 impl Port {
-    async fn transfer(self, client: StreamClient, input: mpsc::Receiver<DialogueInput>) {
+    async fn transfer(self, client: StreamClient, input: mpsc::Receiver<StreamInput>) {
         let error = match self.send_output(client, input).await {
             Ok(error) => error,
             Err(Disconnected) => return,
@@ -135,7 +137,7 @@ impl Port {
     async fn send_output(
         &self,
         client: StreamClient,
-        input: mpsc::Receiver<DialogueInput>,
+        input: mpsc::Receiver<StreamInput>,
     ) -> Result<String, Disconnected> {
         let mut output = match open(client, StreamKind::PortForward, input).await {
             Ok(output) => output,
@@ -143,7 +145,7 @@ impl Port {
         };
         loop {
             match output.message().await {
-                Ok(Some(DialogueOutput { output })) => match output {
+                Ok(Some(StreamOutput { output })) => match output {
                     Some(Output::Data(received)) => {
                         self.sender.send(data(self.data_stream, &received, false)).await?;
                     }

@@ -1,9 +1,15 @@
-//! The right to carry out one request, decided by the roles of its requester. Streams end when the right does.
+//! Authorizes the requests of people and programs by RBAC ([`bosun_core::access::rbac`] has the rules). A stream ends
+//! when its authorization is revoked. [`grpc_calls`] authorizes the calls that are about no objects.
+//!
+//! Agents have no roles. [`super::authentication`] limits them to their routes, and
+//! [`AgentCaller`](crate::nodes::AgentCaller) to their own node.
+
+pub(crate) mod grpc_calls;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use bosun_core::access::rights::{AccessRequest, Subject, check_grant, require};
+use bosun_core::access::rbac::{AccessRequest, Subject, check_grant, require};
 use bosun_core::admission::Admitted;
 use bosun_core::refusal::Refusal;
 use bosun_core::state::Snapshot;
@@ -25,12 +31,12 @@ const CREATE: &str = "create";
 /// Each of these verbs shows objects.
 const READ: [&str; 3] = ["get", "list", "watch"];
 
-/// Proof that a request was decided. Empty if its requester may do everything, so that their requests cost nothing. Cheap to clone.
+/// Proof that a request was authorized. Empty if its requester may do everything, so that their requests cost nothing. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Permit(Option<Arc<Right>>);
+pub(crate) struct Authorization(Option<Arc<AllowedRequest>>);
 
-/// What the roles of somebody allow.
-struct Right {
+/// A request that roles have allowed, with everything that is needed to authorize it again.
+struct AllowedRequest {
     replica: Replica,
     requester: Requester,
     subject: Subject,
@@ -39,8 +45,8 @@ struct Right {
     decided_at: u64,
 }
 
-impl Permit {
-    /// Decides a request.
+impl Authorization {
+    /// Authorizes a request, or refuses it.
     pub(super) async fn for_request(
         replica: &Replica,
         requester: Requester,
@@ -61,7 +67,7 @@ impl Permit {
         let verdict = decided.as_ref().map(|(_, reason)| reason.as_str());
         requester.audit(&snapshot, request, verdict);
         let (subject, _) = decided?;
-        Ok(Self(Some(Arc::new(Right {
+        Ok(Self(Some(Arc::new(AllowedRequest {
             replica: replica.clone(),
             requester,
             subject,
@@ -70,67 +76,68 @@ impl Permit {
         }))))
     }
 
-    /// Refuses a read if the right to it has ended by this state, which answers it.
+    /// Refuses a read if the state that answers it no longer authorizes it.
     pub(super) fn check_read(&self, snapshot: &Snapshot) -> Result<(), Refusal> {
         match &self.0 {
-            Some(right) if right.decided_at != snapshot.version() => {
-                decide(snapshot, &right.requester, &right.request.borrowed()).map(drop)
+            Some(allowed) if allowed.decided_at != snapshot.version() => {
+                decide(snapshot, &allowed.requester, &allowed.request.borrowed()).map(drop)
             }
             Some(_) | None => Ok(()),
         }
     }
 
-    /// Refuses a write that creates an object though the requester may only change it, or that would give rights that the
+    /// Refuses a write that creates an object though the requester may only change it, or that would grant permissions that the
     /// requester does not have.
     pub(super) fn check_write(&self, snapshot: &Snapshot, admitted: Admitted) -> Result<Admitted, Refusal> {
-        let Some(right) = &self.0 else {
+        let Some(allowed) = &self.0 else {
             return Ok(admitted);
         };
         let old = snapshot.get(&admitted.object.key());
-        let request = right.request.borrowed();
+        let request = allowed.request.borrowed();
         if old.is_none() && request.verb != CREATE {
             let verb = CREATE;
-            require(snapshot, &right.subject, &AccessRequest { verb, ..request })?;
+            require(snapshot, &allowed.subject, &AccessRequest { verb, ..request })?;
         }
-        check_grant(snapshot, &right.subject, old, &admitted.object)?;
+        check_grant(snapshot, &allowed.subject, old, &admitted.object)?;
         Ok(admitted)
     }
 
     /// Whether the requester may see this object in the answer to a write that was carried out before.
     pub(super) fn may_see(&self, snapshot: &Snapshot, key: &Key) -> bool {
-        let Some(right) = &self.0 else {
+        let Some(allowed) = &self.0 else {
             return true;
         };
-        let request = right.request.borrowed();
+        let request = allowed.request.borrowed();
         // The first answer to a change of a part, such as the scale, shows the object as well. Only those who create or replace an
         // object see nothing that others have written.
         let changes_part = request.at("") == AccessRequest::on_object(request.verb, key)
             && request != AccessRequest::on_object("update", key);
-        let may_read = |verb| require(snapshot, &right.subject, &AccessRequest::on_object(verb, key)).is_ok();
+        let may_read =
+            |verb| require(snapshot, &allowed.subject, &AccessRequest::on_object(verb, key)).is_ok();
         changes_part || READ.into_iter().any(may_read)
     }
 
-    /// Notices when the right ends.
+    /// Notices when the authorization is revoked.
     pub(super) fn revocation(&self) -> Revocation {
-        Revocation(self.0.as_ref().map(|right| Recheck {
-            right: Arc::clone(right),
+        Revocation(self.0.as_ref().map(|allowed| Recheck {
+            allowed: Arc::clone(allowed),
             at: Instant::now() + CHECK_INTERVAL,
         }))
     }
 }
 
-/// Notices that the right to an open stream has ended. By default, it never does.
+/// Notices that the authorization of an open stream was revoked. By default, that never happens.
 #[derive(Default)]
 pub(crate) struct Revocation(Option<Recheck>);
 
 struct Recheck {
-    right: Arc<Right>,
-    /// When the right is decided again.
+    allowed: Arc<AllowedRequest>,
+    /// When the request is authorized again.
     at: Instant,
 }
 
 impl Revocation {
-    /// The same stream, until the right to it ends. The last item is then the refusal.
+    /// The same stream, until its authorization is revoked. The last item is then the refusal.
     pub(super) fn limit<T: Send + 'static>(
         self,
         stream: BoxStream<'static, Result<T, Status>>,
@@ -150,16 +157,16 @@ impl Revocation {
         limited.boxed()
     }
 
-    /// Returns within a second after the end of the right. Cancelling it loses nothing.
+    /// Returns within a second after the revocation. Cancelling it loses nothing.
     pub(crate) async fn ended(&mut self) -> Refusal {
-        let Some(Recheck { right, at }) = &mut self.0 else {
+        let Some(Recheck { allowed, at }) = &mut self.0 else {
             return std::future::pending().await;
         };
         loop {
             sleep_until(*at).await;
             *at = Instant::now() + CHECK_INTERVAL;
-            let request = right.request.borrowed();
-            if let Err(refusal) = decide(&right.replica.snapshot(), &right.requester, &request) {
+            let request = allowed.request.borrowed();
+            if let Err(refusal) = decide(&allowed.replica.snapshot(), &allowed.requester, &request) {
                 return refusal;
             }
         }

@@ -1,4 +1,4 @@
-//! Brings the files of this server to the data key that is in use: after the change-over from plain text, and after each
+//! Re-encrypts the files of this server with the data key that is in use: after the change-over from plain text, and after each
 //! rotation of keys. Decides; `housekeeping.rs` carries it out.
 //!
 //! Old bytes disappear with their files. So the log goes on in a new segment, and two snapshots are made, as many as are
@@ -26,10 +26,10 @@ pub(in crate::raft) struct StoredKeys {
 
 /// What to do next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::raft) enum RenewalStep {
+pub(in crate::raft) enum ReencryptionStep {
     /// Nothing.
     Wait,
-    /// Begin a new segment of the log, and then call [`Renewal::begin`].
+    /// Begin a new segment of the log, and then call [`Reencryption::begin`].
     BeginSegment,
     /// Make a snapshot.
     Snapshot,
@@ -39,14 +39,14 @@ pub(in crate::raft) enum RenewalStep {
 
 /// How much of this server's disk has been brought to the key in use.
 #[derive(Debug, Default)]
-pub(in crate::raft) struct Renewal {
+pub(in crate::raft) struct Reencryption {
     /// When it was begun, and the last entry in the old segments.
     begun: Option<(Instant, Option<u64>)>,
     /// The only key on disk, and since when.
     only: Option<(u64, Instant)>,
 }
 
-impl Renewal {
+impl Reencryption {
     /// The next step, when `in_use` is the key for new entries and snapshots. `stored` is `None` if the files cannot be read at
     /// the moment. They may need any key then.
     pub(in crate::raft) fn next(
@@ -54,10 +54,10 @@ impl Renewal {
         in_use: u64,
         stored: Option<&StoredKeys>,
         now: Instant,
-    ) -> RenewalStep {
+    ) -> ReencryptionStep {
         let Some(stored) = stored else {
             self.only = None;
-            return RenewalStep::Wait;
+            return ReencryptionStep::Wait;
         };
         if stored.numbers.iter().all(|number| *number == in_use) {
             self.begun = None;
@@ -67,16 +67,16 @@ impl Renewal {
             };
             self.only = Some((in_use, since));
             return if now - since < UNUSED_KEY_KEPT {
-                RenewalStep::Wait
+                ReencryptionStep::Wait
             } else {
-                RenewalStep::ForgetOlder
+                ReencryptionStep::ForgetOlder
             };
         }
         self.only = None;
         match self.begun {
-            Some((_, last)) if stored.covered < last => RenewalStep::Snapshot,
-            Some((begun, _)) if now - begun < PAUSE => RenewalStep::Wait,
-            Some(_) | None => RenewalStep::BeginSegment,
+            Some((_, last)) if stored.covered < last => ReencryptionStep::Snapshot,
+            Some((begun, _)) if now - begun < PAUSE => ReencryptionStep::Wait,
+            Some(_) | None => ReencryptionStep::BeginSegment,
         }
     }
 
@@ -92,9 +92,9 @@ mod tests {
 
     #[test]
     fn old_files_are_replaced_before_old_keys_are_forgotten() {
-        use RenewalStep::{BeginSegment, ForgetOlder, Snapshot, Wait};
+        use ReencryptionStep::{BeginSegment, ForgetOlder, Snapshot, Wait};
         let start = Instant::now();
-        let mut renewal = Renewal::default();
+        let mut reencryption = Reencryption::default();
         // The key in use, the keys on disk, what the older snapshot covers, and how many minutes have passed.
         for (in_use, numbers, covered, minutes, expected) in [
             (1, "1", None, 0, Wait),
@@ -117,10 +117,10 @@ mod tests {
                 covered,
             });
             let now = start + Duration::from_mins(minutes);
-            let step = renewal.next(in_use, stored.as_ref(), now);
+            let step = reencryption.next(in_use, stored.as_ref(), now);
             assert_eq!(step, expected, "after {minutes} min");
             if step == BeginSegment {
-                renewal.begin(Some(100), now);
+                reencryption.begin(Some(100), now);
             }
         }
     }

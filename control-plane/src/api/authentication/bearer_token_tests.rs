@@ -12,7 +12,7 @@ use http::{Request, StatusCode};
 use serde_json::json;
 use tonic::body::Body;
 
-use super::super::{Guard, answer};
+use super::super::{Authenticator, answer};
 use super::*;
 use crate::config::{Config, LocalUsers};
 use crate::replica::test_replica::{leading, write};
@@ -54,15 +54,15 @@ async fn replica() -> Replica {
     replica
 }
 
-fn guard(replica: &Replica, key: &TokenKey, local_users: LocalUsers) -> Guard {
+fn authenticator(replica: &Replica, key: &TokenKey, local_users: LocalUsers) -> Authenticator {
     let address = "127.0.0.1:7600";
     let config = Config {
         local_users,
         ..Config::new("/data", address.parse().unwrap())
     };
-    Guard {
+    Authenticator {
         token_key: Some(key.clone()),
-        ..Guard::new(&config, address).with_members(replica.clone())
+        ..Authenticator::new(&config, address).with_members(replica.clone())
     }
 }
 
@@ -103,9 +103,9 @@ fn peer(address: [u8; 4], encryption: Encryption) -> Peer {
 }
 
 /// The caller, or why there is none. Every refusal has the status 401.
-fn identified(guard: &Guard, peer: &Peer, token: &str) -> String {
+fn identified(authenticator: &Authenticator, peer: &Peer, token: &str) -> String {
     let mut request = request(token);
-    match guard.check(peer, &mut request) {
+    match authenticator.check(peer, &mut request) {
         Ok(caller) => format!("{caller:?}"),
         Err(refused) => {
             let response = answer(&request, &refused);
@@ -124,8 +124,8 @@ type Change = fn(&mut TokenClaims);
 #[tokio::test(start_paused = true)]
 async fn a_token_of_this_cluster_decides_alone() {
     let (replica, key) = (replica().await, TokenKey::generate().unwrap());
-    let own = guard(&replica, &key, LocalUsers::Owner);
-    let everybodys = guard(&replica, &key, LocalUsers::All);
+    let own = authenticator(&replica, &key, LocalUsers::Owner);
+    let everybodys = authenticator(&replica, &key, LocalUsers::All);
     let changes: [(Change, &str); 12] = [
         (|_| {}, "name: \"robot\""),
         (|claims| claims.bound_to.pod = None, "name: \"robot\""),
@@ -174,8 +174,8 @@ async fn a_token_of_this_cluster_decides_alone() {
         let mut claims = claims(&replica);
         change(&mut claims);
         let token = key.sign(&claims);
-        for guard in [&own, &everybodys] {
-            let answer = identified(guard, &peer(LOOPBACK, Encryption::None), &token);
+        for authenticator in [&own, &everybodys] {
+            let answer = identified(authenticator, &peer(LOOPBACK, Encryption::None), &token);
             assert!(answer.contains(expected), "{claims:?}: {answer}");
         }
     }
@@ -185,8 +185,8 @@ async fn a_token_of_this_cluster_decides_alone() {
 #[tokio::test(start_paused = true)]
 async fn other_tokens_count_nowhere_and_are_ignored_where_everybody_is_answered() {
     let (replica, key) = (replica().await, TokenKey::generate().unwrap());
-    let own = guard(&replica, &key, LocalUsers::Owner);
-    let everybodys = guard(&replica, &key, LocalUsers::All);
+    let own = authenticator(&replica, &key, LocalUsers::Owner);
+    let everybodys = authenticator(&replica, &key, LocalUsers::All);
     let claims = claims(&replica);
     let encoded = URL_SAFE_NO_PAD.encode(json!(claims).to_string());
     let signed = key.sign(&claims);
@@ -218,7 +218,7 @@ async fn other_tokens_count_nowhere_and_are_ignored_where_everybody_is_answered(
 #[tokio::test(start_paused = true)]
 async fn tokens_come_encrypted_or_from_this_machine() {
     let (replica, key) = (replica().await, TokenKey::generate().unwrap());
-    let guard = guard(&replica, &key, LocalUsers::Owner);
+    let authenticator = authenticator(&replica, &key, LocalUsers::Owner);
     let token = key.sign(&claims(&replica));
     let other_user = Peer {
         identity: PeerIdentity::LocalUser {
@@ -232,7 +232,7 @@ async fn tokens_come_encrypted_or_from_this_machine() {
         (peer(ELSEWHERE, Encryption::None), "https"),
         (other_user, "robot"),
     ] {
-        let answer = identified(&guard, &peer, &token);
+        let answer = identified(&authenticator, &peer, &token);
         assert!(answer.contains(expected), "{peer:?}: {answer}");
     }
 }
@@ -243,7 +243,7 @@ async fn pods_need_a_token_and_tls() {
     let (replica, key) = (replica().await, TokenKey::generate().unwrap());
     let token = key.sign(&claims(&replica));
     for local_users in [LocalUsers::Owner, LocalUsers::All] {
-        let guard = guard(&replica, &key, local_users);
+        let authenticator = authenticator(&replica, &key, local_users);
         for (encryption, credential, expected) in [
             (Encryption::Tls, token.as_str(), "name: \"robot\""),
             (Encryption::Tls, "x", "no token that this cluster has signed"),
@@ -261,7 +261,7 @@ async fn pods_need_a_token_and_tls() {
             if credential.is_empty() {
                 request.headers_mut().remove(header::AUTHORIZATION);
             }
-            let checked = guard.check(&peer, &mut request);
+            let checked = authenticator.check(&peer, &mut request);
             let answer = checked.map_or_else(|refused| refused.to_string(), |caller| format!("{caller:?}"));
             assert!(
                 answer.contains(expected),

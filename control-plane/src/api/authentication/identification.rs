@@ -85,7 +85,7 @@ pub(super) fn original_caller<B>(request: &mut Request<B>, connected: Caller) ->
     }
 }
 
-/// Removes the headers that the guard has checked from a request that this server forwards. They concern the connection
+/// Removes the headers that the authenticator has checked from a request that this server forwards. They concern the connection
 /// to this server; the leader has another address, and gets the result of the checks as the header [`CALLER`].
 pub(crate) fn remove_checked_headers(headers: &mut HeaderMap) {
     headers.remove(SEC_FETCH_SITE);

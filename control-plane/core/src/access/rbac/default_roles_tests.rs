@@ -3,7 +3,7 @@
 use bosun_proto::rbac_v1::{ClusterRole, RoleBinding};
 use bosun_proto::{Kind, Resource};
 
-use super::rights_tests::{may, request, subject};
+use super::rbac_tests::{may, request, subject};
 use super::*;
 use crate::state::{Snapshot, Write};
 use crate::testing::Fixture;

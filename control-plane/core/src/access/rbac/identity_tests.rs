@@ -5,7 +5,7 @@ use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::{Kind, Object, Resource};
 
 use super::default_roles_tests::fixture;
-use super::rights_tests::{may, request, subject};
+use super::rbac_tests::{may, request, subject};
 use super::*;
 use crate::kinds::controller_reference;
 use crate::testing::Fixture;

@@ -291,5 +291,5 @@ impl AgentMessage for WholeOutput {
 }
 
 #[cfg(test)]
-#[path = "agent_messages_tests.rs"]
+#[path = "agent_authorization_tests.rs"]
 mod tests;

@@ -1,4 +1,4 @@
-//! Whom the guard lets in, whom it limits, and when it ends a connection.
+//! Whom the authenticator lets in, whom it limits, and when it ends a connection.
 
 use std::path::Path;
 
@@ -23,7 +23,7 @@ async fn only_clients_that_the_cluster_does_not_know_are_limited() {
     let (known, unknown) = (KeyDigest([1; 32]), KeyDigest([2; 32]));
     let_in::<User>(&replica, "alice", known).await;
     let config = Config::new("/data", ([10, 0, 0, 1], 7600).into());
-    let guard = Guard::new(&config, "10.0.0.1:7600").with_members(replica);
+    let authenticator = Authenticator::new(&config, "10.0.0.1:7600").with_members(replica);
     let server = PeerIdentity::Server {
         number: 2,
         key: unknown,
@@ -47,7 +47,7 @@ async fn only_clients_that_the_cluster_does_not_know_are_limited() {
             ..Peer::unknown((ip, 1).into())
         };
         let connection = Connection::new(tokio::io::empty(), peer);
-        let (_, client) = guard.secure(connection).await.unwrap();
+        let (_, client) = authenticator.secure(connection).await.unwrap();
         assert_eq!(client.is_some(), is_limited, "{ip:?} {identity:?}");
     }
 }
@@ -57,12 +57,12 @@ async fn a_connection_ends_after_the_access_of_its_key_and_not_before_it_has_any
     let (host, _) = bosun_host_testing::host(1, WallTime::UNIX_EPOCH);
     let replica = leading(&host).await;
     let config = Config::new("/data", ([10, 0, 0, 1], 7600).into());
-    let guard = Guard::new(&config, "10.0.0.1:7600").with_members(replica.clone());
+    let authenticator = Authenticator::new(&config, "10.0.0.1:7600").with_members(replica.clone());
     let peer = Peer {
         identity: PeerIdentity::Key(KEY),
         ..Peer::unknown(([10, 0, 0, 9], 1).into())
     };
-    let mut ended = std::pin::pin!(guard.access_ended(&peer));
+    let mut ended = std::pin::pin!(authenticator.access_ended(&peer));
     let minute = Duration::from_mins(1);
     assert!(timeout(minute, &mut ended).await.is_err());
     let_in::<User>(&replica, "alice", KEY).await;
@@ -74,7 +74,7 @@ async fn a_connection_ends_after_the_access_of_its_key_and_not_before_it_has_any
 }
 
 /// The answer to a request by a key that nobody has let in. `identity` has sent it, or forwards it.
-async fn status(guard: Guard, identity: PeerIdentity) -> StatusCode {
+async fn status(authenticator: Authenticator, identity: PeerIdentity) -> StatusCode {
     let peer = Peer {
         identity,
         encryption: Encryption::Tls,
@@ -87,7 +87,7 @@ async fn status(guard: Guard, identity: PeerIdentity) -> StatusCode {
         .header(headers::FORWARDED_BY, "2")
         .header(headers::CALLER, Caller::UnknownKey(KEY).to_header());
     let request = request.body(Body::empty()).unwrap();
-    guard
+    authenticator
         .protect(peer, routes)
         .oneshot(request)
         .await
@@ -104,18 +104,18 @@ async fn only_a_server_that_is_up_to_date_refuses_a_key() {
     let leading = leading(&host).await;
 
     let config = Config::new("/data", ([10, 0, 0, 1], 7600).into());
-    let guard = Guard::new(&config, "10.0.0.1:7600");
-    for (guard, expected) in [
-        (guard.clone(), StatusCode::SERVICE_UNAVAILABLE),
+    let authenticator = Authenticator::new(&config, "10.0.0.1:7600");
+    for (authenticator, expected) in [
+        (authenticator.clone(), StatusCode::SERVICE_UNAVAILABLE),
         (
-            guard.clone().with_members(joining),
+            authenticator.clone().with_members(joining),
             StatusCode::SERVICE_UNAVAILABLE,
         ),
-        (guard.with_members(leading), StatusCode::UNAUTHORIZED),
+        (authenticator.with_members(leading), StatusCode::UNAUTHORIZED),
     ] {
         let server = PeerIdentity::Server { number: 2, key: KEY };
         for identity in [PeerIdentity::Key(KEY), server] {
-            assert_eq!(status(guard.clone(), identity).await, expected);
+            assert_eq!(status(authenticator.clone(), identity).await, expected);
         }
     }
 }
@@ -123,7 +123,7 @@ async fn only_a_server_that_is_up_to_date_refuses_a_key() {
 #[tokio::test]
 async fn the_routes_learn_whether_a_request_came_by_tls() {
     let config = Config::new("/data", ([10, 0, 0, 1], 7600).into());
-    let guard = Guard::new(&config, "10.0.0.1:7600");
+    let authenticator = Authenticator::new(&config, "10.0.0.1:7600");
     for encryption in [Encryption::None, Encryption::Tls] {
         let peer = Peer {
             encryption,
@@ -136,7 +136,11 @@ async fn the_routes_learn_whether_a_request_came_by_tls() {
             Ok::<_, Infallible>(answer)
         });
         let request = Request::get("/healthz").body(Body::empty()).unwrap();
-        let answer = guard.protect(peer, routes).oneshot(request).await.unwrap();
+        let answer = authenticator
+            .protect(peer, routes)
+            .oneshot(request)
+            .await
+            .unwrap();
         let known = answer.extensions().get::<Option<Encryption>>();
         assert_eq!(known, Some(&Some(encryption)));
     }
@@ -148,7 +152,7 @@ fn a_server_that_answers_everybody_keeps_its_keys_from_those_who_prove_nothing()
         insecure_plaintext: true,
         ..Config::new("/data", ([10, 0, 0, 1], 7600).into())
     };
-    let guard = Guard::new(&config, "10.0.0.1:7600");
+    let authenticator = Authenticator::new(&config, "10.0.0.1:7600");
     let user = |uid, is_own| PeerIdentity::LocalUser { uid, is_own };
     for (identity, gets_keys) in [
         (PeerIdentity::Unknown, false),
@@ -163,7 +167,7 @@ fn a_server_that_answers_everybody_keeps_its_keys_from_those_who_prove_nothing()
         let is_answered = |path: &str| {
             let request = Request::post(path).header(header::CONTENT_TYPE, "application/grpc");
             let mut request = request.body(Body::empty()).unwrap();
-            guard.check(&peer, &mut request).is_ok()
+            authenticator.check(&peer, &mut request).is_ok()
         };
         assert!(is_answered("/bosun.api.v1.Objects/List"), "{peer:?}");
         assert_eq!(is_answered("/bosun.api.v1.Cluster/Backup"), gets_keys, "{peer:?}");

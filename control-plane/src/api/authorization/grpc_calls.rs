@@ -1,22 +1,22 @@
-//! Decides about calls of gRPC that are about no objects, such as the removal of a server. Roles allow such a call by its path:
+//! Authorizes the gRPC calls that are about no objects, such as the removal of a server. Roles allow such a call by its path:
 //! `nonResourceURLs: [/bosun.api.v1.Cluster/RemoveServer]` with the verb `post`.
 
 use std::ops::ControlFlow;
 
-use bosun_core::access::rights::{AccessRequest, AccessTarget};
+use bosun_core::access::rbac::{AccessRequest, AccessTarget};
 use tower::ServiceExt;
 
-use super::guard::is_decided_by_path;
-use super::interceptor::{CallerRoutes, Interceptor, PendingResponse};
-use super::operations::Api;
-use super::protocol::Protocol;
+use crate::api::authentication::is_decided_by_path;
+use crate::api::interceptor::{CallerRoutes, Interceptor, PendingResponse};
+use crate::api::operations::Api;
+use crate::api::protocol::Protocol;
 use crate::caller::{CallerRequest, Requester};
 
-/// Makes these decisions in front of the routes, which decide about all other requests themselves.
+/// Authorizes these calls in front of the routes, which authorize all other requests themselves.
 #[derive(Clone)]
-pub(crate) struct CallRights(pub(crate) Api);
+pub(crate) struct CallAuthorizer(pub(crate) Api);
 
-impl Interceptor for CallRights {
+impl Interceptor for CallAuthorizer {
     fn intercept<S: CallerRoutes>(
         &self,
         routes: &S,
@@ -34,7 +34,7 @@ impl Interceptor for CallRights {
                 verb: "post",
                 target: AccessTarget::Path(&path),
             };
-            match api.permit(requester, &wanted).await {
+            match api.authorize(requester, &wanted).await {
                 Ok(_) => routes.oneshot(request).await,
                 Err(refusal) => Ok(Protocol::Grpc.refused(refusal)),
             }

@@ -10,7 +10,7 @@ use super::election::leadership::Leader;
 use super::error::ReadError;
 use super::network::log_check::LogFault;
 use super::node::RaftNode;
-use super::types::NodeId;
+use super::types::ServerId;
 
 /// How long a server may take to apply what the leader says it must have: a follower is a few milliseconds behind, unless it
 /// has just come back.
@@ -19,9 +19,9 @@ const APPLY_WAIT_MAX: Duration = Duration::from_secs(2);
 impl<M: StateMachine> RaftNode<M> {
     /// Returns once this server's state holds everything that was acknowledged, by anyone, before the call: reads made after
     /// it are linearizable. Asks the leader, which makes sure that it still is.
-    pub async fn catch_up(&self) -> Result<(), ReadError> {
+    pub async fn linearizable_read(&self) -> Result<(), ReadError> {
         let leader = match self.barrier().await {
-            Err(ReadError::ForwardToLeader(leader)) if leader.node_id != self.inner.node_id => leader,
+            Err(ReadError::ForwardToLeader(leader)) if leader.server_id != self.inner.server_id => leader,
             Err(ReadError::ForwardToLeader(_)) => return Err(ReadError::NoLeader),
             other => return other,
         };
@@ -29,7 +29,7 @@ impl<M: StateMachine> RaftNode<M> {
         let index = tokio::select! {
             index = self.inner.peers.read_index(&leader) => index,
             // A leader that has died may leave the question unanswered for long.
-            () = self.led_by_another(leader.node_id) => return Err(ReadError::NoLeader),
+            () = self.led_by_another(leader.server_id) => return Err(ReadError::NoLeader),
         };
         let wanted = index.map_err(|reason| ReadError::Unanswered { reason })?;
         if let Some(applied) = applied_before.filter(|applied| applied.index > wanted) {
@@ -53,7 +53,7 @@ impl<M: StateMachine> RaftNode<M> {
     async fn ahead_of(&self, leader: &Leader, applied: u64) -> ReadError {
         let reason = format!(
             "this server has applied entry {applied}, which the leader (server {}) has not committed",
-            leader.node_id
+            leader.server_id
         );
         let again = self.inner.peers.read_index(leader).await;
         if again.is_ok_and(|committed| committed < applied) {
@@ -65,11 +65,11 @@ impl<M: StateMachine> RaftNode<M> {
     }
 
     /// Returns once that server is not known to lead any more.
-    async fn led_by_another(&self, node_id: NodeId) {
+    async fn led_by_another(&self, server_id: ServerId) {
         let mut leadership = self.leadership();
         let leads = |known: &super::Leadership| {
             let current = known.current.as_ref();
-            current.is_some_and(|leader| leader.node_id == node_id)
+            current.is_some_and(|leader| leader.server_id == server_id)
         };
         // It fails when the node has ended; then nobody is known to lead.
         drop(leadership.wait_for(|known| !leads(known)).await);

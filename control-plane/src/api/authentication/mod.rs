@@ -1,14 +1,19 @@
-//! The guard: the outermost layer of all routes, added by [`crate::serving::serve`]. It refuses requests that web pages
-//! or pods may have sent ([`rules`]), identifies the caller of all others, refuses callers who may not use the server
-//! ([`bearer_token`], [`identification`]), and keeps callers away from routes that are for others ([`routes`]). Before all that,
-//! the guard limits what clients can take from the server while the cluster does not know them ([`unknown_clients`]).
+//! Authenticates every request, in the outermost layer of all routes, which [`crate::serving::serve`] adds. In this
+//! order, the [`Authenticator`]:
+//!
+//! 1. limits what clients can take from the server while the cluster does not know them ([`unknown_clients`]);
+//! 2. refuses requests that web pages or pods may have sent ([`rules`]);
+//! 3. identifies the caller, and refuses callers who may not use the server ([`bearer_token`], [`identification`]);
+//! 4. keeps callers away from routes that are for others ([`route_authorization`]).
+//!
+//! [`super::authorization`] then decides by roles what a person or program may do.
 
 mod access_changes;
 mod audit;
 mod bearer_token;
 mod host_names;
 mod identification;
-mod routes;
+mod route_authorization;
 mod rules;
 mod unknown_clients;
 
@@ -34,14 +39,14 @@ use bearer_token::{check_secrecy, identify_browser, identify_program};
 use host_names::HostNames;
 pub(crate) use identification::remove_checked_headers;
 use identification::{identify, original_caller};
-pub(crate) use routes::is_decided_by_path;
-use routes::{check_route, is_for_everybody, is_for_known_callers};
+pub(crate) use route_authorization::is_decided_by_path;
+use route_authorization::{check_route, is_for_everybody, is_for_known_callers};
 use rules::{BlockReason, check_request, is_from_pod, is_grpc};
 use unknown_clients::UnknownClients;
 pub(crate) use unknown_clients::{UNKNOWN_STREAMS_MAX, UnknownClient};
 
+use super::authorization::CHECK_INTERVAL;
 use super::joining_server::not_yet;
-use super::permit::CHECK_INTERVAL;
 use super::protocol::Protocol;
 use super::rest;
 use crate::audit::AuditLog;
@@ -51,13 +56,13 @@ use crate::replica::{Freshness, Replica};
 use crate::ui::{PageSessions, SESSION_PATH};
 
 /// How long the connection of a person may outlive their access. Streams notice its end by themselves within a second, and
-/// tell their clients ([`Revocation`](super::permit::Revocation)). If the connection was cut before that, clients would take it for a
+/// tell their clients ([`Revocation`](super::authorization::Revocation)). If the connection was cut before that, clients would take it for a
 /// failure of the network.
 const LAST_MESSAGE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What the guard knows about its server. Cheap to clone.
+/// What the authenticator knows about its server. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Guard {
+pub(crate) struct Authenticator {
     names: HostNames,
     answered: Answered,
     /// `None` if the server has no keyring.
@@ -75,8 +80,8 @@ pub(crate) struct Guard {
     page_sessions: PageSessions,
 }
 
-impl Guard {
-    /// The guard of a server with this configuration that the others reach at `advertised`.
+impl Authenticator {
+    /// The authenticator of a server with this configuration that the others reach at `advertised`.
     pub(crate) fn new(config: &Config, advertised: &str) -> Self {
         Self {
             names: HostNames::new(config, advertised),
@@ -170,7 +175,7 @@ impl Guard {
     }
 
     /// Returns soon after the key of a connection has lost its owner by a deletion. Then the streams on the connection have to end,
-    /// too. Those of people end by themselves ([`super::permit`]), but no role is behind those of agents.
+    /// too. Those of people end by themselves ([`super::authorization`]), but no role is behind those of agents.
     pub(crate) async fn access_ended(&self, peer: &Peer) {
         let (PeerIdentity::Key(key), Some(replica), Some(changes)) =
             (&peer.identity, &self.replica, &self.access_changes)
@@ -217,9 +222,9 @@ impl Guard {
     }
 
     /// Guards `inner` for requests from `peer`.
-    pub(crate) fn protect<S>(&self, peer: Peer, inner: S) -> Guarded<S> {
-        Guarded {
-            guard: Arc::new(self.clone()),
+    pub(crate) fn protect<S>(&self, peer: Peer, inner: S) -> Authenticated<S> {
+        Authenticated {
+            authenticator: Arc::new(self.clone()),
             peer,
             inner,
         }
@@ -289,23 +294,23 @@ impl Guard {
     }
 }
 
-/// Guarded routes for one connection.
+/// Authenticated routes for one connection.
 #[derive(Clone)]
-pub(crate) struct Guarded<S> {
+pub(crate) struct Authenticated<S> {
     /// Shared, because the HTTP library clones this value for each request.
-    guard: Arc<Guard>,
+    authenticator: Arc<Authenticator>,
     peer: Peer,
     inner: S,
 }
 
-impl<S> Guarded<S>
+impl<S> Authenticated<S>
 where
     S: Service<CallerRequest, Response = Response<Body>, Error = Infallible> + Send + 'static,
     S::Future: Send,
 {
     /// Passes a request on to the routes.
-    fn pass_on(&mut self, caller: Caller, mut request: Request<Body>) -> GuardedResponse<S::Future> {
-        let audited = self.guard.audit(&self.peer, &caller, &request);
+    fn pass_on(&mut self, caller: Caller, mut request: Request<Body>) -> AuthenticatedResponse<S::Future> {
+        let audited = self.authenticator.audit(&self.peer, &caller, &request);
         // For traces, because a request of HTTP/1.1 does not have the scheme of its address.
         request.extensions_mut().insert(self.peer.encryption);
         let response = self.inner.call(CallerRequest {
@@ -323,19 +328,19 @@ where
     /// started or joined, or if the ServiceAccount is new. Clients take a refusal as final, so the server catches up first, or
     /// has them try again.
     async fn call_when_current(mut self, mut request: Request<Body>) -> Result<Response<Body>, Infallible> {
-        let behind = match &self.guard.replica {
+        let behind = match &self.authenticator.replica {
             Some(replica) => Freshness::MostRecent.snapshot(replica).await.err(),
             None => Some(not_yet()),
         };
         if let Some(refusal) = behind {
             return Ok(Protocol::of(request.uri().path()).refused(refusal));
         }
-        match self.guard.check(&self.peer, &mut request) {
+        match self.authenticator.check(&self.peer, &mut request) {
             Ok(caller) => {
                 self.inner.ready().await?;
                 self.pass_on(caller, request).await
             }
-            Err(refused) => Ok(self.guard.refuse(&self.peer, &request, &refused)),
+            Err(refused) => Ok(self.authenticator.refuse(&self.peer, &request, &refused)),
         }
     }
 }
@@ -352,30 +357,30 @@ fn may_be_outdated(refused: &BlockReason) -> bool {
     )
 }
 
-/// A response that the routes give at once, or one that the guard waits for.
-type GuardedResponse<F> = Either<F, BoxFuture<'static, Result<Response<Body>, Infallible>>>;
+/// A response that the routes give at once, or one that the authenticator waits for.
+type AuthenticatedResponse<F> = Either<F, BoxFuture<'static, Result<Response<Body>, Infallible>>>;
 
-impl<S> Service<Request<Body>> for Guarded<S>
+impl<S> Service<Request<Body>> for Authenticated<S>
 where
     S: Service<CallerRequest, Response = Response<Body>, Error = Infallible> + Clone + Send + 'static,
     S::Future: Send,
 {
     type Response = Response<Body>;
     type Error = Infallible;
-    type Future = GuardedResponse<S::Future>;
+    type Future = AuthenticatedResponse<S::Future>;
 
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
         self.inner.poll_ready(context)
     }
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
-        match self.guard.check(&self.peer, &mut request) {
+        match self.authenticator.check(&self.peer, &mut request) {
             Ok(caller) => self.pass_on(caller, request),
             Err(refused) if may_be_outdated(&refused) => {
                 Either::Right(Box::pin(self.clone().call_when_current(request)))
             }
             Err(refused) => {
-                let answer = self.guard.refuse(&self.peer, &request, &refused);
+                let answer = self.authenticator.refuse(&self.peer, &request, &refused);
                 Either::Right(Box::pin(ready(Ok(answer))))
             }
         }
@@ -406,4 +411,4 @@ fn answer(request: &Request<Body>, refused: &BlockReason) -> Response<Body> {
 }
 
 #[cfg(test)]
-mod guard_tests;
+mod authenticator_tests;

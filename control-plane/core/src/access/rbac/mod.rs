@@ -1,9 +1,9 @@
-//! What somebody may do. Roles and ClusterRoles have rules that allow something, and bindings give them to people, groups and
+//! Authorization by RBAC. Roles and ClusterRoles have rules that allow something, and bindings give them to people, groups and
 //! ServiceAccounts. Whatever no rule allows is refused. The semantics are those of RBAC in Kubernetes. Pure.
 //!
 //! The callers know who asks, and name what a request wants to do as Kubernetes does.
 
-mod decision;
+mod authorizer;
 mod default_roles;
 mod denial;
 mod grant;
@@ -17,7 +17,7 @@ use std::fmt;
 use bosun_proto::rbac_v1::PolicyRule;
 use bosun_proto::{Key, Kind};
 
-pub use decision::{decide, rules_of};
+pub use authorizer::{decide, rules_of};
 pub(crate) use default_roles::default_role_warning;
 pub use default_roles::{bootstrap, is_discovery_call};
 pub use denial::{Denial, require};
@@ -197,4 +197,4 @@ mod default_roles_tests;
 #[cfg(test)]
 mod identity_tests;
 #[cfg(test)]
-mod rights_tests;
+mod rbac_tests;

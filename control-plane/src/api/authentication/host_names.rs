@@ -51,7 +51,7 @@ impl HostNames {
             return true;
         }
         let is_member = |replica: &Replica| {
-            let members = replica.node().members().servers;
+            let members = replica.raft().members().servers;
             members
                 .iter()
                 .any(|member| host_name_of(&member.server.address) == name)

@@ -1,25 +1,25 @@
-//! The audit log in the guard, where each request comes in and each answer goes out.
+//! The audit log in the authenticator, where each request comes in and each answer goes out.
 
-use bosun_core::access::rights::{AccessRequest, AccessTarget};
+use bosun_core::access::rbac::{AccessRequest, AccessTarget};
 use bosun_host::{Peer, PeerIdentity};
 use http::{HeaderMap, Request, Response};
 use tonic::body::Body;
 
-use super::routes::{is_for_everybody, is_for_programs};
+use super::route_authorization::{is_for_everybody, is_for_programs};
 use super::rules::BlockReason;
-use super::{Guard, answer};
+use super::{Authenticator, answer};
 use crate::audit::{AuditedClient, AuditedRequest, Identity};
 use crate::caller::Caller;
 use crate::headers::{CLIENT, FORWARDED_BY};
 
-impl Guard {
-    /// The record of a request that the guard lets through. It stays empty for servers and agents.
+impl Authenticator {
+    /// The record of a request that the authenticator lets through. It stays empty for servers and agents.
     pub(super) fn audit(&self, peer: &Peer, caller: &Caller, request: &Request<Body>) -> AuditedRequest {
         // Everybody may send these, also with POST. If they had lines, unknown callers could fill the log until older lines are removed.
         if is_for_everybody(request.uri().path()) {
             return AuditedRequest::default();
         }
-        // The guard has removed the header if no server can have sent it.
+        // The authenticator has removed the header if no server can have sent it.
         let is_forwarded = request.headers().contains_key(FORWARDED_BY);
         match caller {
             Caller::Node { .. } => AuditedRequest::default(),
@@ -33,7 +33,7 @@ impl Guard {
         }
     }
 
-    /// Answers a request that the guard refuses.
+    /// Answers a request that the authenticator refuses.
     pub(super) fn refuse(
         &self,
         peer: &Peer,
@@ -87,7 +87,7 @@ mod tests {
     use std::convert::Infallible;
     use std::path::Path;
 
-    use bosun_core::access::rights::AccessedObject;
+    use bosun_core::access::rbac::AccessedObject;
     use bosun_host::{Disk, Encryption, KeyDigest, WallTime};
     use http::Version;
     use serde_json::Value;
@@ -122,7 +122,7 @@ mod tests {
         let (host, disk) = bosun_host_testing::host(1, WallTime::UNIX_EPOCH);
         let log = AuditLog::start(&host, Path::new("/data"), &CancellationToken::new());
         let config = Config::new("/data", ([10, 0, 0, 1], 7600).into());
-        let guard = Guard::new(&config, "10.0.0.1:7600").with_audit(log.clone());
+        let authenticator = Authenticator::new(&config, "10.0.0.1:7600").with_audit(log.clone());
         let peer = Peer {
             identity,
             encryption: Encryption::None,
@@ -148,7 +148,13 @@ mod tests {
             request = request.header(*name, *value);
         }
         let request = request.body(Body::empty()).unwrap();
-        drop(guard.protect(peer, routes).oneshot(request).await.unwrap());
+        drop(
+            authenticator
+                .protect(peer, routes)
+                .oneshot(request)
+                .await
+                .unwrap(),
+        );
         log.flush().await;
         let lines = ["audit.log", "refused.log"].into_iter().filter_map(|name| {
             let line = disk.read(&Path::new("/data/audit").join(name)).ok()?;

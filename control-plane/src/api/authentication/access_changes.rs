@@ -7,7 +7,7 @@ use bosun_core::state::Snapshot;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::api::permit::CHECK_INTERVAL;
+use crate::api::authorization::CHECK_INTERVAL;
 use crate::shared_value::SharedValue;
 
 /// Wakes when some key may have lost its owner. Clones share the task, which ends with the last of them.

@@ -1,13 +1,14 @@
 //! The connections to the leader, and which server that is.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bosun_client::AddressError;
 use bosun_client::endpoint::{Keepalive, Timeouts, channel_with};
 use bosun_host::Network;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::transport::Channel;
@@ -106,7 +107,7 @@ impl LeaderChannel {
     }
 
     fn lock(&self) -> MutexGuard<'_, Connections> {
-        self.present.lock().unwrap_or_else(PoisonError::into_inner)
+        self.present.lock()
     }
 }
 

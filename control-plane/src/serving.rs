@@ -3,7 +3,7 @@
 //! The server in tonic cannot upgrade a connection to another protocol, such as WebSocket.
 
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_client::endpoint::{CONNECTION_WINDOW_BYTES, STREAM_WINDOW_BYTES};
@@ -14,6 +14,7 @@ use http::{HeaderValue, Request, Response, header};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use hyper_util::service::TowerToHyperService;
+use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
@@ -234,7 +235,7 @@ impl DateHeader {
 
     fn add_date<B>(&self, mut answer: Response<B>) -> Response<B> {
         let now = self.clock.wall();
-        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.current.lock();
         if current.0 != now.timestamp() {
             *current = format_date(now);
         }

@@ -1,10 +1,11 @@
 //! Collects lines, and writes many at once. A request never waits for the disk.
 
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_host::Host;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -112,7 +113,7 @@ impl LineWriter {
     }
 
     fn waiting(&self) -> MutexGuard<'_, WaitingLines> {
-        self.0.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.waiting.lock()
     }
 }
 

@@ -2,7 +2,6 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bosun_core::access::rbac::{AccessRequest, AccessTarget, Impersonation, Subject, is_discovery_call};
 use bosun_core::admission::pod_security::audit_violation;
@@ -14,6 +13,7 @@ use bosun_proto::meta_v1;
 use futures::{StreamExt, stream};
 use http::{Extensions, HeaderValue, Response, StatusCode, Uri};
 use http_body_util::{BodyStream, StreamBody};
+use parking_lot::{Mutex, MutexGuard};
 use prost::Message as _;
 use serde_json::json;
 use tonic::body::Body;
@@ -200,7 +200,7 @@ impl std::fmt::Debug for AuditedRequest {
 
 impl Pending {
     fn lock(&self) -> MutexGuard<'_, AuditRecord> {
-        self.record.lock().unwrap_or_else(PoisonError::into_inner)
+        self.record.lock()
     }
 
     /// Notes the answer, and returns whether it opens a stream.

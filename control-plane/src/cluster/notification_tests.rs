@@ -1,13 +1,12 @@
 //! A leader whose receivers refuse requests, ask for pauses, or forget alerts.
 
-use std::sync::Mutex;
-
 use bosun_core::admission;
 use bosun_core::notifications::WebhookRequest;
 use bosun_core::stamp::Stamp;
 use bosun_proto::Object;
 use futures::FutureExt;
 use futures::future::BoxFuture;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -25,10 +24,7 @@ struct PlayedReceivers {
 
 impl WebhookClient for PlayedReceivers {
     fn post<'a>(&'a self, request: &'a WebhookRequest) -> BoxFuture<'a, Result<(), WebhookError>> {
-        self.requests
-            .lock()
-            .unwrap()
-            .push((Instant::now(), request.clone()));
+        self.requests.lock().push((Instant::now(), request.clone()));
         std::future::ready((self.answer)(request)).boxed()
     }
 }
@@ -102,7 +98,7 @@ impl Leader {
     /// Waits for this many requests with this text in their address or body. Returns when they came.
     async fn until(&self, part: &str, count: usize) -> Vec<Instant> {
         let times = || -> Vec<Instant> {
-            let requests = self.receivers.requests.lock().unwrap();
+            let requests = self.receivers.requests.lock();
             let found = requests
                 .iter()
                 .filter(|(_, request)| request.url.contains(part) || request.body.contains(part));

@@ -1,11 +1,10 @@
 //! Servers with slow disks, far from each other, or with a wrong clock.
 
-use std::sync::Mutex;
-
 use bosun_host::Clock;
 use bosun_proto::Time;
 use bosun_proto::access_v1::Invitation;
 use bosun_proto::core_v1::Event;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::*;
@@ -31,7 +30,7 @@ impl WallClocks {
     }
 
     fn set_ahead(&self, machine: &str, ahead: Duration) {
-        self.ahead.lock().unwrap().insert(machine.to_owned(), ahead);
+        self.ahead.lock().insert(machine.to_owned(), ahead);
     }
 
     fn truth(&self) -> WallTime {
@@ -43,7 +42,7 @@ struct MachineClock(WallClocks, String);
 
 impl Clock for MachineClock {
     fn wall(&self) -> WallTime {
-        let ahead = self.0.ahead.lock().unwrap().get(&self.1).copied();
+        let ahead = self.0.ahead.lock().get(&self.1).copied();
         self.0.truth() + ahead.unwrap_or_default()
     }
 }

@@ -3,11 +3,11 @@
 //! The leader asks for each heartbeat. With 5,000 nodes, finding Credential and Node each time took a twentieth of its time under load.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 
 use bosun_core::state::Snapshot;
 use bosun_host::KeyDigest;
 use bosun_proto::Name;
+use parking_lot::Mutex;
 use tonic::Status;
 
 use super::agent_caller::AgentCaller;
@@ -30,7 +30,7 @@ impl AgentKeys {
         let Caller::UnknownKey(key) = caller else {
             return AgentCaller::of_caller(&caller);
         };
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.0.lock();
         if known.version != snapshot.key_owners_version() {
             known.version = snapshot.key_owners_version();
             known.nodes.clear();

@@ -1,7 +1,7 @@
 //! Brings the leader's requests to an agent, through whichever server has the stream of its session.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_host::{Host, Network};
@@ -9,6 +9,7 @@ use bosun_proto::node::relayed_requests_client::RelayedRequestsClient;
 use bosun_proto::node::relayed_requests_server::RelayedRequests;
 use bosun_proto::node::session_event::Event;
 use bosun_proto::node::{RelayedRequest, RelayedRequestResponse, SessionEvent};
+use parking_lot::Mutex;
 use tokio::time::timeout;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
@@ -105,10 +106,7 @@ impl AgentRequests {
                     "the server of an agent takes no request for it"
                 );
                 // The connection may be half open.
-                self.channels
-                    .lock()
-                    .unwrap_or_else(PoisonError::into_inner)
-                    .remove(&address);
+                self.channels.lock().remove(&address);
                 None
             }
         }
@@ -117,7 +115,7 @@ impl AgentRequests {
     /// The address of a server, and a channel to it; `None` if it was removed.
     fn channel_to(&self, server: ServerId) -> Option<(String, Channel)> {
         let members = self.replica.raft().members().servers;
-        let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut channels = self.channels.lock();
         channels.retain(|address, _| members.iter().any(|member| member.server.address == *address));
         let member = members.into_iter().find(|member| member.server_id == server)?;
         let address = member.server.address;

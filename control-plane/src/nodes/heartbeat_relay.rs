@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::mem::take;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_host::{Host, Workers};
@@ -16,6 +16,7 @@ use bosun_proto::node::{
 };
 use futures::FutureExt;
 use http::HeaderValue;
+use parking_lot::{Mutex, MutexGuard};
 use prost::Message as _;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep, timeout};
@@ -202,7 +203,7 @@ impl HeartbeatRelay {
     }
 
     fn lock(&self) -> MutexGuard<'_, WaitingBundle> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+        self.waiting.lock()
     }
 }
 

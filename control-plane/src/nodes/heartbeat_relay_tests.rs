@@ -44,7 +44,7 @@ impl RelayedHeartbeats for TestLeader {
             .collect();
         let lost = (0..).zip(&nodes).filter(|(_, node)| *node == "lost");
         let refused = lost.map(|(place, _)| place).collect();
-        self.bundles.lock().unwrap().push(nodes);
+        self.bundles.lock().push(nodes);
         match self.behaviour {
             Behaviour::Answers => Ok(Response::new(HeartbeatBundleResponse {
                 refused,
@@ -137,7 +137,7 @@ async fn heartbeats_of_a_moment_share_a_bundle_and_each_gets_its_own_answer() {
             (1_000, 2_000)
         );
     }
-    let bundles = leader.bundles.lock().unwrap().clone();
+    let bundles = leader.bundles.lock().clone();
     assert_eq!(bundles, [vec!["a", "lost", "b"], vec!["a"], vec!["a"]]);
     let answers = join_all(["a", "b"].map(|node| relay.send(&caller, heartbeat(node), None))).await;
     let moves = answers
@@ -176,14 +176,14 @@ async fn heartbeats_under_way_fail_with_their_leader_and_the_next_ones_go_to_the
     let (leadership, relay) = relay(&network, Some(2));
     let start = Instant::now();
     let (answer, ()) = tokio::join!(send(&relay, heartbeat("a")), async {
-        while old.bundles.lock().unwrap().is_empty() {
+        while old.bundles.lock().is_empty() {
             sleep(Duration::from_millis(1)).await;
         }
         leadership.send_replace(led_by(1, Some(3)));
     });
     assert_eq!(answer, Err(Code::Unavailable));
     assert!(start.elapsed() < ANSWER_MAX);
-    assert!(new.bundles.lock().unwrap().is_empty(), "nothing is sent twice");
+    assert!(new.bundles.lock().is_empty(), "nothing is sent twice");
     assert_eq!(send(&relay, heartbeat("a")).await, Ok(true));
 }
 
@@ -224,6 +224,6 @@ async fn a_leader_that_does_not_answer_gets_a_new_connection_once_a_second() {
     });
     let answers = join_all(sent).await;
     assert!(answers.iter().all(|answer| *answer == Err(Code::Unavailable)));
-    assert_eq!(leader.bundles.lock().unwrap().len(), 50);
+    assert_eq!(leader.bundles.lock().len(), 50);
     assert_eq!(leader.connections.load(Ordering::Relaxed), 2);
 }

@@ -3,7 +3,7 @@
 //! An answer extends the lease of an agent. So the leader looks whether it certainly leads when it has the heartbeat, and not before
 //! (docs/design/fencing.md).
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_core::state::Snapshot;
@@ -18,6 +18,7 @@ use bosun_proto::node::{
 use futures::stream::BoxStream;
 use futures::{StreamExt, stream};
 use http::HeaderValue;
+use parking_lot::Mutex;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::agent_caller::AgentCaller;
@@ -184,7 +185,7 @@ impl Heartbeats {
 
     /// How many of these agents of a server should move to another one.
     fn moves(&self, server: ServerId, agents: usize) -> Moves {
-        let mut spreading = self.spreading.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut spreading = self.spreading.lock();
         spreading.take(server, agents, self.clock.instant(), || self.server_loads())
     }
 

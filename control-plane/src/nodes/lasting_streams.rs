@@ -4,10 +4,11 @@
 //! from the heartbeats of their sessions.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_proto::node::SessionOrigin;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use super::rejoining::Beginning;
@@ -113,7 +114,7 @@ impl LastingStreams {
     }
 
     fn lock(&self) -> MutexGuard<'_, StreamTable> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -1,7 +1,7 @@
 //! Relays container output: a client waits for it, and the node's agent connects and sends it.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_core::access;
@@ -9,6 +9,7 @@ use bosun_core::refusal::Refusal;
 use bosun_host::Host;
 use bytes::Bytes;
 use futures::{Stream, stream};
+use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 /// Chunks on the way from agent to client. Beyond this, a slow client slows down the agent.
@@ -61,8 +62,8 @@ impl LogRelays {
         self.lock().remove(relay_id)
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<String, mpsc::Sender<FromAgent>>> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> parking_lot::MutexGuard<'_, BTreeMap<String, mpsc::Sender<FromAgent>>> {
+        self.open.lock()
     }
 }
 

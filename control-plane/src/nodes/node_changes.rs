@@ -5,12 +5,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bosun_core::kinds::{persistent_volume, pod};
 use bosun_core::state::{Change, Snapshot};
 use bosun_proto::core_v1::PersistentVolume;
 use bosun_proto::{Key, Kind, Resource};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
 
 use super::assignments::{AssignmentChange, assignment_change, has_ended_by_itself};
@@ -313,7 +314,7 @@ fn remove<K: Ord>(index: &mut BTreeMap<K, BTreeSet<u64>>, key: &K, number: u64) 
 }
 
 fn lock(subscriptions: &Mutex<Subscriptions>) -> MutexGuard<'_, Subscriptions> {
-    subscriptions.lock().unwrap_or_else(PoisonError::into_inner)
+    subscriptions.lock()
 }
 
 #[cfg(test)]

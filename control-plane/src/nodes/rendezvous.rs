@@ -2,7 +2,7 @@
 //! data passes through without a buffer, so a slow reader slows down the writer.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_core::access;
@@ -13,6 +13,7 @@ use bosun_proto::api::{DataEnd, DialogueInput as StreamInput, DialogueOutput as 
 use bosun_proto::node::DialogueRelay as StreamRelay;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt, stream};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 use tonic::Status;
@@ -90,7 +91,7 @@ impl Rendezvous {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, WaitingClient>> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+        self.open.lock()
     }
 }
 

@@ -5,11 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_core::metrics::HeardNode;
 use bosun_proto::node::{HeartbeatRequest, NodeUsage, SessionOrigin};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use super::rejoining::Beginning;
@@ -297,7 +298,7 @@ impl Sessions {
     }
 
     fn lock(&self) -> MutexGuard<'_, SessionTable> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+        self.table.lock()
     }
 }
 

@@ -4,13 +4,14 @@
 //! origin only changes when its clock is set. So a step of this server's clock shows at the next reading, without a call to anybody.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_host::{Clock, WallTime};
 use bosun_proto::Time;
 use futures::future::join_all;
 use openraft::rt::WatchReceiver;
+use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use tokio::time::{Instant, timeout};
 
 use super::network::{PeerAnswer, Peers};
@@ -156,11 +157,11 @@ impl Clocks {
     }
 
     fn origins(&self) -> RwLockReadGuard<'_, Origins> {
-        self.origins.read().unwrap_or_else(PoisonError::into_inner)
+        self.origins.read()
     }
 
     fn origins_mut(&self) -> RwLockWriteGuard<'_, Origins> {
-        self.origins.write().unwrap_or_else(PoisonError::into_inner)
+        self.origins.write()
     }
 }
 

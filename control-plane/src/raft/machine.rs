@@ -3,13 +3,14 @@
 
 use std::io::{self, Read};
 use std::mem::take;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_host::Host;
 use futures::{FutureExt, Stream, StreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
 use openraft::{OptionalSend, RaftSnapshotBuilder, Snapshot};
+use parking_lot::{Mutex, MutexGuard};
 
 use super::apply_thread::ApplyThread;
 use super::storage::encryption;
@@ -145,7 +146,7 @@ impl OpenraftMachine {
 }
 
 fn lock(state: &Mutex<dyn AnyMachine>) -> MutexGuard<'_, dyn AnyMachine + 'static> {
-    state.lock().unwrap_or_else(PoisonError::into_inner)
+    state.lock()
 }
 
 fn unreadable(log_id: &LogId, error: &io::Error) -> io::Error {
@@ -230,16 +231,12 @@ impl RaftStateMachine<Types> for OpenraftMachine {
         let snapshot = self.host.workers.run("snapshot-read", install).await??;
         self.applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
-        *self.current.lock().unwrap_or_else(PoisonError::into_inner) = Some(snapshot);
+        *self.current.lock() = Some(snapshot);
         Ok(())
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<LibrarySnapshot>> {
-        let current = self
-            .current
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone();
+        let current = self.current.lock().clone();
         Ok(current.map(library_snapshot))
     }
 }
@@ -265,16 +262,12 @@ impl RaftSnapshotBuilder<Types> for Builder {
     type SnapshotData = SnapshotFile;
 
     async fn build_snapshot(&mut self) -> io::Result<LibrarySnapshot> {
-        let encoder = self
-            .encoder
-            .get_mut()
-            .unwrap_or_else(PoisonError::into_inner)
-            .take();
+        let encoder = self.encoder.get_mut().take();
         let encoder = encoder.ok_or_else(|| io::Error::other("a snapshot builder builds one snapshot"))?;
         let (snapshots, meta) = (self.snapshots.clone(), self.meta.clone());
         let build = move || snapshots.build(meta, encoder);
         let built = self.host.workers.run("snapshot-build", build).await?;
-        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.current.lock();
         let snapshot = match (built, &*current) {
             (Ok(snapshot), _) => snapshot,
             // The older snapshot and the log since then hold the same state. The next attempt follows when the log has

@@ -64,7 +64,7 @@ async fn an_entry_that_cannot_be_read_stops_the_node_with_the_way_out() {
         Err(error) => error.to_string(),
     };
     assert!(why.contains("newer bosun"), "{why}");
-    assert!(!seen.lock().unwrap().contains(&UNREADABLE));
+    assert!(!seen.lock().contains(&UNREADABLE));
 }
 
 /// A machine that takes as long to read a snapshot or apply an entry as the test likes.
@@ -82,13 +82,13 @@ impl StateMachine for SlowMachine {
     }
 
     fn restore(&mut self, _content: &mut dyn Read) -> io::Result<()> {
-        let Slow(go_on) = self.0.get_mut().unwrap();
+        let Slow(go_on) = self.0.get_mut();
         go_on.recv_timeout(TEST_TIMEOUT).map_err(io::Error::other)
     }
 }
 
 /// A receiver is not `Sync` by itself.
-struct SlowMachine(std::sync::Mutex<Slow>);
+struct SlowMachine(parking_lot::Mutex<Slow>);
 
 #[tokio::test]
 async fn reading_a_large_snapshot_holds_up_nobody_else() {
@@ -97,7 +97,7 @@ async fn reading_a_large_snapshot_holds_up_nobody_else() {
     let encryption = Encryption::with(DataKeys::default());
     let snapshots = Snapshots::new(host.disk.clone(), directory.path().to_owned(), encryption.clone());
     let (go_on, wait) = mpsc::channel();
-    let machine = SlowMachine(std::sync::Mutex::new(Slow(wait)));
+    let machine = SlowMachine(parking_lot::Mutex::new(Slow(wait)));
     let meta = SnapshotMeta::default();
     let snapshot = snapshots.build(meta.clone(), machine.snapshot()).unwrap();
     let mut machine = OpenraftMachine::new(host, encryption, snapshots, None, machine);
@@ -117,7 +117,7 @@ async fn applying_a_large_entry_holds_up_nobody_else() {
     let encryption = Encryption::with(DataKeys::default());
     let snapshots = Snapshots::new(host.disk.clone(), "/snapshots".into(), encryption.clone());
     let (go_on, wait) = mpsc::channel();
-    let machine = SlowMachine(std::sync::Mutex::new(Slow(wait)));
+    let machine = SlowMachine(parking_lot::Mutex::new(Slow(wait)));
     let mut machine = OpenraftMachine::new(host, encryption, snapshots, None, machine);
     let large = types::Entry {
         log_id: LogId::new(LeaderId::new(1, 1), 0),
@@ -170,7 +170,7 @@ async fn a_server_that_catches_up_publishes_its_state_on_the_way() {
     let mut machine = OpenraftMachine::new(host, encryption, snapshots, None, state);
     let mut published = Vec::new();
     let entries = (0..10).map(|index| {
-        published.push(seen.lock().unwrap().len());
+        published.push(seen.lock().len());
         let large = types::Entry {
             log_id: LogId::new(LeaderId::new(1, 1), index),
             payload: Payload::Normal(types::Proposal::stored(entry(0..10_000).encode_to_vec().into())),

@@ -42,7 +42,7 @@ async fn start_on(host: Host, settings: RaftSettings) -> (RaftNode<TestMachine>,
 }
 
 fn sorted(seen: &Seen) -> Vec<u64> {
-    let mut numbers = seen.lock().unwrap().clone();
+    let mut numbers = seen.lock().clone();
     numbers.sort_unstable();
     numbers
 }
@@ -72,7 +72,7 @@ async fn a_single_server_leads_without_waiting_for_an_election_and_keeps_its_sta
         let applied = usize::try_from(round).unwrap() * 2;
         assert_eq!(outcomes, [applied + 1, applied + 2]);
         node.barrier().await.unwrap();
-        assert_eq!(*seen.lock().unwrap(), (0..round * 2 + 2).collect::<Vec<_>>());
+        assert_eq!(*seen.lock(), (0..round * 2 + 2).collect::<Vec<_>>());
         node.shutdown().await;
         let refusal = node.propose(entry([99])).await.unwrap_err();
         assert!(matches!(refusal, ProposeError::Stopped { .. }), "{refusal}");
@@ -196,7 +196,7 @@ async fn a_failing_disk_stops_the_node_and_loses_nothing_acknowledged() {
         .await
         .unwrap();
     until(&node, |leadership| leadership.leader).await;
-    assert_eq!(*seen.lock().unwrap(), [1]);
+    assert_eq!(*seen.lock(), [1]);
     node.shutdown().await;
 }
 
@@ -348,7 +348,7 @@ impl Cluster {
         let deadline = tokio::time::Instant::now() + TEST_TIMEOUT;
         for (id, member) in &self.running {
             loop {
-                let seen = member.seen.lock().unwrap().clone();
+                let seen = member.seen.lock().clone();
                 if seen == wanted {
                     break;
                 }
@@ -455,7 +455,7 @@ async fn a_follower_that_is_behind_reads_when_it_has_applied_what_was_acknowledg
     }
     drop(held);
     reading.await.unwrap();
-    assert_eq!(follower.seen.lock().unwrap().last(), Some(&1));
+    assert_eq!(follower.seen.lock().last(), Some(&1));
 }
 
 #[tokio::test]

@@ -2,11 +2,12 @@
 //! a server that encrypts its files.
 
 use std::io::{self, Read};
-use std::sync::{Arc, Mutex, mpsc};
+use std::sync::{Arc, mpsc};
 
 use bosun_identity::DataKeys;
 use bosun_proto::log::{Command, Entry};
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::{
@@ -66,7 +67,7 @@ impl HeldMachine {
         let (locked, held) = mpsc::channel();
         let (release, released) = mpsc::channel();
         tokio::task::spawn_blocking(move || {
-            let _guard = seen.lock().unwrap();
+            let _guard = seen.lock();
             locked.send(()).unwrap();
             released.recv().unwrap_err();
         });
@@ -110,7 +111,7 @@ impl StateMachine for TestMachine {
     }
 
     fn publish(&mut self) {
-        self.seen.lock().unwrap().clone_from(&self.applied);
+        self.seen.lock().clone_from(&self.applied);
     }
 
     fn snapshot(&self) -> SnapshotEncoder {

@@ -2,11 +2,12 @@
 
 use std::any::Any;
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use bosun_proto::log;
 use bytes::Bytes;
 use openraft::impls::leader_id_adv;
+use parking_lot::Mutex;
 
 use super::runtime::HostRuntime;
 
@@ -74,11 +75,7 @@ impl Proposal {
 
     /// The commands, if they are still in memory. Only the first caller gets them.
     pub(super) fn take_commands(&self) -> Option<log::Entry> {
-        let mut commands = self
-            .commands
-            .as_ref()?
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut commands = self.commands.as_ref()?.lock();
         commands.take().map(|commands| commands())
     }
 }

@@ -8,9 +8,10 @@ mod frame;
 mod retention;
 
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use bosun_host::Host;
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 pub(crate) use files::{FileRecord, RecordFiles, hash};
@@ -49,7 +50,7 @@ impl<R: FileRecord> RecordStore<R> {
         let store = Arc::clone(self);
         let _turn = self.turn.acquire().await.ok()?;
         let done = self.host.workers.run("records", move || {
-            let mut files = store.files.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut files = store.files.lock();
             let open = || RecordFiles::open(Arc::clone(&store.host.disk), &store.directory, store.limits);
             work(files.get_or_insert_with(open))
         });

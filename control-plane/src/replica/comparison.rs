@@ -2,10 +2,11 @@
 //! it out; the API, metrics and Notifications show it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bosun_core::state::Snapshot;
 use bosun_proto::api::StateDigest;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::raft::ServerId;
 
@@ -37,7 +38,7 @@ pub(crate) struct Findings {
 
 impl Comparison {
     pub(crate) fn findings(&self) -> MutexGuard<'_, Findings> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// What is known to be wrong with another server.

@@ -1,6 +1,8 @@
 //! How far a reader of the history has come, so that the state machine keeps the rest for it.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::{Mutex, MutexGuard};
 
 /// The version after which the reader still needs the changes; `None` while it needs none. Clones share it.
 #[derive(Clone, Default)]
@@ -16,6 +18,6 @@ impl HistoryMark {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<u64>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

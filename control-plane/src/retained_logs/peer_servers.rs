@@ -2,13 +2,14 @@
 //! nothing is sent twice.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_host::{Host, Network};
 use bosun_proto::api::tails_client::TailsClient;
 use bosun_proto::api::{FindTailsRequest, FindTailsResponse, KeepTailsRequest, Tail as RetainedLog};
 use futures::future::join_all;
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tonic::transport::Channel;
@@ -52,7 +53,7 @@ impl PeerServers {
     pub(crate) fn channels(&self) -> Vec<Channel> {
         let (_, mut addresses) = self.replica.raft().voter_addresses();
         addresses.retain(|address| *address != self.address);
-        let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut channels = self.channels.lock();
         channels.retain(|address, _| addresses.contains(address));
         for address in addresses {
             if !channels.contains_key(&address)

@@ -14,13 +14,14 @@ mod tests;
 mod trace_parent;
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bosun_core::metrics::{MetricType, MetricsText};
 use bosun_core::traces::Span;
 use bosun_host::Host;
 use bosun_proto::Time;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
@@ -171,7 +172,7 @@ impl Traces {
     }
 
     fn waiting(&self) -> MutexGuard<'_, VecDeque<Span>> {
-        self.0.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.waiting.lock()
     }
 
     fn now(&self) -> Time {

@@ -5,7 +5,6 @@
 
 use std::convert::Infallible;
 use std::mem;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
 
 use bosun_core::access::rbac::{AccessRequest, AccessTarget};
@@ -16,6 +15,7 @@ use bosun_proto::api::objects_server;
 use futures::future::BoxFuture;
 use futures::{FutureExt, TryFutureExt};
 use http::{HeaderMap, HeaderValue, Request, Response};
+use parking_lot::{Mutex, MutexGuard};
 use tonic::body::Body;
 use tower::Service;
 use tower::util::BoxCloneService;
@@ -215,7 +215,7 @@ impl OpenRequest {
     }
 
     fn spans(&self) -> MutexGuard<'_, RequestSpans> {
-        self.spans.lock().unwrap_or_else(PoisonError::into_inner)
+        self.spans.lock()
     }
 }
 

@@ -27,7 +27,7 @@ struct PlayedCollector(Mutex<VecDeque<Result<Bytes, CollectorError>>>);
 
 impl TraceCollector for PlayedCollector {
     fn post(&self, _body: Bytes) -> BoxFuture<'_, Result<Bytes, CollectorError>> {
-        let answer = self.0.lock().unwrap().pop_front();
+        let answer = self.0.lock().pop_front();
         ready(answer.unwrap_or(Ok(Bytes::new()))).boxed()
     }
 }

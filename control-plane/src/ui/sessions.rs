@@ -7,11 +7,12 @@
 //! machine, and another port there may belong to a pod.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_host::Entropy;
 use bosun_identity::Secret;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use crate::caller::Caller;
@@ -116,7 +117,7 @@ impl PageSessions {
 
     /// All that have not ended.
     fn lock(&self) -> MutexGuard<'_, Grants> {
-        let mut grants = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut grants = self.0.lock();
         let now = Instant::now();
         grants.links.retain(|_, link| link.until > now);
         grants.sessions.retain(|_, session| session.until > now);

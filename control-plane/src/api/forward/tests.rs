@@ -1,7 +1,7 @@
 //! Forwarding between servers whose lead is told by the test. Real HTTP/2, over pipes in memory.
 
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use bosun_host_testing::Pipes;
 use bytes::Bytes;
@@ -10,6 +10,7 @@ use futures::{FutureExt, stream};
 use http::{HeaderMap, HeaderValue};
 use http_body::Frame;
 use http_body_util::{BodyExt, Full, StreamBody};
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tower::service_fn;
 
@@ -78,7 +79,6 @@ where
             let content = body.collect().await.unwrap().to_bytes();
             noted
                 .lock()
-                .unwrap()
                 .push((head.uri.path().to_owned(), head.headers, content));
             Ok::<_, Infallible>(answer().await)
         }
@@ -137,7 +137,7 @@ async fn read(response: Response<Body>) -> (Bytes, Code) {
 }
 
 fn asked(peer: &TestServer) -> usize {
-    peer.asked.lock().unwrap().len()
+    peer.asked.lock().len()
 }
 
 #[tokio::test]
@@ -152,7 +152,7 @@ async fn what_needs_the_leader_goes_there_and_back_unchanged_and_the_rest_stays(
         );
     }
     assert_eq!((asked(&here), asked(&leader)), (0, 2));
-    let (path, headers, content) = leader.asked.lock().unwrap()[0].clone();
+    let (path, headers, content) = leader.asked.lock()[0].clone();
     assert_eq!(
         (path.as_str(), content.as_ref()),
         (CREATE, b"question".as_slice())
@@ -258,7 +258,7 @@ async fn a_write_whose_leader_died_is_repeated_at_the_next_under_the_same_id() {
         here.lead.send_replace(led_by(1, Some(3)));
     });
     assert_eq!(read(answer).await.1, Code::Ok);
-    let id_of = |peer: &TestServer| peer.asked.lock().unwrap()[0].1[REQUEST_ID].clone();
+    let id_of = |peer: &TestServer| peer.asked.lock()[0].1[REQUEST_ID].clone();
     assert_eq!(id_of(&old), id_of(&new));
 }
 
@@ -312,7 +312,7 @@ async fn a_client_that_goes_away_ends_what_it_asked_of_the_leader() {
     let (sender, ended) = oneshot::channel::<()>();
     let held = Arc::new(Mutex::new(Some(sender)));
     let leader = peer(&network, 2, Some(2), move || {
-        let held = held.lock().unwrap().take();
+        let held = held.lock().take();
         async move {
             std::future::pending::<()>().await;
             drop(held);

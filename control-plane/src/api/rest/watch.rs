@@ -1,7 +1,7 @@
 //! Watches: changes as lines of JSON, as fast as the client reads them.
 
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use std::vec::IntoIter;
 
@@ -12,6 +12,7 @@ use bosun_proto::{Object, Time};
 use bytes::Bytes;
 use futures::stream;
 use http::StatusCode;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
@@ -71,17 +72,17 @@ impl PendingEvents {
     /// `None` when they have expired.
     fn take(&mut self) -> Option<IntoIter<Event>> {
         self.expiry = None;
-        self.events.lock().unwrap_or_else(PoisonError::into_inner).take()
+        self.events.lock().take()
     }
 
     fn keep(&mut self, events: IntoIter<Event>) {
         let is_some = !events.as_slice().is_empty();
-        *self.events.lock().unwrap_or_else(PoisonError::into_inner) = Some(events);
+        *self.events.lock() = Some(events);
         self.expiry = is_some.then(|| {
             let events = Arc::clone(&self.events);
             AbortOnDropHandle::new(bosun_host::spawn(async move {
                 tokio::time::sleep(STALLED_CLIENT_TIMEOUT).await;
-                events.lock().unwrap_or_else(PoisonError::into_inner).take();
+                events.lock().take();
             }))
         });
     }

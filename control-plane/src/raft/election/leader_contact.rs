@@ -4,9 +4,10 @@
 //! its last contact with a leader in office ([`LastContact`]), so that it can tell an agent that there is none.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::raft::types::ServerId;
@@ -117,13 +118,13 @@ impl LastContact {
 
     /// There was contact at this time.
     pub fn note(&self, at: Instant) {
-        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.0.lock();
         *last = (*last).max(at);
     }
 
     /// For how long there was none.
     pub fn silence(&self, now: Instant) -> Duration {
-        let last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let last = self.0.lock();
         now.saturating_duration_since(*last)
     }
 }

@@ -4,13 +4,14 @@
 //! disk, a leader would never be certain of its majority. The answers here go by the vote that is on the disk. That is enough for fencing,
 //! because a candidate gets the vote of this server only after it is there (docs/design/fencing.md).
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_host::Clock;
 use openraft::Raft;
 use openraft::raft::{AppendEntriesRequest, VoteRequest, VoteResponse};
 use openraft::rt::WatchReceiver;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -42,13 +43,13 @@ impl Voting {
     /// Notes that a call of a leader has arrived. That of a replaced leader does not count.
     pub(in crate::raft) fn note_call(&self, vote: &Vote) {
         if self.accepts(vote) {
-            *self.leader_heard.lock().unwrap_or_else(PoisonError::into_inner) = Some(self.clock.instant());
+            *self.leader_heard.lock() = Some(self.clock.instant());
             self.log.sync_times().note_leader();
         }
     }
 
     pub(in crate::raft) fn leader_heard(&self) -> Option<Instant> {
-        *self.leader_heard.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.leader_heard.lock()
     }
 
     /// Whether a request may be acknowledged at once: it has no entries, and the entry that it names is durable here. A server whose disk

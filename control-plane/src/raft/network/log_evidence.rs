@@ -1,10 +1,11 @@
 //! What a leader adds to its requests so that followers can check their logs ([`super::log_check`]).
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bosun_proto::raft as wire;
 use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use parking_lot::{Mutex, MutexGuard};
 
 use super::rpc_messages;
 use crate::raft::messages::log_id_to_wire;
@@ -58,6 +59,6 @@ impl LogEvidence {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<ServerId, LogId>> {
-        self.acknowledged.lock().unwrap_or_else(PoisonError::into_inner)
+        self.acknowledged.lock()
     }
 }

@@ -2,10 +2,10 @@
 //! the test in its middle, so nothing here depends on how fast anything is.
 
 use std::pin::Pin;
-use std::sync::{Mutex, PoisonError};
 use std::task::{Context, Poll, Waker};
 
 use bosun_host::{Connection, Listener, Network};
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -63,12 +63,12 @@ impl Gate {
             .expect("the gate is there");
     }
 
-    fn closed_to(&self) -> std::sync::MutexGuard<'_, Option<String>> {
-        self.0.closed_to.lock().unwrap_or_else(PoisonError::into_inner)
+    fn closed_to(&self) -> parking_lot::MutexGuard<'_, Option<String>> {
+        self.0.closed_to.lock()
     }
 
-    fn waiting(&self) -> std::sync::MutexGuard<'_, Vec<Waker>> {
-        self.0.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    fn waiting(&self) -> parking_lot::MutexGuard<'_, Vec<Waker>> {
+        self.0.waiting.lock()
     }
 }
 

@@ -1,8 +1,7 @@
 //! A leader on a machine that was suspended.
 
-use std::sync::Mutex;
-
 use bosun_host::{Clock, WallTime};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::*;
@@ -17,7 +16,7 @@ impl Clock for SleepyClock {
     }
 
     fn boot_instant(&self) -> Instant {
-        self.instant() + *self.0.lock().unwrap()
+        self.instant() + *self.0.lock()
     }
 }
 
@@ -42,7 +41,7 @@ async fn a_leader_that_wakes_up_does_not_trust_the_majority_it_had() {
         timeout(TEST_TIMEOUT, looking).await.unwrap()
     };
     let before = certain().await;
-    *clock.0.lock().unwrap() = Duration::from_secs(5);
+    *clock.0.lock() = Duration::from_secs(5);
     assert_eq!(leader.certain_contact(), None);
     let after = certain().await;
     assert!(

@@ -30,7 +30,7 @@ async fn served(disk: &SimulatedDisk) -> Result<Vec<u64>, StartError> {
     leadership.wait_for(|leadership| leadership.leader).await.unwrap();
     node.barrier().await.unwrap();
     node.shutdown().await;
-    let served = seen.lock().unwrap().clone();
+    let served = seen.lock().clone();
     Ok(served)
 }
 

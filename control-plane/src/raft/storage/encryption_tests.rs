@@ -95,7 +95,7 @@ async fn a_log_that_begins_plain_goes_on_encrypted() {
 
     let (node, seen) = start(&disk, &keys).await.unwrap();
     node.barrier().await.unwrap();
-    assert_eq!(*seen.lock().unwrap(), [command(plain), command(secret)]);
+    assert_eq!(*seen.lock(), [command(plain), command(secret)]);
     node.shutdown().await;
 }
 
@@ -116,7 +116,7 @@ async fn plain_text_disappears_soon_after_the_change_over() {
         write(&node).await;
     }
     assert_eq!(disk.files_with(&plain), Vec::<&Path>::new());
-    assert_eq!(seen.lock().unwrap()[..2], [command(plain); 2]);
+    assert_eq!(seen.lock()[..2], [command(plain); 2]);
     // From then on, snapshots are made as seldom as before.
     let made = node.status().snapshot_index;
     for _ in 0..10 {
@@ -173,6 +173,6 @@ async fn a_server_without_the_key_of_an_entry_stops_and_names_the_way_out() {
     }
     let (node, seen) = start(&disk, &keys).await.unwrap();
     node.barrier().await.unwrap();
-    assert_eq!(*seen.lock().unwrap(), [1]);
+    assert_eq!(*seen.lock(), [1]);
     node.shutdown().await;
 }

@@ -1,8 +1,8 @@
 //! How long the disk of this server takes to sync the log. Elections wait accordingly, and messages to people name a slow disk.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 /// A disk that takes this long for each fsync is called slow.
@@ -87,7 +87,7 @@ impl SyncTimes {
     }
 
     fn lock(&self) -> MutexGuard<'_, Times> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -21,9 +21,6 @@ use crate::state::Write;
 /// A CronJob starts no Job while this many of its unfinished Jobs have no pod on a node.
 const WAITING_JOBS_MAX: usize = 500;
 
-/// The end of a stop signal's path. Older releases accepted any signal, and their CronJobs have to keep running.
-const STOP_SIGNAL: &str = ".lifecycle.stopSignal";
-
 /// The due time that a Job was created for, in the local time of its CronJob's zone at that time.
 pub(super) fn due_time_of(job: &Job) -> Option<DateTime<FixedOffset>> {
     let text = job.metadata().annotations.get(SCHEDULED_ANNOTATION)?;
@@ -173,8 +170,7 @@ fn write_job(context: &mut CronJobContext<'_>, zone: &Zone, name: &str, schedule
     });
     kinds::fill_defaults(&mut object);
     kinds::prepare_create(&mut object, context.now);
-    let mut wrong = kinds::validate(&object, context.snapshot.time_zones());
-    wrong.retain(|error| !error.field.ends_with(STOP_SIGNAL));
+    let wrong = kinds::validate(&without_stop_signals(&object), context.snapshot.time_zones());
     if !wrong.is_empty() {
         let wrong: Vec<String> = wrong.iter().map(ToString::to_string).collect();
         let message = format!("Error creating job {name}: {}", wrong.join("; "));
@@ -185,6 +181,21 @@ fn write_job(context: &mut CronJobContext<'_>, zone: &Zone, name: &str, schedule
     list_as_active(context, name, &uid);
     context.note("SuccessfulCreate", format!("Created job {name}"));
     true
+}
+
+/// A copy of a Job for validation. Older releases accepted any stop signal, and their CronJobs have to keep running.
+fn without_stop_signals(object: &Object) -> Object {
+    let mut copy = object.clone();
+    let spec = Job::from_object_mut(&mut copy).and_then(|job| job.spec.as_mut());
+    let template = spec.and_then(|spec| spec.template.as_mut());
+    if let Some(pod) = template.and_then(|template| template.spec.as_deref_mut()) {
+        for container in pod.init_containers.iter_mut().chain(pod.containers.iter_mut()) {
+            if let Some(lifecycle) = &mut container.lifecycle {
+                lifecycle.stop_signal = None;
+            }
+        }
+    }
+    copy
 }
 
 /// Adds a Job to `status.active`, unless it is there.

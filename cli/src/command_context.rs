@@ -77,7 +77,7 @@ impl CommandContext {
     pub(crate) async fn choose_cluster(&mut self, cluster_use: ClusterUse) -> Result<()> {
         if let Some(name) = &self.global.context {
             if cluster_use != ClusterUse::Context {
-                self.login = Some(Contexts::read(self)?.login(&self.host, name)?);
+                self.login = Some(self.contexts()?.login(&self.host, name)?);
             }
         } else if !matches!(cluster_use, ClusterUse::Unused | ClusterUse::Context) {
             self.login = self.latest_login().await?;
@@ -89,6 +89,11 @@ impl CommandContext {
             ClusterUse::Unused | ClusterUse::Context | ClusterUse::Read => Ok(()),
             ClusterUse::Streamed | ClusterUse::Changed => self.check_plain_text().await,
         }
+    }
+
+    /// Reads the user's contexts.
+    pub(crate) fn contexts(&self) -> Result<Contexts> {
+        Contexts::read(&self.host, &self.environment)
     }
 
     /// Asks a server on another machine something harmless before a command sends it objects, or commands for pods, in plain text. Most
@@ -125,7 +130,7 @@ impl CommandContext {
         if self.names_servers() || self.environment.config_home.is_none() {
             return Ok(None);
         }
-        let contexts = Contexts::read(self);
+        let contexts = self.contexts();
         let has_none = contexts
             .as_ref()
             .is_ok_and(|contexts| contexts.current().is_none());
@@ -189,8 +194,9 @@ impl CommandContext {
             return error;
         }
         // A file that cannot be read does not matter here.
-        let names =
-            Contexts::read(self).map_or_else(|_| String::new(), |contexts| contexts.names().join(", "));
+        let names = self
+            .contexts()
+            .map_or_else(|_| String::new(), |contexts| contexts.names().join(", "));
         if names.is_empty() {
             return error;
         }

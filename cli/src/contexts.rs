@@ -2,7 +2,7 @@
 //! use as it is. Such a file knows one address for a cluster; the addresses of all servers are in an extension, which
 //! kubectl keeps and ignores.
 
-use crate::command_context::CommandContext;
+use crate::environment::Environment;
 use crate::output::yaml;
 use anyhow::{Context as _, Result, anyhow};
 use base64::Engine as _;
@@ -41,9 +41,9 @@ pub(crate) struct NewContext<'a> {
 
 impl Contexts {
     /// Reads the file. Without one, there are no contexts.
-    pub(crate) fn read(context: &CommandContext) -> Result<Self> {
-        let path = folder(context)?.join(FILE_NAME);
-        let file = read(&*context.host.disk, &path).context("cannot read your contexts")?;
+    pub(crate) fn read(host: &Host, environment: &Environment) -> Result<Self> {
+        let path = folder(environment)?.join(FILE_NAME);
+        let file = read(&*host.disk, &path).context("cannot read your contexts")?;
         Ok(Self { path, file })
     }
 
@@ -248,8 +248,8 @@ impl Contexts {
 }
 
 /// The folder of the user's settings.
-pub(crate) fn folder(context: &CommandContext) -> Result<&Path> {
-    let folder = context.environment.config_home.as_deref();
+pub(crate) fn folder(environment: &Environment) -> Result<&Path> {
+    let folder = environment.config_home.as_deref();
     folder.context("there is no place for your settings: set HOME or XDG_CONFIG_HOME")
 }
 

@@ -22,21 +22,6 @@ impl Target {
     }
 }
 
-/// `job.batch/x`, `pod/x`: how an object is named in answers.
-pub(crate) fn reference(kind: Kind, name: &str) -> String {
-    format!("{}/{name}", qualified(kind))
-}
-
-/// `job.batch`, `pod`: a kind as a word that is unique over all groups.
-pub(crate) fn qualified(kind: Kind) -> String {
-    let info = kind.info();
-    if info.group.is_empty() {
-        info.singular.to_owned()
-    } else {
-        format!("{}.{}", info.singular, info.group)
-    }
-}
-
 /// The kinds a word stands for: one, several with commas, or the category `all`.
 pub(crate) fn kinds(word: &str) -> Result<Vec<Kind>, UsageError> {
     let mut kinds = Vec::new();
@@ -143,6 +128,7 @@ fn slashed(word: &str) -> Result<Target, UsageError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::output::names::{qualified, reference};
 
     fn parsed(line: &str) -> Result<String, String> {
         let words: Vec<String> = line

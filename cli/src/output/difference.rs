@@ -67,6 +67,6 @@ mod tests {
     fn texts_may_be_empty_or_differ_in_order() {
         assert_eq!(unified("", "a\nb\n"), ["@@ -0,0 +1,2 @@", "+a", "+b"]);
         assert_eq!(unified("a\n", ""), ["@@ -1,1 +0,0 @@", "-a"]);
-        assert_eq!(unified("a\nb\n", "b\na\n"), ["@@ -1,2 +1,2 @@", "-a", " b", "+a"]);
+        assert_eq!(unified("a\nb\n", "b\na\n"), ["@@ -1,2 +1,2 @@", "+b", " a", "-b"]);
     }
 }

@@ -3,7 +3,7 @@
 use super::terminal::{print_bytes, print_line};
 use super::yaml;
 use crate::json_path::Template;
-use crate::target::reference;
+use crate::output::names::reference;
 use anyhow::Result;
 use bosun_proto::Object;
 use serde_json::{Value, json};

@@ -6,6 +6,7 @@ pub(crate) mod format;
 pub(crate) mod job_progress;
 pub(crate) mod line_prefix;
 pub(crate) mod live_lines;
+pub(crate) mod names;
 pub(crate) mod rows;
 pub(crate) mod table;
 pub(crate) mod terminal;

@@ -1,7 +1,7 @@
 //! Owns the rows of objects: which columns a call shows, around the cells that each kind in bosun-core gives.
 
 use super::table::Table;
-use crate::target::reference;
+use crate::output::names::reference;
 use bosun_core::kinds;
 use bosun_proto::core_v1::Event;
 use bosun_proto::{Kind, Object, Resource as _, Time};

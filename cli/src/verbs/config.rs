@@ -55,10 +55,12 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
         What::GetContexts { .. } | What::CurrentContext => None,
         // A login at the same time must not lose its context. Some network file systems have no locks.
         What::UseContext { .. } | What::SetContext { .. } => {
-            DataDirectory::claim(disk, contexts::folder(context)?).await.ok()
+            DataDirectory::claim(disk, contexts::folder(&context.environment)?)
+                .await
+                .ok()
         }
     };
-    let mut contexts = Contexts::read(context)?;
+    let mut contexts = context.contexts()?;
     match args.what {
         What::GetContexts { output: Some(_) } => {
             let names = contexts.names().into_iter().map(str::to_owned);

@@ -3,8 +3,9 @@
 use crate::command_context::CommandContext;
 use crate::failure::{AlreadyReported, UsageError};
 use crate::manifest::{ManifestObject, Manifests, Purpose};
+use crate::output::names::reference;
 use crate::output::terminal::print_line;
-use crate::target::{self, reference};
+use crate::target;
 use crate::verbs::recreate;
 use crate::verbs::shared_options::DryRun;
 use anyhow::Result;

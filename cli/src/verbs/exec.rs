@@ -1,8 +1,8 @@
 //! Owns `bosun exec`: a command beside a container, with its exit code. Also which pod is meant, for all verbs that talk to one.
 
 use crate::command_context::CommandContext;
+use crate::output::names::reference;
 use crate::pod_stream::Streams;
-use crate::target::reference;
 use anyhow::{Result, bail};
 use bosun_client::{Client, Query};
 use bosun_core::kinds;

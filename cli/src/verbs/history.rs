@@ -3,9 +3,10 @@
 use crate::command_context::CommandContext;
 use crate::failure::UsageError;
 use crate::output::format::{self, Format};
+use crate::output::names::reference;
 use crate::output::table::Table;
 use crate::output::terminal::{print_line, print_lines};
-use crate::target::{self, Target, reference};
+use crate::target::{self, Target};
 use anyhow::{Result, bail};
 use bosun_client::{ApiError, Client};
 use bosun_core::job_records::{self, COLUMNS};

@@ -1,7 +1,6 @@
 //! Owns `bosun kubeconfig`: what kubectl and other clients of Kubernetes need to know to work with a cluster of Bosun.
 
 use crate::command_context::{CommandContext, DEFAULT_SERVER};
-use crate::contexts::Contexts;
 use crate::output::terminal::print_line;
 use crate::output::yaml;
 use anyhow::Result;
@@ -19,7 +18,7 @@ pub(crate) struct Args {}
 /// Prints the file. With --context, it has the person's key, and otherwise never, because people write it to files.
 pub(crate) async fn run(context: &CommandContext, _args: &Args) -> Result<()> {
     let file = match &context.login {
-        Some(login) => Contexts::read(context)?.kubeconfig(&login.name)?,
+        Some(login) => context.contexts()?.kubeconfig(&login.name)?,
         None => kubeconfig(&context.addresses()?, context.namespace()),
     };
     print_line(yaml::write(&file).trim_end())?;

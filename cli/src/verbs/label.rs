@@ -3,8 +3,8 @@
 use super::choice::Choice;
 use crate::command_context::CommandContext;
 use crate::failure::UsageError;
+use crate::output::names::reference;
 use crate::output::terminal::print_line;
-use crate::target::reference;
 use crate::verbs::shared_options::DryRun;
 use anyhow::{Result, bail};
 use bosun_client::{Client, PatchKind};

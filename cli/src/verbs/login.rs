@@ -41,13 +41,13 @@ pub(crate) struct Args {
 pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     let invitation = invitation(context, args.invitation)?;
     let disk = &*context.host.disk;
-    let folder = contexts::folder(context)?;
+    let folder = contexts::folder(&context.environment)?;
     disk.create_directory(folder)
         .with_context(|| format!("cannot create {}", folder.display()))?;
     // Another login with the same invitation would make another key. Some network file systems have no locks, and a login that waits for
     // its servers must not keep out the others.
     let lock = DataDirectory::claim(disk, folder).await.ok();
-    let contexts = Contexts::read(context)?;
+    let contexts = context.contexts()?;
     if let Some(name) = contexts.made_by(&invitation.id, invitation.authority) {
         drop(lock);
         return confirm_earlier_login(context, &contexts, name).await;
@@ -80,7 +80,7 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
         Some(lock) => Some(lock),
         None => DataDirectory::claim(disk, folder).await.ok(),
     };
-    let mut contexts = Contexts::read(context)?;
+    let mut contexts = context.contexts()?;
     contexts.put(&NewContext {
         name,
         addresses: &addresses,

@@ -19,7 +19,7 @@ pub(crate) struct Args {
 
 /// Ends the access by the key of a context, and removes both.
 pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
-    let contexts = Contexts::read(context)?;
+    let contexts = context.contexts()?;
     let named = args.name.as_deref().or(context.global.context.as_deref());
     let name = named.or(contexts.current());
     let name = name.context("you are not logged in anywhere")?.to_owned();
@@ -43,8 +43,10 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     // A login may have written its context while this waited for the cluster, and must not lose it: its invitation is used up. Some
     // network file systems have no locks.
     let disk = &*context.host.disk;
-    let _lock = DataDirectory::claim(disk, contexts::folder(context)?).await.ok();
-    let mut contexts = Contexts::read(context)?;
+    let _lock = DataDirectory::claim(disk, contexts::folder(&context.environment)?)
+        .await
+        .ok();
+    let mut contexts = context.contexts()?;
     contexts.remove(&name);
     contexts.write(disk)?;
     print_line(&format!("Removed context {name}."))?;
@@ -118,7 +120,7 @@ mod tests {
             ClientKey::generate().unwrap(),
         );
         let log_in = |name: &str| {
-            let mut contexts = Contexts::read(&context).unwrap();
+            let mut contexts = context.contexts().unwrap();
             contexts.put(&NewContext {
                 name,
                 addresses: slice::from_ref(&address),
@@ -139,6 +141,6 @@ mod tests {
         };
         let (logged_out, ()) = tokio::join!(run(&context, args), other);
         logged_out.unwrap();
-        assert_eq!(Contexts::read(&context).unwrap().names(), ["new"]);
+        assert_eq!(context.contexts().unwrap().names(), ["new"]);
     }
 }

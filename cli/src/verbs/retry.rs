@@ -3,8 +3,9 @@
 use super::ownership::controlled_by;
 use crate::command_context::CommandContext;
 use crate::failure::UsageError;
+use crate::output::names::{qualified, reference};
 use crate::output::terminal::print_line;
-use crate::target::{self, Target, qualified, reference};
+use crate::target::{self, Target};
 use crate::verbs::shared_options::DryRun;
 use anyhow::{Result, bail};
 use bosun_client::Client;

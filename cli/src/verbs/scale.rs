@@ -2,8 +2,9 @@
 
 use crate::command_context::CommandContext;
 use crate::failure::UsageError;
+use crate::output::names::{qualified, reference};
 use crate::output::terminal::print_line;
-use crate::target::{self, Target, qualified, reference};
+use crate::target::{self, Target};
 use anyhow::{Result, bail};
 use bosun_client::PatchKind;
 use bosun_proto::{Key, Kind};

@@ -2,7 +2,7 @@
 
 use super::delete::AwaitedDeletion;
 use crate::command_context::CommandContext;
-use crate::target::reference;
+use crate::output::names::reference;
 use bosun_client::{Client, Query};
 use bosun_core::kinds::metadata::FOREGROUND_FINALIZER;
 use bosun_core::kinds::pod;

@@ -3,8 +3,8 @@
 use super::choice::Choice;
 use crate::command_context::CommandContext;
 use crate::failure::UsageError;
+use crate::output::names::{qualified, reference};
 use crate::output::terminal::print_line;
-use crate::target::{qualified, reference};
 use anyhow::Result;
 use bosun_client::{Client, PatchKind};
 use bosun_core::kinds::{cron_job, job};

@@ -10,7 +10,30 @@ use crate::sources::{code, lines};
 type Floors = &'static [&'static [&'static str]];
 
 /// The source folders whose floors are kept.
-const CRATES: &[(&str, Floors)] = &[("control-plane/src/", CONTROL_PLANE)];
+const CRATES: &[(&str, Floors)] = &[("cli/src/", CLI), ("control-plane/src/", CONTROL_PLANE)];
+
+const CLI: Floors = &[
+    &[
+        "duration",
+        "json_path",
+        "options",
+        "raw_terminal",
+        "signals",
+        "spelling",
+        "three_way_merge",
+        "version",
+    ],
+    &["environment"],
+    &["output"],
+    &["contexts", "failure"],
+    &["target"],
+    &["manifest"],
+    &["command_context"],
+    &["daemons", "person_roles", "pod_stream"],
+    &["verbs"],
+    &["command_line"],
+    &["tracing_setup"],
+];
 
 const CONTROL_PLANE: Floors = &[
     &[

@@ -3,8 +3,8 @@
 use super::{LAST_APPLIED, MANAGER};
 use crate::command_context::CommandContext;
 use crate::manifest::ManifestObject;
+use crate::output::names::reference;
 use crate::output::terminal::print_line;
-use crate::target::reference;
 use crate::verbs::shared_options::DryRun;
 use anyhow::Result;
 use bosun_client::Query;

@@ -4,8 +4,8 @@
 use crate::command_context::CommandContext;
 use crate::failure::{AlreadyReported, UsageError, render_api};
 use crate::output::line_prefix::Prefixer;
+use crate::output::names::reference;
 use crate::output::terminal::{Colour, print_bytes};
-use crate::target::reference;
 use anyhow::{Result, bail};
 use bosun_client::{ApiError, Client, LogOptions, Query};
 use bosun_core::kinds;

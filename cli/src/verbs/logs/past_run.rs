@@ -2,7 +2,7 @@
 
 use super::deleted_pod::{describe_end, pod_from_logs};
 use crate::command_context::CommandContext;
-use crate::target::reference;
+use crate::output::names::reference;
 use bosun_client::{ApiError, Client};
 use bosun_proto::api::{FindJobRecordsRequest, Tail};
 use bosun_proto::core_v1::Pod;

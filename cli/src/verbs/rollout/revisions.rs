@@ -2,10 +2,10 @@
 
 use super::{Chosen, change, check_not_paused};
 use crate::command_context::CommandContext;
+use crate::output::names::reference;
 use crate::output::table::Table;
 use crate::output::terminal::{print_bytes, print_line, print_lines};
 use crate::output::{age, yaml};
-use crate::target::reference;
 use crate::three_way_merge::difference;
 use crate::verbs::ownership::controlled_by;
 use crate::verbs::shared_options::DryRun;

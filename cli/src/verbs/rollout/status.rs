@@ -2,8 +2,8 @@
 
 use super::Chosen;
 use crate::command_context::CommandContext;
+use crate::output::names::reference;
 use crate::output::terminal::print_line;
-use crate::target::reference;
 use crate::verbs::ownership::{pod_controllers, pods_of};
 use anyhow::{Result, bail};
 use bosun_client::{ApiError, ChangeKind, Client, Query, Step};

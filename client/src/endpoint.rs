@@ -29,6 +29,12 @@ pub const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
 /// The largest message either side may send: a page of a list, a full set of assignments. tonic's own limit is 4 MiB.
 pub const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
+/// How long a channel ignores frames of a call that it has cancelled. It answers later ones with an error. The HTTP/2 library's own
+/// second is shorter than a stalled link, and runs on the real clock: what a simulation sends would depend on the machine's speed.
+const CANCELLED_CALL_MEMORY: Duration = Duration::from_secs(30);
+/// How many cancelled calls a channel remembers: 50 for each second, as the library does.
+const CANCELLED_CALLS_MAX: usize = 1_500;
+
 /// How the audit log names our programs.
 const USER_AGENT: &str = concat!("bosun/", env!("CARGO_PKG_VERSION"));
 
@@ -180,6 +186,8 @@ fn open<S: ByteStream + 'static>(
         .map_err(|_| AddressError::Malformed(first.clone()))?
         .user_agent(USER_AGENT)
         .expect("the name is plain text")
+        .http2_reset_stream_duration(CANCELLED_CALL_MEMORY)
+        .http2_max_concurrent_reset_streams(CANCELLED_CALLS_MAX)
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         // The HTTP library forgets calls soon after they were cancelled. By default, it ends the connection, with all other calls on it,

@@ -222,7 +222,14 @@ const REFUSED: [(&str, &str, Header, &str, u16, &str); 15] = [
         400,
         "BadRequest",
     ),
-    ("GET", "/api/v1/configmaps?limit=-1", JSON, "", 400, "BadRequest"),
+    (
+        "GET",
+        "/api/v1/configmaps?limit=many",
+        JSON,
+        "",
+        400,
+        "BadRequest",
+    ),
     (
         "GET",
         CONFIG_MAPS,

@@ -15,9 +15,17 @@ mod spelling;
 #[path = "../../cli/src/target.rs"]
 mod target;
 
-/// In place of the command line's own, which knows terminals and connections.
+#[allow(dead_code, reason = "the command line uses more of it")]
+#[path = "../../cli/src/output"]
+mod output {
+    pub(crate) mod names;
+    pub(crate) mod terminal;
+}
+
+/// In place of the command line's own, which knows servers and agents.
 mod failure {
-    #[derive(Debug)]
+    #[derive(Debug, thiserror::Error)]
+    #[error("{0}")]
     pub(crate) struct UsageError(String);
 
     impl UsageError {
@@ -26,13 +34,9 @@ mod failure {
         }
     }
 
-    impl std::fmt::Display for UsageError {
-        fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-            formatter.write_str(&self.0)
-        }
+    pub(crate) fn render(error: &anyhow::Error) -> String {
+        format!("{error:#}")
     }
-
-    impl std::error::Error for UsageError {}
 }
 
 /// Each process has a file of its own, in memory where there is such a place.

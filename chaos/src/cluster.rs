@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use bosun_client::{Client, Query, RetryTimeout};
+use bosun_client::{Client, Query, RetryTimeout, ServerState};
 use bosun_core::kinds::node;
 use bosun_host::Host;
 use bosun_proto::Kind;
@@ -169,23 +169,51 @@ impl Cluster {
         calendar::touches(&self.wrong_times, from_ms, to_ms)
     }
 
-    /// Waits until every server votes, and so has everything that is agreed on or will get it; false if that takes too long.
+    /// Waits until every server votes, and has everything that was agreed on before; false if that takes too long.
+    ///
+    /// The leader's list is not enough. It shows a server with damaged data as a voter until that server has joined again.
     pub async fn all_vote(&self, patience: Duration) -> bool {
         let client = self.client(GLANCE);
-        let deadline = Instant::now() + patience;
+        let (deadline, mut agreed) = (Instant::now() + patience, None);
         loop {
             if let Ok(known) = client.servers().await
                 && known.from_leader
                 && known.servers.len() == self.servers.len()
                 && known.servers.iter().all(|server| server.voter)
+                && let Some(states) = self.server_states().await
             {
-                return true;
+                let newest = states.iter().map(|state| state.resource_version).max();
+                let agreed = *agreed.get_or_insert(newest.unwrap_or_default());
+                let votes = |state: &ServerState| {
+                    let mut voters = known.servers.iter().map(|server| server.server_id);
+                    state.leader_id.is_some() && voters.any(|voter| voter == state.server_id)
+                };
+                if states
+                    .iter()
+                    .all(|state| votes(state) && state.resource_version >= agreed)
+                {
+                    return true;
+                }
             }
             if Instant::now() >= deadline {
                 return false;
             }
             sleep(GLANCE).await;
         }
+    }
+
+    /// What each server says of itself; `None` if one does not answer.
+    async fn server_states(&self) -> Option<Vec<ServerState>> {
+        let mut states = Vec::new();
+        for (_, client) in self.clients_of_one(GLANCE) {
+            states.push(
+                tokio::time::timeout(GLANCE, client.server_state())
+                    .await
+                    .ok()?
+                    .ok()?,
+            );
+        }
+        Some(states)
     }
 
     /// Starts whatever does not run.

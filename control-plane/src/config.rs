@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bosun_client::endpoint::is_loopback;
 use bosun_host::DataDirectoryError;
 
-use crate::leader::NodeTimeouts;
+use crate::nodes::heartbeats::TimeoutSettings;
 use crate::notifications::WebhookClient;
 use crate::raft::{StartError, StorageLimits};
 use crate::record_files::Retention;
@@ -51,8 +51,8 @@ pub struct Config {
     pub webhooks: Option<Arc<dyn WebhookClient>>,
     /// Where the server sends traces. Without it, there are none.
     pub traces: Option<TraceSettings>,
-    /// The times in the protocol with agents.
-    pub nodes: NodeTimeouts,
+    /// The times in the protocol with agents, as far as they are set.
+    pub nodes: TimeoutSettings,
 }
 
 impl Config {
@@ -75,7 +75,7 @@ impl Config {
             archive: None,
             webhooks: None,
             traces: None,
-            nodes: NodeTimeouts::default(),
+            nodes: TimeoutSettings::default(),
         }
     }
 

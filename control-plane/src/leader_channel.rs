@@ -1,8 +1,6 @@
 //! The connections to the leader, and which server that is.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bosun_client::AddressError;
@@ -25,34 +23,20 @@ const TIMEOUTS: Timeouts = Timeouts {
     }),
 };
 
-/// How many connections the sessions of agents share. An agent that hangs may leave 2 MiB of its session unread. Eight of them fill
-/// what a connection may have on its way ([`bosun_client::endpoint::CONNECTION_WINDOW_BYTES`]), and the other sessions on it wait.
-/// Also, only one processor at a time works for a connection.
-const SESSION_CONNECTIONS: usize = 4;
-
 /// The connections to the current leader. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct LeaderChannel {
     network: Arc<dyn Network>,
-    present: Arc<Mutex<Connections>>,
-    /// Counts sessions, to spread them.
-    sessions: Arc<AtomicUsize>,
+    present: Arc<Mutex<SharedChannel>>,
 }
 
-/// The channels to one server, by what they are for. Streams over an earlier channel continue.
+/// The shared channel to one server. Streams over an earlier channel continue.
 #[derive(Default)]
-struct Connections {
+struct SharedChannel {
     address: String,
-    channels: BTreeMap<ChannelUse, Channel>,
-    /// When earlier channels to this server were given up.
+    channel: Option<Channel>,
+    /// When the earlier channel to this server was given up.
     given_up_at: Option<Instant>,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum ChannelUse {
-    Calls,
-    /// One of [`SESSION_CONNECTIONS`].
-    Sessions(usize),
 }
 
 impl LeaderChannel {
@@ -60,19 +44,22 @@ impl LeaderChannel {
         Self {
             network,
             present: Arc::default(),
-            sessions: Arc::default(),
         }
     }
 
-    /// The channel that all calls share, except for sessions and for streams that may stall. It is replaced when the address changes.
+    /// The channel that all calls share, except for streams that may stall. It is replaced when the address changes.
     pub(crate) fn shared(&self, address: &str) -> Result<Channel, AddressError> {
-        self.channel_for(ChannelUse::Calls, address)
-    }
-
-    /// The channel for another session.
-    pub(crate) fn for_session(&self, address: &str) -> Result<Channel, AddressError> {
-        let turn = self.sessions.fetch_add(1, Ordering::Relaxed) % SESSION_CONNECTIONS;
-        self.channel_for(ChannelUse::Sessions(turn), address)
+        let mut present = self.lock();
+        if present.address != address {
+            *present = SharedChannel {
+                address: address.to_owned(),
+                ..SharedChannel::default()
+            };
+        }
+        if let Some(channel) = &present.channel {
+            return Ok(channel.clone());
+        }
+        Ok(present.channel.insert(self.separate(address)?).clone())
     }
 
     /// A channel for a single request. Its connection ends with the request.
@@ -81,32 +68,16 @@ impl LeaderChannel {
     }
 
     /// Connects again for the next request, because the leader has not answered one that was sent at this time. Does nothing if that
-    /// was before the present connections: otherwise each of many unanswered requests would cost a busy leader another connection.
+    /// was before the present connection: otherwise each of many unanswered requests would cost a busy leader another connection.
     pub(crate) fn give_up(&self, sent_at: Instant) {
         let mut present = self.lock();
         if present.given_up_at.is_none_or(|at| at <= sent_at) {
-            present.channels.clear();
+            present.channel = None;
             present.given_up_at = Some(Instant::now());
         }
     }
 
-    fn channel_for(&self, channel_use: ChannelUse, address: &str) -> Result<Channel, AddressError> {
-        let mut present = self.lock();
-        if present.address != address {
-            *present = Connections {
-                address: address.to_owned(),
-                ..Connections::default()
-            };
-        }
-        if let Some(channel) = present.channels.get(&channel_use) {
-            return Ok(channel.clone());
-        }
-        let channel = self.separate(address)?;
-        present.channels.insert(channel_use, channel.clone());
-        Ok(channel)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Connections> {
+    fn lock(&self) -> MutexGuard<'_, SharedChannel> {
         self.present.lock()
     }
 }

@@ -41,7 +41,7 @@ mod ui;
 pub use backup::Backup;
 pub use cluster::keys::is_keyring_in_use;
 pub use config::{Config, Keys, LocalUsers, RestoreFrom, ServerError};
-pub use leader::NodeTimeouts;
+pub use nodes::heartbeats::{self, NodeTimeouts, TimeoutSettings};
 pub use notifications::{WebhookClient, WebhookError};
 pub use raft::{BackupWriter, StorageLimits};
 pub use record_files::Retention;

@@ -44,7 +44,6 @@ use crate::health_warnings::HealthWarnings;
 use crate::job_records::JobRecords;
 use crate::leader;
 use crate::nodes::{PodKeys, Sessions};
-use crate::raft::RaftSettings;
 use crate::replica::Replica;
 use crate::retained_logs::PeerServers;
 use crate::serving::serve;
@@ -282,11 +281,7 @@ async fn load_keyring(
 
 /// Refuses settings that would fail later.
 async fn check(config: &Config) -> Result<(), ServerError> {
-    let raft_times = RaftSettings::new(0, "");
-    config
-        .nodes
-        .check(raft_times.election_timeout_max)
-        .map_err(ServerError::Config)?;
+    config.nodes.for_nodes(0).check().map_err(ServerError::Config)?;
     if let Some(archive) = &config.archive {
         let tried = archive.try_out().await;
         tried.map_err(|why| {

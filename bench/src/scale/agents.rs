@@ -62,8 +62,8 @@ pub(super) struct Report {
 pub(super) struct Contact {
     /// When the latest session began.
     pub(super) session_begun: Duration,
-    /// A leader has answered something that each agent has sent at this time or later.
-    pub(super) all_heard: Duration,
+    /// When the first of their leases ends.
+    pub(super) first_lease_end: Duration,
 }
 
 /// The sessions of all agents.
@@ -74,8 +74,8 @@ struct Sessions {
     leases_expired: usize,
     /// When each agent's latest one began.
     latest: Vec<Option<Duration>>,
-    /// When each agent sent the latest message that has extended its lease.
-    heard: Vec<Duration>,
+    /// When the lease of each agent ends.
+    lease_ends: Vec<Duration>,
 }
 
 fn lock(sessions: &Mutex<Sessions>) -> MutexGuard<'_, Sessions> {
@@ -94,7 +94,7 @@ pub(crate) async fn run(settings: &Settings) -> anyhow::Result<()> {
         begun: 0,
         leases_expired: 0,
         latest: vec![None; settings.count],
-        heard: vec![Duration::ZERO; settings.count],
+        lease_ends: vec![Duration::ZERO; settings.count],
     }));
     let mut agents = JoinSet::new();
     for number in 0..settings.count {
@@ -139,7 +139,7 @@ fn start(
                 sessions.begun += 1;
                 sessions.latest[number] = Some(clock.since_boot());
             }
-            AgentNews::Heard(ago) => sessions.heard[number] = clock.since_boot().saturating_sub(ago),
+            AgentNews::Leased(left) => sessions.lease_ends[number] = clock.since_boot() + left,
             AgentNews::LeaseExpired => sessions.leases_expired += 1,
         }
     });
@@ -177,7 +177,7 @@ fn report(sessions: &mut Sessions, late: Duration) -> Report {
     let contact = latest.and_then(|times| {
         Some(Contact {
             session_begun: times.into_iter().max()?,
-            all_heard: *sessions.heard.iter().min()?,
+            first_lease_end: *sessions.lease_ends.iter().min()?,
         })
     });
     Report {

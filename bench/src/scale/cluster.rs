@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
 use bosun_client::Client;
+use bosun_control_plane::{NodeTimeouts, TimeoutSettings};
 use bosun_host::Host;
 use bosun_proto::core_v1::Namespace;
 use bosun_proto::meta_v1::{DeleteOptions, ObjectMeta};
@@ -25,17 +26,12 @@ const NODE: &str = "node-";
 const DOOMED: &str = "doomed-";
 /// One node in so many is of the latter.
 pub(super) const DOOMED_PART: usize = 10;
-/// An agent has one for its session, and may have a standby connection. While there is no leader, it also asks each of three servers.
+/// An agent has one for its session. While that server is late, it may also have one to each of three servers.
 const CONNECTIONS_PER_AGENT: u64 = 4;
 /// Files and connections that a process has besides those.
 const OTHER_FILES: u64 = 1_000;
 /// The nodes are Ready by then, and agents have a session again, or something is broken.
 const NODES_MAX: Duration = Duration::from_mins(5);
-/// A leader asks agents to move to an emptier server by then, and goes on without a longer pause than this.
-const MOVES_BEGIN_WITHIN: Duration = Duration::from_secs(33);
-const MOVES_PAUSE_MAX: Duration = Duration::from_secs(3);
-/// More agents than this may time out when they all start at once, and end up so unevenly spread that the leader moves some.
-const EVEN_START_NODES_MAX: usize = 1_000;
 /// How often the health of the nodes is noted in a long phase. Agents that were starved for a moment do not excuse a node that is NotReady
 /// minutes later.
 const HEALTH_INTERVAL: Duration = Duration::from_secs(10);
@@ -155,22 +151,9 @@ impl ScaleCluster {
         heard.map(|()| back_at.saturating_sub(failed_at))
     }
 
-    /// Waits until the agents have spread over all servers, after one of these was restarted. Their moves are no lost sessions.
-    pub(super) async fn until_agents_have_moved(&mut self) {
-        self.sessions_expected += self.nodes;
-        let clock = Host::system().clock;
-        sleep(MOVES_BEGIN_WITHIN).await;
-        while clock.since_boot() < self.latest_session_begun() + MOVES_PAUSE_MAX {
-            sleep(REPORT_INTERVAL).await;
-        }
-    }
-
-    /// The same after the start. Sessions that were lost until now count.
-    pub(super) async fn until_start_has_settled(&mut self) {
-        if self.nodes > EVEN_START_NODES_MAX {
-            self.note_health().await;
-            self.until_agents_have_moved().await;
-        }
+    /// The times that servers use by default for this many nodes.
+    pub(super) fn timeouts(&self) -> NodeTimeouts {
+        TimeoutSettings::default().for_nodes(self.nodes)
     }
 
     /// A time since the boot of the machine.
@@ -187,7 +170,10 @@ impl ScaleCluster {
         awaited_within(NODES_MAX, "some agents have no session", async || {
             for process in self.agent_processes() {
                 let contact = process.contact().context("some never had one")?;
-                ensure!(contact.all_heard > moment, "some have not come back");
+                ensure!(
+                    contact.first_lease_end > moment + self.timeouts().lease,
+                    "some have not come back"
+                );
             }
             Ok(())
         })

@@ -12,14 +12,13 @@ use super::table::{Figure, Figures};
 use crate::lasting_pods::{self, FENCED, KEPT, run_on};
 
 const NAMESPACE: &str = "dead-nodes";
-/// How long healthy nodes are watched after the death of the leader. A silent one is NotReady after 3 s and given up after 10 s.
-const WATCHED: Duration = Duration::from_secs(12);
 /// How long full load lasts before a server fails.
 const LOADED: Duration = Duration::from_secs(25);
 
 /// Kills the leader, and measures how long it takes until all agents have a session with the next one.
 pub(super) async fn leader(cluster: &mut ScaleCluster) -> anyhow::Result<Figures> {
-    let took = replace(cluster, 0, Failure::Crash).await?;
+    let leader = cluster.servers.leader().await?;
+    let took = replace(cluster, leader, Failure::Crash).await?;
     Ok(Figures::from([(Figure::LeaderDeath, format!("{took:.2?}"))]))
 }
 
@@ -31,21 +30,19 @@ pub(super) async fn under_load(cluster: &mut ScaleCluster, failure: Failure) -> 
     };
     large_jobs::begin_full_load(cluster, namespace).await?;
     cluster.run_for(LOADED).await;
-    let leader = replace(cluster, 0, failure).await?;
-    let follower = replace(cluster, 1, failure).await?;
+    let first = cluster.servers.leader().await?;
+    let leader = replace(cluster, first, failure).await?;
+    // The server that has just come back has no agents.
+    let spared = [first, cluster.servers.leader().await?];
+    let second = (0..cluster.servers.addresses.len()).find(|server| !spared.contains(server));
+    let follower = replace(cluster, second.context("there is no third server")?, failure).await?;
     Ok(Figures::from([(figure, format!("{leader:.2?}; {follower:.2?}"))]))
 }
 
-/// Lets the server fail that comes so many places after the leader. Returns how long its agents needed to come back.
-async fn replace(
-    cluster: &mut ScaleCluster,
-    after_leader: usize,
-    failure: Failure,
-) -> anyhow::Result<Duration> {
-    let server = (cluster.servers.leader().await? + after_leader) % cluster.servers.addresses.len();
-    let took = cluster.replace_server(server, failure, WATCHED).await?;
-    cluster.until_agents_have_moved().await;
-    Ok(took)
+/// Lets a server fail for so long that a silent node would be given up. Returns how long its agents needed to come back.
+async fn replace(cluster: &mut ScaleCluster, server: usize, failure: Failure) -> anyhow::Result<Duration> {
+    let watched = cluster.timeouts().lost_after * 6 / 5;
+    cluster.replace_server(server, failure, watched).await
 }
 
 /// Kills a tenth of the nodes, and measures how long it takes until their pods run elsewhere.

@@ -190,7 +190,6 @@ async fn measure_round(round: &Round, settings: &Settings, results: &mut Results
         }
     };
     let mut figures = Figures::from([(Figure::Start, format!("{took:.1?}"))]);
-    cluster.until_start_has_settled().await;
     let mut health = cluster.take_health().await;
     println!("  start: {took:.1?}; {health}");
     for phase in &round.phases {

@@ -17,9 +17,6 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep};
 
-/// How long a lease lasts, by the default settings of servers.
-const LEASE: Duration = Duration::from_secs(8);
-
 /// The containers that run, each with the way to stop it.
 type Running = Arc<Mutex<BTreeMap<ContainerId, oneshot::Sender<StopSignal>>>>;
 
@@ -28,8 +25,8 @@ pub(super) enum AgentNews {
     /// A session has begun, and the agent knows all its pods. The same if the server sends all of them again, which it does only when
     /// the agent or the server is far behind.
     SessionBegun,
-    /// A leader has answered what the agent sent this long ago.
-    Heard(Duration),
+    /// A leader has answered, and the lease lasts for this long.
+    Leased(Duration),
     /// The lease was extended after its end, so fenced pods would have been killed.
     LeaseExpired,
 }
@@ -132,7 +129,7 @@ impl<F: Fn(AgentNews) + Send + Sync + 'static> Runtime for PretendedRuntime<F> {
         if before.is_some_and(|before| before <= now) {
             (self.notify)(AgentNews::LeaseExpired);
         }
-        (self.notify)(AgentNews::Heard((now + LEASE).saturating_duration_since(until)));
+        (self.notify)(AgentNews::Leased(until.saturating_duration_since(now)));
     }
 
     fn signal(&self, id: &ContainerId, signal: StopSignal) {

@@ -11,7 +11,7 @@ use crate::verbs::shared_options::LocalUsersOption;
 use crate::version::VERSION;
 use anyhow::{Result, anyhow};
 use bosun_client::endpoint;
-use bosun_control_plane::{Config, Keys, NodeTimeouts, RestoreFrom, Retention, Server};
+use bosun_control_plane::{Config, Keys, RestoreFrom, Retention, Server, TimeoutSettings};
 use bosun_proto::scalars::Amount;
 use clap::Args as ClapArgs;
 use std::net::SocketAddr;
@@ -71,18 +71,18 @@ pub(crate) struct Args {
     archive_logs: Option<Url>,
     #[command(flatten)]
     webhooks: WebhooksOption,
-    /// How often agents say that they live; less often with over 2,000 nodes
-    #[arg(long, value_name = "SPAN", default_value = "500ms", value_parser = crate::duration::parse)]
-    heartbeat_interval: Duration,
-    /// How long a node may be silent before it is not ready
-    #[arg(long, value_name = "SPAN", default_value = "3s", value_parser = crate::duration::parse)]
-    not_ready_after: Duration,
-    /// How long an agent without an answer may run pods that must not exist twice
-    #[arg(long, value_name = "SPAN", default_value = "8s", value_parser = crate::duration::parse)]
-    lease: Duration,
-    /// How long a node may be silent before such pods are replaced
-    #[arg(long, value_name = "SPAN", default_value = "10s", value_parser = crate::duration::parse)]
-    lost_after: Duration,
+    /// How often agents send heartbeats [default: 500ms, up to 2s with over 1,000 nodes]
+    #[arg(long, value_name = "SPAN", value_parser = crate::duration::parse)]
+    heartbeat_interval: Option<Duration>,
+    /// How long a node may be silent before it is not ready [default: 3s, up to 10s with over 1,000 nodes]
+    #[arg(long, value_name = "SPAN", value_parser = crate::duration::parse)]
+    not_ready_after: Option<Duration>,
+    /// How long an agent without an answer may run pods that must not exist twice [default: 8s, up to 22s with over 1,000 nodes]
+    #[arg(long, value_name = "SPAN", value_parser = crate::duration::parse)]
+    lease: Option<Duration>,
+    /// How long a node may be silent before such pods are replaced [default: 10s, up to 25s with over 1,000 nodes]
+    #[arg(long, value_name = "SPAN", value_parser = crate::duration::parse)]
+    lost_after: Option<Duration>,
 }
 
 /// A list of addresses, as one argument.
@@ -146,7 +146,7 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
         archive: archive.transpose()?,
         webhooks: Some(args.webhooks.client(&context.environment)),
         traces: traces::settings(&context.environment, &*context.host.disk),
-        nodes: NodeTimeouts {
+        nodes: TimeoutSettings {
             heartbeat_interval: args.heartbeat_interval,
             not_ready_after: args.not_ready_after,
             lease: args.lease,

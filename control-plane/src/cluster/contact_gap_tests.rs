@@ -3,7 +3,7 @@
 use bosun_host::Network;
 use bosun_proto::core_v1::Node;
 use bosun_proto::node::node_agents_client::NodeAgentsClient;
-use bosun_proto::node::{HeartbeatRequest, JoinRequest, SessionRequest};
+use bosun_proto::node::{HeartbeatRequest, JoinRequest, LastingSessionRequest, SessionOrigin};
 
 use super::*;
 use crate::server_channel;
@@ -28,12 +28,18 @@ async fn a_gap_in_the_leaders_contact_with_its_majority_ends_no_session() {
         node: Some(node),
         ..JoinRequest::default()
     };
-    let session_id = agent.join(join).await.unwrap().into_inner().session_id;
-    let request = SessionRequest {
+    let joined = agent.join(join).await.unwrap().into_inner();
+    let session_id = joined.session_id;
+    let request = LastingSessionRequest {
         node_name: "n1".into(),
         session_id: session_id.clone(),
+        origin: Some(SessionOrigin {
+            term,
+            lease_ms: joined.lease_ms,
+            ..SessionOrigin::default()
+        }),
     };
-    let mut events = agent.session(request).await.unwrap().into_inner();
+    let mut events = agent.lasting_session(request).await.unwrap().into_inner();
     events.message().await.unwrap().expect("the full set");
 
     world.network.deafen(&address(&leader));
@@ -50,7 +56,11 @@ async fn a_gap_in_the_leaders_contact_with_its_majority_ends_no_session() {
         session_id,
         ..HeartbeatRequest::default()
     };
-    agent.heartbeat(heartbeat).await.expect("the session goes on");
+    let answers = agent
+        .heartbeats(futures::stream::iter([heartbeat]))
+        .await
+        .unwrap();
+    answers.into_inner().message().await.expect("the session goes on");
     let ended = timeout(LOOK, events.message()).await;
     assert!(ended.is_err(), "the stream goes on: {ended:?}");
 }

@@ -1,7 +1,8 @@
 //! An agent that has its session with a server that does not lead.
 
 use bosun_core::controllers::node_lifecycle::recorded_health;
-use bosun_core::liveness::NodeHealth;
+use bosun_core::node_health::NodeHealth;
+use bosun_proto::Resource;
 use bosun_proto::api::LogsRequest;
 use bosun_proto::api::objects_client::ObjectsClient;
 use bosun_proto::core_v1::{
@@ -10,8 +11,8 @@ use bosun_proto::core_v1::{
 use bosun_proto::node::node_agents_client::NodeAgentsClient;
 use bosun_proto::node::session_event::Event;
 use bosun_proto::node::{
-    HeartbeatRequest, JoinRequest, JoinResponse, LastingSessionRequest, LeaderContactRequest, ReportRequest,
-    SessionEvent, SessionOrigin,
+    HeartbeatRequest, JoinRequest, JoinResponse, LastingSessionRequest, ReportRequest, SessionEvent,
+    SessionOrigin,
 };
 use futures::stream;
 use tonic::transport::Channel;
@@ -219,21 +220,7 @@ async fn the_next_leader_takes_over_a_session_whose_server_is_gone_if_the_agent_
 }
 
 #[tokio::test(start_paused = true)]
-async fn only_the_leader_tells_agents_that_it_leads() {
-    let world = three_with_leader().await;
-    for server in world.running.keys() {
-        let channel = server_channel::open(&world.network.at("10.0.0.99:1"), &address(server)).unwrap();
-        let mut client = NodeAgentsClient::new(channel);
-        let answer = client.leader_contact(LeaderContactRequest::default()).await;
-        assert_eq!(
-            answer.unwrap().into_inner().leads,
-            world.leader().as_ref() == Some(server)
-        );
-    }
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_leader_with_another_lease_ends_the_session() {
+async fn a_leader_with_a_shorter_lease_ends_the_session() {
     let mut world = three_with_leader().await;
     let mut agent = Agent::join(&world, &world.follower(), "a", Some(16_000))
         .await
@@ -283,32 +270,35 @@ async fn a_report_waits_until_the_leader_has_the_state_that_the_agent_has_got() 
     assert_eq!(reported, Ok(()));
 }
 
-/// Its agents wait longer there before they try another server.
+/// A node that is cut off does not learn that leases have become shorter.
 #[tokio::test(start_paused = true)]
-async fn in_a_large_cluster_the_nodes_of_a_silent_server_get_more_time() {
-    let world = three_with_leader().await;
+async fn the_next_leader_waits_for_the_long_lease_of_a_cluster_that_was_larger() {
+    let mut world = three_with_leader().await;
     let replica = world.running[&world.leader().unwrap()].replica.clone();
-    let others = (0..500).map(|number| {
-        let metadata = Some(named("", &format!("other-{number}")));
-        Write::Create(
-            Node {
-                metadata,
-                ..Node::default()
-            }
-            .into(),
-        )
+    let others = (0..1_001).map(|number| Node {
+        metadata: Some(named("", &format!("other-{number}"))),
+        ..Node::default()
     });
-    replica.propose(others.collect()).await.unwrap();
-    world.until_equal().await;
+    let created = others.map(|node| Write::Create(node.into()));
+    replica.propose(created.collect()).await.unwrap();
     sleep(Duration::from_secs(1)).await;
-    let follower = world.follower();
-    let _agent = Agent::join(&world, &follower, "a", None).await.unwrap();
-    world.network.cut_off(&address(&follower));
-    for (millis, expected) in [(4_000, NodeHealth::Reachable), (600, NodeHealth::Unreachable)] {
-        sleep(Duration::from_millis(millis)).await;
-        assert_eq!(
-            recorded_health(replica.snapshot().find::<Node>("", NODE).unwrap()),
-            expected
-        );
+    let agent = Agent::join(&world, &world.follower(), "a", None).await.unwrap();
+    assert_eq!(agent.joined.lease_ms, 14_000);
+    let snapshot = replica.snapshot();
+    let others = snapshot
+        .all::<Node>(None)
+        .filter(|node| node.metadata().name != NODE);
+    let deleted = others.map(|node| Write::delete(&node.clone().into()));
+    replica.propose(deleted.collect()).await.unwrap();
+    drop((snapshot, replica));
+
+    stop_leader(&mut world).await;
+    let replica = world.running[&world.leader().unwrap()].replica.clone();
+    for (seconds, expected) in [(14, NodeHealth::Unreachable), (3, NodeHealth::Lost)] {
+        sleep(Duration::from_secs(seconds)).await;
+        let health = recorded_health(replica.snapshot().find::<Node>("", NODE).unwrap());
+        assert_eq!(health, expected);
     }
+    let agent = Agent::join(&world, &world.follower(), "a", None).await.unwrap();
+    assert_eq!(agent.joined.lease_ms, 8_000);
 }

@@ -58,7 +58,7 @@ impl ServerRecovery {
             server: membership_loop.server.clone(),
             servers: membership_loop.servers.clone(),
             data_directory: config.data_directory.clone(),
-            pause: config.nodes.lost_after,
+            pause: config.nodes.longest().lost_after,
             ending: membership_loop.ending.clone(),
         }
     }
@@ -183,7 +183,7 @@ async fn leave(
     StoredCluster { settings, end, state }: StoredCluster,
 ) -> Result<ServerIdentity, String> {
     let directory = &config.data_directory;
-    let pause = config.nodes.lost_after;
+    let pause = config.nodes.longest().lost_after;
     tracing::warn!(
         ?pause,
         "going on alone; waiting until no node runs a pod that the lost servers have started and that must not run twice"

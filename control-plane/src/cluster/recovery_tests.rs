@@ -85,7 +85,7 @@ async fn the_last_of_three_servers_goes_on_alone_with_all_that_it_has() {
     // Until then, a node may run a fenced pod that this server does not know.
     let begun = tokio::time::Instant::now();
     world.start(&survivor, "a b c").await;
-    assert!(begun.elapsed() >= World::config(&survivor, "a b c").nodes.lost_after);
+    assert!(begun.elapsed() >= World::config(&survivor, "a b c").nodes.longest().lost_after);
     world.write().await;
     let state = world.running[&survivor].replica.snapshot();
     for number in 1..=world.written {

@@ -84,7 +84,7 @@ async fn restore(config: &Config, host: &Host, from: &RestoreFrom, address: &str
     fill(config, host, &identity, backup, address).await?;
     // Agents may still run pods that were created after the backup, and that their owners are about to replace. Without an answer
     // from the lost cluster, agents have stopped all fenced pods after this time (docs/design/fencing.md).
-    let pause = config.nodes.lost_after;
+    let pause = config.nodes.longest().lost_after;
     tracing::info!(
         made_at = identity.backup_time,
         ?pause,

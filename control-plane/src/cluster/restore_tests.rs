@@ -84,7 +84,7 @@ async fn a_cluster_whose_disks_are_all_lost_goes_on_with_a_backup() {
     let begun = tokio::time::Instant::now();
     let server = timeout(TEST_TIMEOUT, world.begin_with("a", config.clone())).await;
     // Until then, a node may run a fenced pod that the backup does not have.
-    assert!(begun.elapsed() >= config.nodes.lost_after);
+    assert!(begun.elapsed() >= config.nodes.longest().lost_after);
     world.running.insert("a".to_owned(), server.unwrap().unwrap());
     world.write().await;
     let state = world.running["a"].replica.snapshot();

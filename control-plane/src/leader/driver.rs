@@ -28,7 +28,6 @@ use futures::stream::FuturesUnordered;
 use super::execute_plan::{PlanError, PlanResult, complete, execute};
 use super::pace::Pace;
 use super::routine_events::RoutineEvents;
-use crate::nodes::RightOfWay;
 use crate::replica::Replica;
 
 /// Plans of controllers that may be in progress at once.
@@ -56,7 +55,6 @@ pub(super) async fn run(
     replica: &Replica,
     host: &Host,
     routine_events: &RoutineEvents,
-    right_of_way: &RightOfWay,
     invitations: &[Invitation],
 ) {
     bootstrap(replica, host, invitations).await;
@@ -64,8 +62,6 @@ pub(super) async fn run(
     let mut driver = Driver::new(replica.clone(), host.clone(), routine_events.clone());
     let mut pace = Pace::default();
     loop {
-        // Above all before the first round, which has every key and takes a second in a large cluster.
-        right_of_way.yield_to_agents().await;
         let begin = host.clock.instant();
         let snapshot = snapshots.borrow_and_update().clone();
         driver.check_calendar();
@@ -423,12 +419,11 @@ mod tests {
         write(&replica, writes).await;
 
         let begin = tokio::time::Instant::now();
-        let right_of_way = RightOfWay::default();
         let (routine_events, _recording) = RoutineEvents::new(&replica);
         let mut snapshots = replica.subscribe();
         let deletion = snapshots.wait_for(|snapshot| snapshot.find::<Invitation>("", "old").is_none());
         tokio::select! {
-            () = run(&replica, &host, &routine_events, &right_of_way, &[]) => panic!("the driver has ended"),
+            () = run(&replica, &host, &routine_events, &[]) => panic!("the driver has ended"),
             deleted = deletion => assert!(deleted.is_ok()),
         }
         assert!(begin.elapsed() < SLEEP_MAX, "{:?}", begin.elapsed());

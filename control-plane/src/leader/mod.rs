@@ -4,25 +4,21 @@
 mod default_objects;
 mod driver;
 mod execute_plan;
-mod grace_limit;
-mod join_wave;
-mod node_monitor;
-mod node_timeouts;
 mod pace;
 mod routine_events;
-mod silent_servers;
 mod wrong_clock;
 
 use std::sync::Arc;
 
+use bosun_core::controllers::node_lifecycle;
 use bosun_host::Host;
 use bosun_proto::access_v1::Invitation;
+use futures::FutureExt;
 use tokio_util::sync::CancellationToken;
 
-use crate::nodes::Sessions;
+use crate::nodes::heartbeats::{Sessions, TimeoutSettings, monitor};
 use crate::notifications::{self, WebhookClient};
 use crate::replica::Replica;
-pub use node_timeouts::NodeTimeouts;
 use routine_events::RoutineEvents;
 
 /// What the leader stores of its keyring. Empty if it has none.
@@ -41,7 +37,7 @@ pub(crate) async fn run(
     replica: Replica,
     sessions: Sessions,
     host: Host,
-    settings: NodeTimeouts,
+    settings: TimeoutSettings,
     from_keyring: FromKeyring,
     webhooks: Option<Arc<dyn WebhookClient>>,
     stop: CancellationToken,
@@ -62,13 +58,20 @@ pub(crate) async fn run(
         tracing::info!(term, "leading");
         sessions.start_leading(term);
         let (routine_events, recording) = RoutineEvents::new(&replica);
+        let execute_for_nodes = |plan| {
+            let executing =
+                execute_plan::execute(&replica, &host, &routine_events, node_lifecycle::NAME, plan);
+            let log = |refused: &_| tracing::debug!(?refused, "deciding about a node again");
+            executing
+                .map(move |result| result.inspect_err(log).is_ok())
+                .boxed()
+        };
         tokio::select! {
-            // The monitor comes before the driver, because it may hold that back.
             biased;
             () = stop.cancelled() => return,
             _ = leadership.wait_for(|leadership| !leadership.elected || leadership.term != term) => {}
-            () = node_monitor::run(&replica, &sessions, &host, &routine_events, &settings) => {}
-            () = driver::run(&replica, &host, &routine_events, &sessions.right_of_way, &from_keyring.invitations) => {}
+            () = monitor::run(&replica, &sessions, &*host.clock, &settings, &execute_for_nodes) => {}
+            () = driver::run(&replica, &host, &routine_events, &from_keyring.invitations) => {}
             () = recording => {}
             () = wrong_clock::hand_over(&replica) => {}
             () = default_objects::run(&replica, &host, from_keyring.authority_certificate.as_deref()) => {}

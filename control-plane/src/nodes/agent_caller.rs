@@ -55,16 +55,16 @@ pub(crate) fn receive<T: AgentMessage>(
 #[cfg(test)]
 mod tests {
     use bosun_host::KeyDigest;
-    use bosun_proto::node::SessionRequest;
+    use bosun_proto::node::LastingSessionRequest;
     use tonic::Code;
 
     use super::*;
 
     /// Whether this caller may open the session of node n2.
     fn check(caller: Caller) -> Result<(), Code> {
-        let mut request = Request::new(SessionRequest {
+        let mut request = Request::new(LastingSessionRequest {
             node_name: "n2".to_owned(),
-            ..SessionRequest::default()
+            ..LastingSessionRequest::default()
         });
         request.extensions_mut().insert(caller);
         let agent_caller = AgentCaller::of(&request).map_err(|status| status.code())?;

@@ -14,9 +14,9 @@ use tokio::time::timeout;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
-use super::lasting_streams::LastingStreams;
+use super::heartbeats::Sessions;
 use super::request_queue::REQUEST_WAIT_MAX;
-use super::sessions::{SessionStream, Sessions};
+use super::session_streams::SessionStreams;
 use crate::raft::ServerId;
 use crate::replica::Replica;
 use crate::server_channel;
@@ -29,14 +29,14 @@ const ANSWER_MAX: Duration = Duration::from_secs(1);
 pub(crate) struct AgentRequests {
     replica: Replica,
     sessions: Sessions,
-    streams: LastingStreams,
+    streams: SessionStreams,
     network: Arc<dyn Network>,
     /// To other servers, by their addresses.
     channels: Arc<Mutex<BTreeMap<String, Channel>>>,
 }
 
 impl AgentRequests {
-    pub(crate) fn new(replica: &Replica, sessions: &Sessions, streams: &LastingStreams, host: &Host) -> Self {
+    pub(crate) fn new(replica: &Replica, sessions: &Sessions, streams: &SessionStreams, host: &Host) -> Self {
         Self {
             replica: replica.clone(),
             sessions: sessions.clone(),
@@ -61,26 +61,21 @@ impl AgentRequests {
 
     /// Whether the stream is open and takes the request; `None` if its server does not say.
     async fn offer(&self, node: &str, request: Option<Event>, answer_max: Duration) -> Option<bool> {
-        let Some((session_id, stream)) = self.sessions.stream_of(node) else {
+        let Some((session_id, server)) = self.sessions.stream_of(node) else {
             return Some(false);
         };
-        match stream {
-            SessionStream::Leader(queue) => Some(queue.offer(request).await),
-            SessionStream::Lasting(server) if server == self.replica.raft().server_id() => {
-                Some(self.offer_here(node, &session_id, request).await)
-            }
-            SessionStream::Lasting(server) => {
-                let relayed = RelayedRequest {
-                    node_name: node.to_owned(),
-                    session_id,
-                    request: Some(SessionEvent {
-                        event: request,
-                        ..SessionEvent::default()
-                    }),
-                };
-                Box::pin(self.offer_through(server, relayed, answer_max)).await
-            }
+        if server == self.replica.raft().server_id() {
+            return Some(self.offer_here(node, &session_id, request).await);
         }
+        let relayed = RelayedRequest {
+            node_name: node.to_owned(),
+            session_id,
+            request: Some(SessionEvent {
+                event: request,
+                ..SessionEvent::default()
+            }),
+        };
+        Box::pin(self.offer_through(server, relayed, answer_max)).await
     }
 
     async fn offer_here(&self, node: &str, session_id: &str, request: Option<Event>) -> bool {

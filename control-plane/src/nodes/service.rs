@@ -6,15 +6,15 @@ use std::time::Duration;
 use bosun_core::admission::node_join::may_have_other_agent;
 use bosun_core::refusal::Refusal;
 use bosun_host::Host;
+use bosun_proto::Resource;
 use bosun_proto::api::DialogueInput;
 use bosun_proto::core_v1::Node;
 use bosun_proto::node::node_agents_server::NodeAgents;
 use bosun_proto::node::{
     DialogueRelay, HeartbeatRequest, HeartbeatResponse, JoinRequest, JoinResponse, LastingSessionRequest,
     LeaderContactRequest, LeaderContactResponse, LogRelay, ReportRequest, ReportResponse, SendLogsResponse,
-    SessionEvent, SessionRequest, VoterSet, Voters,
+    SessionEvent, SessionOrigin, VoterSet, Voters,
 };
-use bosun_proto::{Kind, Resource};
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use tokio::time::{sleep, timeout};
@@ -22,19 +22,18 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::agent_caller::{AgentCaller, receive};
 use super::agent_requests::AgentRequests;
-use super::agent_timeouts::AgentTimeouts;
 use super::assignments::replaced_pods;
-use super::heartbeats::{Heartbeats, session_over};
-use super::lasting_streams::LastingStreams;
+use super::heartbeats::{
+    BOOT_ID_BYTES_MAX, Heartbeats, NodeTimeouts, Sessions, TimeoutSettings, milliseconds, session_over,
+    timeouts_in_force,
+};
 use super::log_relay::LogRelays;
 use super::node_changes::NodeChanges;
 use super::pod_tokens::{PodKeys, SentTokens};
-use super::rejoining::{JoinQueue, rejoin_time};
 use super::rendezvous::Rendezvous;
 use super::report;
-use super::request_queue::Requests;
 use super::session_events::SessionEvents;
-use super::sessions::{ReceivedHeartbeat, Sessions};
+use super::session_streams::SessionStreams;
 use crate::caller::{Caller, caller_of};
 use crate::refusals::status_of;
 use crate::registration::Registration;
@@ -42,12 +41,8 @@ use crate::replica::{Freshness, Replica};
 
 /// An agent that has missed this many heartbeats no longer reserves the name of its node.
 const HEARTBEATS_MISSED_MAX: u32 = 3;
-/// The longest id of a run of an agent. It goes to the leader with each heartbeat.
-pub(super) const BOOT_ID_BYTES_MAX: usize = 64;
-/// How long a call waits for this server to apply what another one has. Together with its turn, a little less than an agent waits.
-const CATCH_UP_MAX: Duration = Duration::from_secs(2);
-/// How long a report waits in all: longer than work is held back by default, and less than its own agent allows.
-const REPORT_WAIT_MAX: Duration = Duration::from_secs(9);
+/// How long a call waits for this server to apply what another server has applied.
+const APPLY_WAIT_MAX: Duration = Duration::from_secs(2);
 /// How long a report waits for a new leader to take its session over, and how often it looks. If it were refused at once, thousands of
 /// agents would repeat their reports until their next heartbeat.
 const TAKEOVER_WAIT_MAX: Duration = Duration::from_secs(3);
@@ -58,9 +53,8 @@ pub(crate) struct NodeAgentsService {
     pub(crate) replica: Replica,
     pub(crate) registration: Registration,
     pub(crate) sessions: Sessions,
-    pub(crate) streams: LastingStreams,
+    pub(crate) streams: SessionStreams,
     pub(crate) requests: AgentRequests,
-    pub(crate) join_queue: JoinQueue,
     pub(crate) node_changes: NodeChanges,
     pub(crate) heartbeats: Arc<Heartbeats>,
     pub(crate) log_relays: LogRelays,
@@ -68,7 +62,7 @@ pub(crate) struct NodeAgentsService {
     /// `None` if the server has no keyring.
     pub(crate) pod_keys: Option<PodKeys>,
     pub(crate) host: Host,
-    pub(crate) times: AgentTimeouts,
+    pub(crate) timeouts: TimeoutSettings,
 }
 
 impl NodeAgentsService {
@@ -92,7 +86,7 @@ impl NodeAgentsService {
     /// would both run the node's pods. An agent that has just ended does not count, because its stream has ended.
     async fn require_unserved(&self, node: &str, boot_id: &str) -> Result<(), Status> {
         let now = self.host.clock.instant();
-        let silence = self.heartbeat_interval() * HEARTBEATS_MISSED_MAX;
+        let silence = self.timeouts().heartbeat_interval * HEARTBEATS_MISSED_MAX;
         let since = now.checked_sub(silence).unwrap_or(now);
         if self.sessions.has_heard_another(node, boot_id, since) && self.requests.may_be_connected(node).await
         {
@@ -118,15 +112,8 @@ impl NodeAgentsService {
         Ok(())
     }
 
-    fn heartbeat_interval(&self) -> Duration {
-        let nodes = self.replica.snapshot().count(Kind::Node);
-        self.times.heartbeat_interval(nodes)
-    }
-
-    /// How long an agent may wait before it joins again. The last heartbeat came up to a third of `not_ready_after` before
-    /// the session ended, and reaching the leader may take the last third.
-    fn rejoin_within(&self) -> Duration {
-        rejoin_time(&self.replica.snapshot()).min(self.times.not_ready_after / 3)
+    fn timeouts(&self) -> NodeTimeouts {
+        timeouts_in_force(&self.timeouts, &self.replica.snapshot())
     }
 
     fn require_session(&self, node: &str, session_id: &str) -> Result<(), Status> {
@@ -137,12 +124,11 @@ impl NodeAgentsService {
         Err(session_over())
     }
 
-    /// Waits until the leader has time for a report, and has everything that the report refers to.
+    /// Waits until the leader has everything that a report refers to.
     async fn wait_until_readable(&self, report: &ReportRequest) -> Result<(), Status> {
-        self.sessions.right_of_way.yield_to_agents().await;
         self.wait_for_takeover(report).await?;
         // Otherwise the agent would be told to remove a pod that was just bound to its node.
-        if !self.catch_up(report.state_version).await {
+        if !self.has_applied(report.state_version).await {
             return Err(Status::unavailable(
                 "the leader has not yet applied what the agent has got: try again",
             ));
@@ -150,7 +136,7 @@ impl NodeAgentsService {
         Ok(())
     }
 
-    /// If a report belongs to a lasting session of an earlier leader, waits for the next heartbeat of that.
+    /// If a report belongs to a session of an earlier leader, waits for the next heartbeat of that session.
     async fn wait_for_takeover(&self, report: &ReportRequest) -> Result<(), Status> {
         let term = self.replica.leadership().borrow().term;
         if !(1..term).contains(&report.lasting_since_term) {
@@ -169,21 +155,15 @@ impl NodeAgentsService {
     }
 
     /// Waits until this server has applied this version of the state. False if that takes too long.
-    async fn catch_up(&self, state_version: u64) -> bool {
+    async fn has_applied(&self, state_version: u64) -> bool {
         let caught_up = Freshness::NotOlderThan(state_version).snapshot(&self.replica);
-        matches!(timeout(CATCH_UP_MAX, caught_up).await, Ok(Ok(_)))
-    }
-
-    fn events(&self, node: String, requests: Requests) -> SessionEvents {
-        let tokens = SentTokens::new(self.pod_keys.clone(), self.host.clone());
-        SessionEvents::new(node, &self.node_changes, requests, tokens)
+        matches!(timeout(APPLY_WAIT_MAX, caught_up).await, Ok(Ok(_)))
     }
 }
 
 #[tonic::async_trait]
 impl NodeAgents for NodeAgentsService {
-    type SessionStream = BoxStream<'static, Result<SessionEvent, Status>>;
-    type LastingSessionStream = Self::SessionStream;
+    type LastingSessionStream = BoxStream<'static, Result<SessionEvent, Status>>;
     type DialogueStream = BoxStream<'static, Result<DialogueInput, Status>>;
     type HeartbeatsStream = BoxStream<'static, Result<HeartbeatResponse, Status>>;
 
@@ -216,7 +196,14 @@ impl NodeAgents for NodeAgentsService {
         let now = self.host.clock.instant();
         self.require_leader()?;
         let term = self.heartbeats.certain_term()?;
-        if !self.sessions.begin(name, &session_id, term, boot_id, now) {
+        let timeouts = self.timeouts();
+        let lease_ms = milliseconds(timeouts.lease);
+        let origin = SessionOrigin {
+            boot_id: boot_id.to_owned(),
+            lease_ms,
+            term,
+        };
+        if !self.sessions.begin(name, &session_id, origin, now) {
             return Err(Status::unavailable(
                 "the node has sent no heartbeat for too long, and its pods are being given up: try again",
             ));
@@ -226,33 +213,12 @@ impl NodeAgents for NodeAgentsService {
         Ok(Response::new(JoinResponse {
             node_uid,
             session_id,
-            // Not the longer one of large clusters: agents derive from it when they leave a silent server.
-            heartbeat_interval_ms: milliseconds(self.times.heartbeat_interval),
-            lease_ms: milliseconds(self.times.lease),
+            heartbeat_interval_ms: milliseconds(timeouts.heartbeat_interval),
+            lease_ms,
             servers,
             servers_version,
-            rejoin_within_ms: milliseconds(self.rejoin_within()),
             term,
         }))
-    }
-
-    async fn session(
-        &self,
-        request: Request<SessionRequest>,
-    ) -> Result<Response<Self::SessionStream>, Status> {
-        let (_, request) = receive(request, &self.replica)?;
-        let SessionRequest {
-            node_name,
-            session_id,
-        } = request;
-        self.require_session(&node_name, &session_id)?;
-        let beginning = self.join_queue.turn().await.map_err(status_of)?;
-        self.require_leader()?;
-        let Some(requests) = self.sessions.open_stream(&node_name, &session_id) else {
-            return Err(session_over());
-        };
-        self.sessions.keep_until_heartbeat(&node_name, beginning);
-        Ok(Response::new(self.events(node_name, requests).into_stream(())))
     }
 
     async fn lasting_session(
@@ -272,7 +238,6 @@ impl NodeAgents for NodeAgentsService {
                 "origin: required, with a boot_id of at most {BOOT_ID_BYTES_MAX} bytes"
             ))
         })?;
-        let beginning = self.join_queue.turn().await.map_err(status_of)?;
         // The leader confirms the session as for a heartbeat. The agent gets no lease from that.
         let heartbeat = HeartbeatRequest {
             node_name: node_name.clone(),
@@ -283,33 +248,16 @@ impl NodeAgents for NodeAgentsService {
             .heartbeats
             .ask_leader(&agent_caller, &caller, heartbeat, Some(origin.clone()));
         let answer = asking.await?.ok_or_else(session_over)?;
-        if answer.state_version == 0 {
-            return Err(Status::unimplemented(
-                "the leader is older than this server, and serves all sessions itself",
-            ));
-        }
         // An earlier state may have pods that were given up before the session began.
-        if !self.catch_up(answer.state_version).await {
-            return Err(Status::out_of_range(
-                "this server is far behind the leader: use Session",
+        if !self.has_applied(answer.state_version).await {
+            return Err(Status::unavailable(
+                "this server is far behind the leader: try another one",
             ));
         }
-        let (open, requests) = self.streams.open(&node_name, session_id, origin, beginning);
-        Ok(Response::new(self.events(node_name, requests).into_stream(open)))
-    }
-
-    async fn heartbeat(
-        &self,
-        request: Request<HeartbeatRequest>,
-    ) -> Result<Response<HeartbeatResponse>, Status> {
-        let (_, request) = receive(request, &self.replica)?;
-        self.require_leader()?;
-        let answer = self.heartbeats.record_one(ReceivedHeartbeat {
-            request,
-            server: None,
-            origin: None,
-        })?;
-        Ok(Response::new(answer.ok_or_else(session_over)?.response))
+        let (open, requests) = self.streams.open(&node_name, session_id, origin);
+        let tokens = SentTokens::new(self.pod_keys.clone(), self.host.clone());
+        let events = SessionEvents::new(node_name, &self.node_changes, requests, tokens);
+        Ok(Response::new(events.into_stream(open)))
     }
 
     async fn heartbeats(
@@ -331,7 +279,6 @@ impl NodeAgents for NodeAgentsService {
         let (term, leader_id, index) = contact.voters_made_by;
         Ok(Response::new(LeaderContactResponse {
             server_id: contact.server_id,
-            leads: self.replica.leadership().borrow().elected,
             knows_no_leader: contact.knows_no_leader(Duration::from_millis(round_ms)),
             replaced_uids: replaced_pods(&self.replica.snapshot(), &request.node_name, request.paused_pods),
             voters: Some(Voters {
@@ -349,10 +296,7 @@ impl NodeAgents for NodeAgentsService {
 
     async fn report(&self, request: Request<ReportRequest>) -> Result<Response<ReportResponse>, Status> {
         let (agent_caller, request) = receive(request, &self.replica)?;
-        let late = |_| Status::unavailable("the leader is busy with the agents of other nodes: try again");
-        timeout(REPORT_WAIT_MAX, self.wait_until_readable(&request))
-            .await
-            .map_err(late)??;
+        self.wait_until_readable(&request).await?;
         let (node, session_id) = (request.node_name.clone(), request.session_id.clone());
         let check_session = || self.require_session(&node, &session_id);
         check_session()?;
@@ -411,8 +355,4 @@ impl NodeAgents for NodeAgentsService {
             None => Err(Status::not_found("no client waits for this stream any more")),
         }
     }
-}
-
-pub(super) fn milliseconds(duration: Duration) -> i64 {
-    i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
 }

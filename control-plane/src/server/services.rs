@@ -34,8 +34,8 @@ use crate::cluster::service::ClusterService;
 use crate::config::Config;
 use crate::metrics::{AboutServer, Metrics};
 use crate::nodes::{
-    AgentRequests, AgentTimeouts, Heartbeats, JoinQueue, LastingStreams, LogRelays, NodeAgentsService,
-    NodeChanges, PodKeys, Rendezvous, Sessions,
+    AgentRequests, Heartbeats, LogRelays, NodeAgentsService, NodeChanges, PodKeys, Rendezvous,
+    SessionStreams, Sessions,
 };
 use crate::registration::Registration;
 use crate::replica::Replica;
@@ -101,26 +101,20 @@ pub(super) fn node_agents(
     config: &Config,
     pod_keys: Option<PodKeys>,
 ) -> NodeAgentsService {
-    let times = AgentTimeouts {
-        heartbeat_interval: config.nodes.heartbeat_interval,
-        lease: config.nodes.lease,
-        not_ready_after: config.nodes.not_ready_after,
-    };
-    let streams = LastingStreams::default();
+    let streams = SessionStreams::default();
     NodeAgentsService {
         replica: replica.clone(),
         registration: Registration::new(replica.clone(), host.clone()),
         sessions: sessions.clone(),
         requests: AgentRequests::new(replica, sessions, &streams, host),
-        heartbeats: Arc::new(Heartbeats::new(replica, sessions, &streams, host, times)),
+        heartbeats: Arc::new(Heartbeats::new(replica, sessions, &streams, host, config.nodes)),
         streams,
-        join_queue: JoinQueue::new(),
         node_changes: NodeChanges::start(replica.subscribe(), replica.history_mark()),
         log_relays: LogRelays::new(host.clone()),
         rendezvous: Rendezvous::new(host.clone()),
         pod_keys,
         host: host.clone(),
-        times,
+        timeouts: config.nodes,
     }
 }
 

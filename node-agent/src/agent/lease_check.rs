@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::mem::replace;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bosun_host::{Host, WallTime};
@@ -79,6 +80,7 @@ impl<R: Runtime> Agent<R> {
             }
         }
         if stop {
+            self.fencing_counts.expired_leases.fetch_add(1, Ordering::Relaxed);
             let pods = to_advance.len();
             tracing::warn!(
                 pods,

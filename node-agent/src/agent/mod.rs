@@ -14,6 +14,7 @@ mod stopping;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bosun_host::{Host, WallTime};
@@ -37,6 +38,7 @@ use crate::pod::{NodeFacts, PodRecord, lifecycle};
 use crate::reports::outbox::Outbox;
 use crate::reports::sender::Acknowledged;
 use crate::runtime::{Cleanup, Runtime, RuntimeEvent, StopSignal};
+use crate::session::client::FencingCounts;
 use crate::session::lease::{FencingState, Lease};
 use crate::session::{ServerMessage, Sessions};
 use crate::sync::{Changes, Pods};
@@ -76,6 +78,7 @@ struct Agent<R> {
     fencing: FencingState,
     /// See [`Pods::paused`]. Up to date only while there is no lease.
     paused_pods: watch::Sender<BTreeMap<String, u64>>,
+    fencing_counts: Arc<FencingCounts>,
     after_restore: AfterRestore,
     stopping: Stopping,
     /// The number of the current session.
@@ -263,7 +266,12 @@ impl<R: Runtime> Agent<R> {
         let id = event.id();
         match event {
             RuntimeEvent::Started { .. } => {}
-            RuntimeEvent::Paused { .. } => self.container_tasks.abort(id),
+            RuntimeEvent::Paused { .. } => {
+                self.container_tasks.abort(id);
+                self.fencing_counts
+                    .paused_containers
+                    .fetch_add(1, Ordering::Relaxed);
+            }
             RuntimeEvent::Ended { .. } => {
                 self.container_tasks.abort(id);
                 self.after_restore.dying.remove(id);

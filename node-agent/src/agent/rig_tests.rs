@@ -15,7 +15,7 @@ use bosun_proto::node::session_event::Event;
 use bosun_proto::node::{
     DialogueRelay, FullSet, HeartbeatRequest, HeartbeatResponse, JoinRequest, JoinResponse,
     LastingSessionRequest, LeaderContactRequest, LeaderContactResponse, LogRelay, ReportRequest,
-    ReportResponse, SendLogsResponse, SessionEvent, SessionRequest, VoterSet, Voters,
+    ReportResponse, SendLogsResponse, SessionEvent, VoterSet, Voters,
 };
 use tokio::time::Instant;
 use tokio_stream::{Stream, StreamExt};
@@ -28,10 +28,9 @@ use crate::runtime::{
     ContainerId, ContainerSpec, Ended, LogRequest, LogStream, Recovery, RuntimeError, StopSignal,
 };
 
-mod detour_tests;
 mod fencing_tests;
+mod hedging_tests;
 mod pause_tests;
-mod standby_tests;
 mod takeover_tests;
 
 const STATE_VERSION: u64 = 17;
@@ -40,14 +39,10 @@ const STATE_VERSION: u64 = 17;
 struct Script {
     /// Whether the leader answers the agent.
     leads: bool,
-    /// Which server says that it is the leader.
-    leader: u64,
     /// Its term. It takes all sessions of earlier ones over.
     term: u64,
-    /// Whether the servers are too far behind it to serve sessions themselves.
-    are_behind: bool,
-    /// The server to which the answers of the first one ask the agent to move.
-    emptier_server: String,
+    /// This server is too far behind it to serve sessions.
+    behind: Option<u64>,
     /// Whether the other servers pass requests on to it.
     others_forward: bool,
     /// Heartbeats that are sent to this server get lost.
@@ -73,14 +68,10 @@ struct Script {
     delay: Duration,
     /// The interval that the answers to heartbeats name.
     interval_ms: i64,
-    /// The patience that they name.
-    patience_ms: i64,
-    /// Whether the servers are older than the stream of heartbeats.
-    are_older: bool,
-    /// The servers that have got a heartbeat with the origin of its session, in order.
-    detours: Vec<u64>,
-    /// The heartbeats that came by a call of their own.
-    calls: u32,
+    /// The lease that they name.
+    lease_ms: i64,
+    /// The server through which the last answered heartbeat came.
+    heard_through: u64,
     sessions: u64,
     /// The servers to which the agent has connected, in order.
     connected: Vec<u64>,
@@ -129,28 +120,22 @@ impl Server {
         if self.script.lock().unwrap().deaf == Some(self.id) {
             return std::future::pending().await;
         }
-        let (delay, heartbeat_interval_ms, term) = {
+        let (delay, response) = {
             let mut script = self.require_lead()?;
             if heartbeat.session_id != format!("session-{}", script.sessions) {
                 return Err(Status::failed_precondition("this session has ended"));
             }
-            script.heard = Instant::now();
-            script.detours.extend(heartbeat.origin.map(|_| self.id));
-            (script.delay, script.interval_ms, script.term)
+            (script.heard, script.heard_through) = (Instant::now(), self.id);
+            let response = HeartbeatResponse {
+                heartbeat_interval_ms: script.interval_ms,
+                lease_ms: script.lease_ms,
+                term: script.term,
+                ..HeartbeatResponse::default()
+            };
+            (script.delay, response)
         };
         sleep(delay).await;
-        let emptier_server = self.script.lock().unwrap().emptier_server.clone();
-        Ok(HeartbeatResponse {
-            emptier_server: if self.id == 1 {
-                emptier_server
-            } else {
-                String::new()
-            },
-            heartbeat_interval_ms,
-            patience_ms: self.script.lock().unwrap().patience_ms,
-            term,
-            ..HeartbeatResponse::default()
-        })
+        Ok(response)
     }
 }
 
@@ -158,8 +143,7 @@ impl Server {
 impl NodeAgents for Server {
     type DialogueStream = tokio_stream::Pending<Result<DialogueInput, Status>>;
     type HeartbeatsStream = Pin<Box<dyn Stream<Item = Result<HeartbeatResponse, Status>> + Send>>;
-    type LastingSessionStream = Self::SessionStream;
-    type SessionStream = Pin<Box<dyn Stream<Item = Result<SessionEvent, Status>> + Send>>;
+    type LastingSessionStream = Pin<Box<dyn Stream<Item = Result<SessionEvent, Status>> + Send>>;
 
     async fn join(&self, _: Request<JoinRequest>) -> Result<Response<JoinResponse>, Status> {
         let delay = self.require_lead()?.join_delay;
@@ -177,7 +161,13 @@ impl NodeAgents for Server {
         }))
     }
 
-    async fn session(&self, _: Request<SessionRequest>) -> Result<Response<Self::SessionStream>, Status> {
+    async fn lasting_session(
+        &self,
+        _: Request<LastingSessionRequest>,
+    ) -> Result<Response<Self::LastingSessionStream>, Status> {
+        if self.require_lead()?.behind == Some(self.id) {
+            return Err(Status::out_of_range("this server is far behind the leader"));
+        }
         let delay = self.require_lead()?.stream_delay;
         sleep(delay).await;
         let is_restored = self.require_lead()?.is_restored;
@@ -197,24 +187,6 @@ impl NodeAgents for Server {
         Ok(Response::new(Box::pin(stream)))
     }
 
-    async fn lasting_session(
-        &self,
-        _: Request<LastingSessionRequest>,
-    ) -> Result<Response<Self::SessionStream>, Status> {
-        if self.require_lead()?.are_behind {
-            return Err(Status::out_of_range("this server is far behind the leader"));
-        }
-        self.session(Request::new(SessionRequest::default())).await
-    }
-
-    async fn heartbeat(
-        &self,
-        request: Request<HeartbeatRequest>,
-    ) -> Result<Response<HeartbeatResponse>, Status> {
-        self.script.lock().unwrap().calls += 1;
-        self.answer(request.into_inner()).await.map(Response::new)
-    }
-
     async fn heartbeats(
         &self,
         request: Request<Streaming<HeartbeatRequest>>,
@@ -222,12 +194,7 @@ impl NodeAgents for Server {
         let server = self.clone();
         let answers = request.into_inner().then(move |heartbeat| {
             let server = server.clone();
-            async move {
-                if server.script.lock().unwrap().are_older {
-                    return Err(Status::unimplemented("the leader is older than this server"));
-                }
-                server.answer(heartbeat?).await
-            }
+            async move { server.answer(heartbeat?).await }
         });
         Ok(Response::new(Box::pin(answers)))
     }
@@ -245,7 +212,6 @@ impl NodeAgents for Server {
             server_id: self.id,
             replaced_uids,
             knows_no_leader: made_by.is_some(),
-            leads: self.id == self.script.lock().unwrap().leader,
             voters: Some(Voters {
                 term: 1,
                 leader_id: 1,
@@ -375,24 +341,17 @@ fn make(uid: &str, choice: &str) -> Pod {
 
 /// An agent with a fenced pod and another one, and three servers, of which the first is the leader.
 async fn rig() -> Shared {
-    rig_at("one:1").await
-}
-
-/// The same with this address of the first server in the agent's settings.
-async fn rig_at(configured: &str) -> Shared {
-    let script = spawn_rig(configured, 1);
+    let script = spawn_rig();
     until(&script, |script| script.told.len() == 2).await;
     script
 }
 
-/// The same, before the agent has done anything. `seed` decides its random numbers.
-fn spawn_rig(configured: &str, seed: u64) -> Shared {
+/// The same, before the agent has done anything.
+fn spawn_rig() -> Shared {
     let script = Arc::new(Mutex::new(Script {
         leads: true,
-        leader: 1,
         term: 1,
-        are_behind: false,
-        emptier_server: String::new(),
+        behind: None,
         others_forward: false,
         deaf: None,
         join_delay: Duration::ZERO,
@@ -405,11 +364,9 @@ fn spawn_rig(configured: &str, seed: u64) -> Shared {
         events: None,
         heard: Instant::now(),
         delay: Duration::ZERO,
-        interval_ms: 0,
-        patience_ms: 0,
-        are_older: false,
-        detours: Vec::new(),
-        calls: 0,
+        interval_ms: 500,
+        lease_ms: 8_000,
+        heard_through: 1,
         sessions: 0,
         connected: Vec::new(),
         told: BTreeMap::new(),
@@ -418,7 +375,7 @@ fn spawn_rig(configured: &str, seed: u64) -> Shared {
         suspended: Duration::ZERO,
     }));
     let network = Pipes::default();
-    for (id, address) in [(1, "one:1"), (1, "alias:1"), (2, "two:1"), (3, "three:1")] {
+    for (id, address) in [(1, "one:1"), (2, "two:1"), (3, "three:1")] {
         let server = Server {
             id,
             script: Arc::clone(&script),
@@ -432,7 +389,7 @@ fn spawn_rig(configured: &str, seed: u64) -> Shared {
             .serve_with_incoming(incoming);
         tokio::spawn(serving);
     }
-    let (mut host, _) = bosun_host_testing::host(seed, WallTime::UNIX_EPOCH);
+    let (mut host, _) = bosun_host_testing::host(1, WallTime::UNIX_EPOCH);
     host.network = Arc::new(network);
     host.clock = Arc::new(NodeClock(host.clock, Arc::clone(&script)));
     let runtime = Instantly {
@@ -440,7 +397,7 @@ fn spawn_rig(configured: &str, seed: u64) -> Shared {
     };
     let config = Config {
         insecure_plaintext: true,
-        ..Config::new("node-1", vec![configured.to_owned()], "/data")
+        ..Config::new("node-1", vec!["one:1".to_owned()], "/data")
     };
     tokio::spawn(async move { run(config, host, runtime).await.unwrap() });
     script

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bosun_host::{DataDirectory, Host};
+use bosun_proto::node::JoinRequest;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::sync::{Semaphore, mpsc, watch};
@@ -31,13 +32,8 @@ use crate::runtime::supervisor::SupervisedRuntime;
 use crate::runtime::{EVENTS_MAX, Runtime};
 use crate::session::Sessions;
 use crate::session::client::SessionClient;
-use crate::session::heartbeat::HeartbeatSender;
-use crate::session::join_attempts::JoinAttempts;
 use crate::session::known_servers::KnownServers;
-use crate::session::leaderless::LeaderQuestions;
 use crate::session::lease::FencingState;
-use crate::session::paused_pods::PausedPods;
-use crate::session::server_clients::ServerClients;
 use crate::session::server_user::host_for_servers;
 use crate::streams::STREAMS_MAX;
 use crate::sync::Pods;
@@ -71,21 +67,14 @@ pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(
     let (acknowledged_sender, acknowledged) = mpsc::channel(ACKNOWLEDGED_MAX);
     let (isolates_pods, runtime) = (runtime.isolates_pods().await, Arc::new(runtime));
     // The tasks are aborted when this function returns.
-    let (mut tasks, clients) = (JoinSet::new(), ServerClients::new(&host));
+    let mut tasks = JoinSet::new();
     let lease = shared_lease(&mut tasks, &host, &runtime);
     let servers = KnownServers::new(config.servers.clone(), config.may_leave_machine());
     let outbox = Arc::new(Outbox::default());
-    let session_client = SessionClient {
-        host: host.clone(),
-        servers: Arc::clone(&servers),
-        server_user,
-        lease: Arc::clone(&lease),
-        node: node_object(&config, &machine, &recovery.version, isolates_pods),
-        address: OwnAddress::new(config.address),
+    let join = JoinRequest {
+        node: Some(node_object(&config, &machine, &recovery.version, isolates_pods)),
         boot_id: host.entropy.uuid().to_string(),
-        invitation: config.invitation.clone(),
-        sessions: sessions_sender,
-        inbox: inbox_sender.clone(),
+        proof: config.invitation.clone(),
     };
     let (container_tasks, task_results) =
         container_tasks(&host, directory.path(), &servers, &sessions, &runtime).await;
@@ -114,19 +103,30 @@ pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(
         is_lease_needed: lease.needed_flag(),
         fencing: FencingState::default(),
         paused_pods: watch::Sender::default(),
+        fencing_counts: Arc::default(),
         after_restore: AfterRestore::default(),
         stopping: Stopping::new(&config.shutdown, directory.path()),
         session: 0,
     };
-    let (name, attempts) = (config.node_name, JoinAttempts::at_start(&agent.pods));
-    let questions = LeaderQuestions::new(&host, &servers, &sessions, &clients);
-    let paused = PausedPods::new(&name, agent.paused_pods.subscribe(), inbox_sender);
-    bosun_host::spawn_in(&mut tasks, questions.keep_extending(Arc::clone(&lease), paused));
-    let heartbeats = HeartbeatSender::new(name.clone(), lease, servers, measured);
-    bosun_host::spawn_in(&mut tasks, heartbeats.run(sessions.clone()));
+    let session_client = SessionClient {
+        host,
+        servers,
+        server_user,
+        lease,
+        join,
+        address: OwnAddress::new(config.address),
+        measured,
+        counts: Arc::clone(&agent.fencing_counts),
+        paused_pods: agent.paused_pods.subscribe(),
+        sessions: sessions_sender,
+        inbox: inbox_sender,
+    };
     bosun_host::spawn_in(&mut tasks, watching);
     bosun_host::spawn_in(&mut tasks, uploading);
-    bosun_host::spawn_in(&mut tasks, report(name, outbox, sessions, acknowledged_sender));
+    bosun_host::spawn_in(
+        &mut tasks,
+        report(config.node_name, outbox, sessions, acknowledged_sender),
+    );
     let inputs = Inputs {
         inbox,
         events,
@@ -134,9 +134,7 @@ pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(
         acknowledged,
         shortages,
     };
-    agent
-        .serve(inputs, session_client.run_as_task(attempts, clients))
-        .await
+    agent.serve(inputs, session_client.run()).await
 }
 
 /// Runs the agent with the runtime of the program `bosun`. The future is boxed, so that the agent is compiled with this

@@ -15,7 +15,7 @@ use bosun_proto::node::session_event::Event;
 use bosun_proto::node::{
     Assignments, DialogueRelay, FullSet, HeartbeatRequest, HeartbeatResponse, JoinRequest, JoinResponse,
     LastingSessionRequest, LeaderContactRequest, LeaderContactResponse, LogRelay, OpenLogs, ReportRequest,
-    ReportResponse, SendLogsResponse, SessionEvent, SessionRequest,
+    ReportResponse, SendLogsResponse, SessionEvent,
 };
 use tempfile::TempDir;
 use tokio::net::TcpListener;
@@ -36,6 +36,9 @@ mod session_tests;
 mod survival_tests;
 
 mod volume_tests;
+
+/// Long enough that a busy machine does not make the server look late.
+const HEARTBEAT_INTERVAL_MS: i64 = 200;
 
 /// The agent's calls, in order.
 #[derive(Debug)]
@@ -58,9 +61,8 @@ struct Script {
 #[tonic::async_trait]
 impl NodeAgents for Script {
     type DialogueStream = tokio_stream::Pending<Result<DialogueInput, Status>>;
-    type HeartbeatsStream = tokio_stream::Pending<Result<HeartbeatResponse, Status>>;
-    type LastingSessionStream = Self::SessionStream;
-    type SessionStream = Pin<Box<dyn Stream<Item = Result<SessionEvent, Status>> + Send>>;
+    type HeartbeatsStream = Pin<Box<dyn Stream<Item = Result<HeartbeatResponse, Status>> + Send>>;
+    type LastingSessionStream = Pin<Box<dyn Stream<Item = Result<SessionEvent, Status>> + Send>>;
 
     async fn join(&self, request: Request<JoinRequest>) -> Result<Response<JoinResponse>, Status> {
         let node = request.into_inner().node.unwrap();
@@ -72,15 +74,16 @@ impl NodeAgents for Script {
         *sessions += 1;
         Ok(Response::new(JoinResponse {
             session_id: format!("session-{sessions}"),
-            heartbeat_interval_ms: 5,
+            heartbeat_interval_ms: HEARTBEAT_INTERVAL_MS,
+            lease_ms: 60_000,
             ..JoinResponse::default()
         }))
     }
 
-    async fn session(
+    async fn lasting_session(
         &self,
-        request: Request<SessionRequest>,
-    ) -> Result<Response<Self::SessionStream>, Status> {
+        request: Request<LastingSessionRequest>,
+    ) -> Result<Response<Self::LastingSessionStream>, Status> {
         let expected = format!("session-{}", self.sessions.lock().unwrap());
         assert_eq!(request.into_inner().session_id, expected);
         let (sender, receiver) = mpsc::channel(16);
@@ -88,23 +91,19 @@ impl NodeAgents for Script {
         Ok(Response::new(Box::pin(ReceiverStream::new(receiver))))
     }
 
-    async fn lasting_session(
-        &self,
-        _: Request<LastingSessionRequest>,
-    ) -> Result<Response<Self::SessionStream>, Status> {
-        Err(Status::unimplemented("this server is older than the agent"))
-    }
-
-    async fn heartbeat(&self, _: Request<HeartbeatRequest>) -> Result<Response<HeartbeatResponse>, Status> {
-        self.heartbeats.send_modify(|count| *count += 1);
-        Ok(Response::new(HeartbeatResponse::default()))
-    }
-
     async fn heartbeats(
         &self,
-        _: Request<Streaming<HeartbeatRequest>>,
+        request: Request<Streaming<HeartbeatRequest>>,
     ) -> Result<Response<Self::HeartbeatsStream>, Status> {
-        Err(Status::unimplemented("this server is older than the agent"))
+        let count = Arc::clone(&self.heartbeats);
+        let answers = request.into_inner().map(move |heartbeat| {
+            count.send_modify(|count| *count += 1);
+            heartbeat.map(|_| HeartbeatResponse {
+                heartbeat_interval_ms: HEARTBEAT_INTERVAL_MS,
+                ..HeartbeatResponse::default()
+            })
+        });
+        Ok(Response::new(Box::pin(answers)))
     }
 
     async fn leader_contact(

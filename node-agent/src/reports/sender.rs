@@ -9,7 +9,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::reports::outbox::{Batch, LastAnswer, Outbox};
-use crate::session::{Sessions, StreamSource, next_session};
+use crate::session::{Sessions, next_session};
 
 /// How long a server may take to store a report.
 const ANSWER_MAX: Duration = Duration::from_secs(10);
@@ -52,10 +52,7 @@ pub(crate) async fn report(
             events: batch.events.clone(),
             conditions: batch.conditions.clone(),
             volumes: batch.volumes.values().cloned().collect(),
-            lasting_since_term: match session.source {
-                StreamSource::Server => session.term,
-                StreamSource::Leader | StreamSource::LeaderForNow => 0,
-            },
+            lasting_since_term: session.term,
             surplus_stopped: batch.surplus_stopped,
             state_version: session.state_version.load(Ordering::Relaxed),
         };
@@ -79,7 +76,7 @@ pub(crate) async fn report(
                 }
                 Err(_) => format!("no answer within {} s", ANSWER_MAX.as_secs()),
             },
-            () = session.broken.cancelled() => "the session has ended".to_owned(),
+            () = session.ended.cancelled() => "the session has ended".to_owned(),
         };
         tracing::debug!(failure, pods = batch.pods.len(), "cannot send a report; retrying");
         outbox.put_back(batch);

@@ -1,360 +1,418 @@
-//! Keeps a session with the control plane open: joins, receives assignments, and starts again if anything goes wrong. Checks that no message
-//! is missing. Pods keep running without a session.
+//! Carries out what the [`Protocol`] decides, and tells it the results. Pods keep running without a session.
 
-use std::convert::Infallible;
+use std::collections::BTreeMap;
+use std::mem::replace;
 use std::panic::resume_unwind;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bosun_host::Host;
-use bosun_proto::api::InvitationProof;
-use bosun_proto::core_v1::Node;
-use bosun_proto::node::node_agents_client::NodeAgentsClient;
-use bosun_proto::node::session_event::Event;
-use bosun_proto::node::{JoinRequest, JoinResponse, LastingSessionRequest, SessionEvent, SessionRequest};
-use futures::future::OptionFuture;
+use bosun_proto::Resource;
+use bosun_proto::node::{
+    HeartbeatRequest, HeartbeatResponse, JoinRequest, JoinResponse, LastingSessionRequest,
+    LeaderContactRequest, NodeUsage, SessionOrigin,
+};
+use futures::future::{BoxFuture, OptionFuture};
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
 use tokio::sync::{mpsc, watch};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
-use tonic::transport::Channel;
-use tonic::{Code, Response, Status, Streaming};
+use tonic::{Code, Response, Status};
 
+use super::calls::{self, Client, HeartbeatStream, failure_of, within};
+use super::known_servers::KnownServers;
+use super::leaderless::ROUND_MAX;
+use super::lease::SharedLease;
+use super::protocol::{Action, Connection, Event, Needs, Protocol, Sent, Session};
+use super::server_user::ServerUser;
+use super::{ServerMessage, ServerSession};
 use crate::AgentError;
+use crate::node::meter::Measured;
 use crate::node::object::set_address;
 use crate::node::own_address::OwnAddress;
-use crate::session::attempt::{Attempt, NextServer, Warnings};
-use crate::session::detour::Detour;
-use crate::session::join_attempts::{JoinAttempts, PAUSE_MAX, ServerHealth, part};
-use crate::session::known_servers::KnownServers;
-use crate::session::lease::SharedLease;
-use crate::session::server_clients::{ServerClients, answer_within, health_of_server};
-use crate::session::server_user::ServerUser;
-use crate::session::standby::Standby;
-use crate::session::{ServerMessage, ServerSession, SessionEnd, StreamSource, milliseconds};
 
-/// The heartbeat interval if the server sends none.
-const HEARTBEAT_DEFAULT: Duration = Duration::from_millis(500);
-/// The duration of the lease if the server sends none.
-const LEASE_DEFAULT: Duration = Duration::from_secs(8);
-/// After this time, and a random part of it, an agent asks a server that was too far behind for a lasting session again. Otherwise the
-/// death of the leader would end the sessions of more and more agents.
-const LASTING_RETRY: Duration = Duration::from_mins(5);
+/// How long a server may take for a join once it is connected. The leader checks only some invitations at once, for up to 10 s.
+const JOIN_WAIT_MAX: Duration = Duration::from_secs(11);
+/// So many attempts to join may fail in a row before the log has a warning. An election makes a few fail.
+const FAILED_JOINS_QUIET: u32 = 5;
 
-/// Keeps a session with the control plane open.
+/// What the main loop counts for the metrics of the node.
+#[derive(Debug, Default)]
+pub(crate) struct FencingCounts {
+    pub(crate) expired_leases: AtomicU64,
+    pub(crate) paused_containers: AtomicU64,
+}
+
+/// What the agent needs to keep a session with the control plane.
 pub(crate) struct SessionClient {
     pub(crate) host: Host,
     pub(crate) servers: Arc<KnownServers>,
     pub(crate) server_user: Arc<ServerUser>,
     pub(crate) lease: Arc<SharedLease>,
-    pub(crate) node: Node,
+    /// The invitation in it is sent each time, because an answer may be lost.
+    pub(crate) join: JoinRequest,
     /// The node's address.
     pub(crate) address: OwnAddress,
-    /// Created at each start of the agent.
-    pub(crate) boot_id: String,
-    /// Lets the agent in if the cluster does not know its key. Sent each time, because an answer may be lost.
-    pub(crate) invitation: Option<InvitationProof>,
+    /// The latest usage, which is sent with some of the heartbeats.
+    pub(crate) measured: Measured,
+    pub(crate) counts: Arc<FencingCounts>,
+    /// The paused pods while there is no valid lease: by uid, a version of the state that has the pod on this node.
+    pub(crate) paused_pods: watch::Receiver<BTreeMap<String, u64>>,
     pub(crate) sessions: watch::Sender<Option<ServerSession>>,
     pub(crate) inbox: mpsc::Sender<ServerMessage>,
 }
 
+/// The result of a call.
+enum Outcome {
+    Joined(Sent, JoinResponse, OwnAddress),
+    JoinFailed(Status),
+    StreamEnded(Status),
+    Heartbeat(Sent, Result<(HeartbeatResponse, HeartbeatStream), Status>),
+    Other(Event),
+}
+
+/// The task that runs the protocol.
+struct Driver {
+    agent: SessionClient,
+    protocol: Protocol,
+    /// By the number of their connection.
+    clients: BTreeMap<u64, (Client, Option<HeartbeatStream>)>,
+    /// The join, or the stream of the session.
+    attempt: Option<BoxFuture<'static, Outcome>>,
+    /// The server of the latest attempt.
+    server: String,
+    /// Heartbeats and questions.
+    calls: FuturesUnordered<BoxFuture<'static, Outcome>>,
+    /// The term of the leader that has answered last.
+    term: u64,
+    late_heartbeats: u64,
+    failed_joins: u32,
+    /// Why the node was not let in, as last logged.
+    refusal: String,
+}
+
 impl SessionClient {
-    /// Begins with these attempts, and runs until the agent stops or the node is refused. Returns the reason in the latter case.
+    /// Runs until the caller drops it. Returns only if the control plane refuses the node for good.
     ///
-    /// In the task of the main loop, each event of a container would also poll the stream of the session.
-    pub(crate) async fn run_as_task(
-        self,
-        attempts: JoinAttempts,
-        clients: ServerClients,
-    ) -> Option<AgentError> {
-        match AbortOnDropHandle::new(bosun_host::spawn(self.run(attempts, clients))).await {
-            Ok(refused) => refused,
+    /// It has a task of its own: in that of the main loop, each event of a container would also poll the stream of the session.
+    pub(crate) async fn run(self) -> Option<AgentError> {
+        let (seed, boot_id) = (self.host.entropy.next_u64(), self.join.boot_id.clone());
+        let driver = Driver {
+            protocol: Protocol::new(self.servers.addresses(), boot_id, seed, self.lease.now()),
+            agent: self,
+            clients: BTreeMap::new(),
+            attempt: None,
+            server: String::new(),
+            calls: FuturesUnordered::new(),
+            term: 0,
+            late_heartbeats: 0,
+            failed_joins: 0,
+            refusal: String::new(),
+        };
+        match AbortOnDropHandle::new(bosun_host::spawn(driver.run())).await {
+            Ok(refused) => refused.err(),
             Err(error) => resume_unwind(error.try_into_panic().ok()?),
         }
     }
 
-    async fn run(mut self, mut attempts: JoinAttempts, clients: ServerClients) -> Option<AgentError> {
-        let mut warnings = Warnings::default();
-        let mut server = self.servers.after(None);
-        let mut number = 0;
-        let mut detour = None;
-        loop {
-            number += 1;
-            let servers = self.servers.addresses();
-            self.address.update(&*self.host.network, &servers).await;
-            let begun = Instant::now();
-            let joining = self.join(&server, number, &attempts, &clients, detour.as_mut());
-            let joined = Box::pin(joining).await;
-            let attempt = match joined {
-                Ok(session) => {
-                    let (lease, servers) = (Arc::clone(&self.lease), Arc::clone(&self.servers));
-                    let detour = detour.insert(Detour::new(self.node_name(), &session, lease, servers));
-                    self.attend(session, begun, &attempts, detour, &clients).await
-                }
-                Err(status) => Attempt::failed(&status),
-            };
-            // An agent that stops still uploads output in its last session.
-            if !matches!(attempt, Attempt::Over) {
-                self.sessions.send_replace(None);
-            }
-            warnings.log(&server, &attempt, attempts.pause());
-            let (health, next) = match attempt {
-                Attempt::Lost {
-                    health,
-                    next,
-                    rejoin_within,
-                    ..
-                } => {
-                    let lease = detour.as_ref().map_or(LEASE_DEFAULT, Detour::lease_duration);
-                    // A node that has been silent for long has no time to let others go first.
-                    attempts =
-                        JoinAttempts::new(rejoin_within.min(self.lease.until_half())).with_lease(lease);
-                    (health, next)
-                }
-                Attempt::Moved(emptier) => {
-                    attempts = JoinAttempts::after_move();
-                    (ServerHealth::Answers, Some(NextServer::Chosen(emptier)))
-                }
-                Attempt::Failed { health, .. } | Attempt::NotAdmitted { health, .. } => {
-                    let leaves = attempts.failed(health, begun, Instant::now());
-                    (health, leaves.then_some(NextServer::Following))
-                }
-                Attempt::Refused(message) => {
-                    return Some(AgentError::Refused {
-                        server,
-                        node: self.node_name(),
-                        message,
-                    });
-                }
-                Attempt::Over => return None,
-            };
-            if health == ServerHealth::Silent {
-                clients.forget(&server);
-            }
-            server = match next {
-                None => server,
-                Some(NextServer::Following) => self.servers.after(Some(&server)),
-                Some(NextServer::Chosen(chosen)) => chosen,
-            };
-            sleep(attempts.next_pause(self.host.entropy.next_u64())).await;
-        }
-    }
-
     fn node_name(&self) -> String {
-        self.node
-            .metadata
-            .as_ref()
-            .map(|meta| meta.name.clone())
-            .unwrap_or_default()
+        let node = self.join.node.as_ref();
+        node.map(|node| node.metadata().name.clone()).unwrap_or_default()
     }
+}
 
-    /// Opens the stream of a session. Stays with it until it ends, or another server does better than its own.
-    /// `begun` is when the agent began to connect for it.
-    async fn attend(
-        &self,
-        mut session: ServerSession,
-        begun: Instant,
-        attempts: &JoinAttempts,
-        detour: &mut Detour,
-        clients: &ServerClients,
-    ) -> Attempt {
-        let client = session.client.clone();
-        let opening = self.wait_for_turn(self.open_stream(&mut session), &client, attempts, Some(detour));
-        let opened = Box::pin(opening).await;
-        session.opened_in = begun.elapsed();
-        let session = &session;
-        let events = match opened {
-            Ok(events) => events,
-            Err(status) => return Attempt::failed(&status),
-        };
-        tracing::info!(server = %session.server, "joined the control plane");
-        let mut standby = Standby::new(session, &self.lease, &self.servers, clients, &*self.host.entropy);
-        if attempts.is_move() {
-            standby.check_now();
-        } else {
-            standby.forget_other_servers();
-        }
-        let retry = (session.source == StreamSource::LeaderForNow)
-            .then(|| sleep(LASTING_RETRY + part(LASTING_RETRY, self.host.entropy.next_u64())));
-        let ended = tokio::select! {
-            Some(()) = OptionFuture::from(retry) => Attempt::Moved(session.server.to_string()),
-            attempt = self.receive(session, events) => attempt,
-            attempt = detour.find_better_server(clients, &mut standby) => attempt,
-        };
-        match (ended, detour.close()) {
-            (Attempt::Lost { next: Some(_), .. }, Some(tried)) => Attempt::left_for(tried),
-            (moved @ Attempt::Moved(_), _) => moved,
-            (ended, _) => {
-                standby.forget_other_servers();
-                ended
-            }
-        }
-    }
-
-    /// Opens a stream that outlasts the leader, or else one from the leader.
-    async fn open_stream(
-        &self,
-        session: &mut ServerSession,
-    ) -> Result<Response<Streaming<SessionEvent>>, Status> {
-        let (node_name, session_id) = (self.node_name(), session.session_id.to_string());
-        if let origin @ Some(_) = session.origin() {
-            let request = LastingSessionRequest {
-                node_name: node_name.clone(),
-                session_id: session_id.clone(),
-                origin,
-            };
-            match session.client.lasting_session(request).await {
-                Err(status) if status.code() == Code::Unimplemented => {}
-                Err(status) if status.code() == Code::OutOfRange => {
-                    session.source = StreamSource::LeaderForNow;
-                }
-                opened => {
-                    session.source = StreamSource::Server;
-                    return opened;
-                }
-            }
-        }
-        session
-            .client
-            .session(SessionRequest {
-                node_name,
-                session_id,
-            })
-            .await
-    }
-
-    /// Passes the messages of a session on until it ends.
-    async fn receive(&self, session: &ServerSession, mut events: Streaming<SessionEvent>) -> Attempt {
-        let address = self.address.current();
-        let opened = ServerMessage::Opened {
-            number: session.number,
-            address,
-        };
-        if self.inbox.send(opened).await.is_err() {
-            return Attempt::Over;
-        }
-        let rejoin_within = session.rejoin_within;
-        self.sessions.send_replace(Some(session.clone()));
-        let lost = |reason: &str, health| Attempt::lost(reason, health, rejoin_within);
-        let mut sequence = 0;
+impl Driver {
+    async fn run(mut self) -> Result<(), AgentError> {
+        let mut servers = self.agent.servers.subscribe();
+        let (mut is_lease_needed, mut paused) = (
+            self.agent.lease.needed_flag().subscribe(),
+            self.agent.paused_pods.clone(),
+        );
+        is_lease_needed.mark_changed();
         loop {
-            let event = tokio::select! {
-                event = events.message() => event,
-                () = session.broken.cancelled() => {
-                    let end = session.end.get().copied().unwrap_or(SessionEnd::Silent);
-                    return Attempt::ended(end, rejoin_within);
+            let now = self.agent.lease.now();
+            let timer = self
+                .protocol
+                .wake_at(now)
+                .map(|at| sleep(at.saturating_duration_since(now)));
+            let needs_change = async {
+                tokio::select! {
+                    Ok(()) = is_lease_needed.changed() => {}
+                    Ok(()) = paused.changed() => {}
+                }
+                Needs {
+                    lease: *is_lease_needed.borrow(),
+                    news_of_paused_pods: !paused.borrow().is_empty(),
                 }
             };
-            let SessionEvent {
-                sequence: number,
-                event,
-                state_version,
-            } = match event {
-                Ok(Some(event)) => event,
-                Ok(None) => return lost("the server ended the session", ServerHealth::Answers),
-                Err(status) => return lost(status.message(), health_of_server(&status)),
+            let event = tokio::select! {
+                // Responses come before the timer. Otherwise a stall of this process would look like a late server.
+                biased;
+                Ok(()) = servers.changed() => Event::Servers(self.agent.servers.addresses()),
+                Some(outcome) = self.calls.next() => self.event_of(outcome)?,
+                Some(outcome) = OptionFuture::from(self.attempt.as_mut()) => self.event_of(outcome)?,
+                Some(()) = OptionFuture::from(timer) => Event::Timer,
+                needs = needs_change => Event::Needs(needs),
             };
-            sequence += 1;
-            if number != sequence {
-                let reason = format!("message {sequence} is missing: {number} came");
-                return lost(&reason, ServerHealth::Answers);
+            let actions = self.protocol.step(event, self.agent.lease.now());
+            if let Some(lease) = self.protocol.lease() {
+                self.agent.lease.set(lease);
             }
-            session.state_version.fetch_max(state_version, Ordering::Relaxed);
-            let message = match event {
-                Some(Event::FullSet(part)) => ServerMessage::FullSet(part),
-                Some(Event::Assignments(assignments)) => ServerMessage::Assignments(assignments),
-                Some(Event::OpenLogs(open)) => ServerMessage::OpenLogs(open),
-                Some(Event::Settings(settings)) => ServerMessage::Settings(settings),
-                Some(Event::OpenDialogue(open)) => ServerMessage::OpenDialogue(open),
-                Some(Event::RemoveVolumes(removals)) => ServerMessage::RemoveVolumes(removals),
-                None => continue,
-            };
-            if self.inbox.send(message).await.is_err() {
-                return Attempt::Over;
+            for action in actions {
+                self.carry_out(action)?;
             }
+            let protocol = &self.protocol;
+            self.clients
+                .retain(|number, _| protocol.connections().any(|open| open.number == *number));
         }
     }
 
-    /// Begins a session, and gets its first lease. `detour` is that of the session before, which the leader may still have.
-    async fn join(
-        &self,
-        server: &str,
-        number: u64,
-        attempts: &JoinAttempts,
-        clients: &ServerClients,
-        detour: Option<&mut Detour>,
-    ) -> Result<ServerSession, Status> {
-        let client = clients.client(server, attempts.connect_timeout())?;
-        let mut node = self.node.clone();
-        set_address(&mut node, self.address.current());
-        let request = JoinRequest {
-            node: Some(node),
-            boot_id: self.boot_id.clone(),
-            proof: self.invitation.clone(),
-        };
-        let sent_at = self.lease.now();
-        let JoinResponse {
-            node_uid,
-            session_id,
-            heartbeat_interval_ms,
-            lease_ms,
-            servers,
-            servers_version,
-            rejoin_within_ms,
-            term,
-        } = self
-            .wait_for_turn(client.clone().join(request), &client, attempts, detour)
-            .await?;
-        tracing::debug!(node_uid, session_id, "joined");
-        self.server_user.remember();
-        let lease = milliseconds(lease_ms).unwrap_or(LEASE_DEFAULT);
-        // Joining counts as the first heartbeat.
-        self.lease.grant(sent_at, lease, number);
-        self.servers.learn(servers_version, servers);
-        Ok(ServerSession {
-            client,
-            server: server.into(),
-            session_id: session_id.into(),
-            boot_id: self.boot_id.as_str().into(),
-            number,
-            heartbeat_interval: milliseconds(heartbeat_interval_ms).unwrap_or(HEARTBEAT_DEFAULT),
-            lease,
-            term,
-            source: StreamSource::Leader,
-            state_version: Arc::default(),
-            rejoin_within: milliseconds(rejoin_within_ms).unwrap_or_default(),
-            opened_in: Duration::ZERO,
-            is_busy: Arc::default(),
-            is_late: watch::Sender::new(false),
-            emptier_server: watch::Sender::default(),
-            broken: CancellationToken::new(),
-            end: Arc::default(),
+    /// Passes on what other tasks need of an outcome.
+    fn event_of(&mut self, outcome: Outcome) -> Result<Event, AgentError> {
+        Ok(match outcome {
+            Outcome::Joined(sent, response, address) => {
+                (self.attempt, self.agent.address) = (None, address);
+                self.agent.server_user.remember();
+                self.agent
+                    .servers
+                    .learn(response.servers_version, response.servers.clone());
+                // The new session has no usage yet.
+                self.agent.measured.mark_changed();
+                Event::Joined(sent, response)
+            }
+            Outcome::JoinFailed(status) => {
+                self.log_failed_join(&status)?;
+                Event::JoinFailed(failure_of(&status))
+            }
+            Outcome::StreamEnded(status) => {
+                self.leave(status.message());
+                Event::StreamEnded(failure_of(&status))
+            }
+            Outcome::Heartbeat(sent, Ok((response, stream))) => {
+                if let Some((_, idle)) = self.clients.get_mut(&sent.connection) {
+                    *idle = Some(stream);
+                }
+                if replace(&mut self.term, response.term) != response.term {
+                    self.agent.measured.mark_changed();
+                }
+                self.agent
+                    .servers
+                    .learn(response.servers_version, response.servers.clone());
+                Event::Heartbeat(sent, Ok(response))
+            }
+            Outcome::Heartbeat(sent, Err(status)) => {
+                tracing::debug!(%status, "heartbeat refused");
+                Event::Heartbeat(sent, Err(failure_of(&status)))
+            }
+            Outcome::Other(event) => event,
         })
     }
 
-    /// The answer to a call that the leader may keep waiting. Meanwhile, `detour` keeps the lease valid through `client`.
-    async fn wait_for_turn<T>(
-        &self,
-        call: impl Future<Output = Result<Response<T>, Status>>,
-        client: &NodeAgentsClient<Channel>,
-        attempts: &JoinAttempts,
-        detour: Option<&mut Detour>,
-    ) -> Result<T, Status> {
-        let heartbeats = OptionFuture::from(detour.map(|detour| detour.while_joining(client.clone())));
-        tokio::select! {
-            answer = Box::pin(answer_within(attempts.answer_timeout(), call)) => answer.map(Response::into_inner),
-            never = self.note_leader_after(attempts.connect_timeout()) => match never {},
-            Some(never) = heartbeats => match never {},
+    fn carry_out(&mut self, action: Action) -> Result<(), AgentError> {
+        match action {
+            Action::Leave => self.leave("heartbeats no longer get through in this session"),
+            Action::Join(connection, sent) => {
+                let client = self.client(&connection)?;
+                (self.attempt, self.server) = (Some(self.join(client, sent)), connection.server);
+            }
+            Action::OpenStream(connection, session) => {
+                let client = self.client(&connection)?;
+                self.attempt = Some(self.open_stream(client, session));
+            }
+            Action::Heartbeat(connection, sent, session_id, origin) => {
+                self.late_heartbeats += u64::from(self.protocol.is_hedge(&connection));
+                let client = self.client(&connection)?;
+                let call = self.send_heartbeat(client, sent, session_id, origin);
+                self.calls.push(call);
+            }
+            Action::AskForLeader(connection, sent) => {
+                let client = self.client(&connection)?;
+                self.calls.push(self.ask_for_leader(client, sent));
+            }
         }
+        Ok(())
     }
 
-    /// A call that is still open after `connected` waits for its turn at a leader. Without one, the server would have refused it.
-    async fn note_leader_after(&self, connected: Duration) -> Infallible {
-        sleep(connected).await;
-        loop {
-            self.lease.note_leader();
-            sleep(PAUSE_MAX).await;
+    fn client(&mut self, connection: &Connection) -> Result<Client, AgentError> {
+        if let Some((client, _)) = self.clients.get(&connection.number) {
+            return Ok(client.clone());
+        }
+        let client = calls::connect(
+            &self.agent.host,
+            &connection.server,
+            self.protocol.connect_timeout(),
+        );
+        let client = client.map_err(|error| self.refused(&connection.server, error.to_string()))?;
+        self.clients.insert(connection.number, (client.clone(), None));
+        Ok(client)
+    }
+
+    fn join(&self, mut client: Client, sent: Sent) -> BoxFuture<'static, Outcome> {
+        let (mut request, mut address) = (self.agent.join.clone(), self.agent.address);
+        let (network, servers) = (
+            Arc::clone(&self.agent.host.network),
+            self.agent.servers.addresses(),
+        );
+        let limit = self.protocol.connect_timeout() + JOIN_WAIT_MAX;
+        let joining = async move {
+            address.update(&*network, &servers).await;
+            set_address(request.node.get_or_insert_default(), address.current());
+            match within(limit, Box::pin(client.join(request))).await {
+                Ok(response) => Outcome::Joined(sent, response.into_inner(), address),
+                Err(status) => Outcome::JoinFailed(status),
+            }
+        };
+        joining.boxed()
+    }
+
+    fn open_stream(&self, client: Client, session: Session) -> BoxFuture<'static, Outcome> {
+        let mut open = ServerSession {
+            client,
+            server: self.server.as_str().into(),
+            session_id: session.id.as_str().into(),
+            number: session.number,
+            term: session.origin.term,
+            state_version: Arc::default(),
+            ended: CancellationToken::new(),
+        };
+        let request = LastingSessionRequest {
+            node_name: self.agent.node_name(),
+            session_id: session.id,
+            origin: Some(session.origin),
+        };
+        let (sessions, inbox) = (self.agent.sessions.clone(), self.agent.inbox.clone());
+        let address = self.agent.address.current();
+        let receiving = async move {
+            let events = match within(JOIN_WAIT_MAX, open.client.lasting_session(request)).await {
+                Ok(events) => events.into_inner(),
+                Err(status) => return Outcome::JoinFailed(status),
+            };
+            tracing::info!(server = %open.server, "joined the control plane");
+            let number = open.number;
+            // An error means that the agent is stopping.
+            drop(inbox.send(ServerMessage::Opened { number, address }).await);
+            sessions.send_replace(Some(open.clone()));
+            Outcome::StreamEnded(calls::receive(&open, events, &inbox).await)
+        };
+        receiving.boxed()
+    }
+
+    /// Drops the attempt to join, or ends the session for this reason.
+    fn leave(&mut self, reason: &str) {
+        self.attempt = None;
+        if self.agent.sessions.borrow().is_none() {
+            return;
+        }
+        if let Some(session) = self.agent.sessions.send_replace(None) {
+            session.ended.cancel();
+        }
+        tracing::warn!(server = %self.server, reason, "lost the connection to the control plane; pods keep running");
+        (self.failed_joins, self.refusal) = (0, String::new());
+    }
+
+    fn send_heartbeat(
+        &mut self,
+        client: Client,
+        sent: Sent,
+        session_id: String,
+        origin: Option<SessionOrigin>,
+    ) -> BoxFuture<'static, Outcome> {
+        let heartbeat = HeartbeatRequest {
+            node_name: self.agent.node_name(),
+            session_id,
+            servers_version: self.agent.servers.version(),
+            usage: self.unsent_usage(),
+            origin,
+            follows_lease: true,
+        };
+        let stream = self
+            .clients
+            .get_mut(&sent.connection)
+            .and_then(|(_, idle)| idle.take());
+        // A later response would extend no lease.
+        let limit = self
+            .protocol
+            .lease()
+            .map_or(Duration::ZERO, |lease| lease.duration());
+        let call = within(limit, calls::send_heartbeat(client, stream, heartbeat));
+        call.map(move |result| Outcome::Heartbeat(sent, result)).boxed()
+    }
+
+    fn unsent_usage(&mut self) -> Option<NodeUsage> {
+        let SessionClient { measured, counts, .. } = &mut self.agent;
+        measured.has_changed().ok().filter(|is_new| *is_new)?;
+        let usage = measured.borrow_and_update().clone()?;
+        Some(NodeUsage {
+            late_heartbeats: self.late_heartbeats,
+            expired_leases: counts.expired_leases.load(Ordering::Relaxed),
+            paused_containers: counts.paused_containers.load(Ordering::Relaxed),
+            ..Arc::unwrap_or_clone(usage)
+        })
+    }
+
+    /// Also asks whether paused pods were replaced. They keep their locks and connections, so they should not outlast their replacements.
+    /// Any server may answer that, because killing a paused pod is always safe.
+    fn ask_for_leader(&self, mut client: Client, sent: Sent) -> BoxFuture<'static, Outcome> {
+        let mut request = LeaderContactRequest {
+            round_ms: i64::try_from(ROUND_MAX.as_millis()).unwrap_or(i64::MAX),
+            ..LeaderContactRequest::default()
+        };
+        if !self
+            .protocol
+            .lease()
+            .is_some_and(|lease| lease.is_valid_at(sent.at))
+        {
+            request.node_name = self.agent.node_name();
+            request.paused_pods = self.agent.paused_pods.borrow().clone();
+        }
+        let (inbox, limit) = (self.agent.inbox.clone(), self.protocol.connect_timeout());
+        let asking = async move {
+            let Ok(response) = within(limit, client.leader_contact(request))
+                .await
+                .map(Response::into_inner)
+            else {
+                return Outcome::Other(Event::Timer);
+            };
+            if !response.replaced_uids.is_empty() {
+                drop(
+                    inbox
+                        .send(ServerMessage::Replaced(response.replaced_uids.clone()))
+                        .await,
+                );
+            }
+            Outcome::Other(Event::LeaderContact(sent, response))
+        };
+        asking.boxed()
+    }
+
+    /// Logs one warning for each outage, and for each reason why the node is not let in. An error if the node is refused for good.
+    fn log_failed_join(&mut self, status: &Status) -> Result<(), AgentError> {
+        let (server, reason) = (&self.server, status.message());
+        // The very first failure is a warning, too: perhaps an address is wrong.
+        let is_very_first = self.failed_joins == 0 && self.protocol.lease().is_none();
+        let is_warning = is_very_first || self.failed_joins == FAILED_JOINS_QUIET;
+        self.failed_joins = self.failed_joins.saturating_add(1);
+        match status.code() {
+            Code::InvalidArgument => return Err(self.refused(server, reason.to_owned())),
+            Code::Unauthenticated | Code::PermissionDenied | Code::AlreadyExists => {
+                if replace(&mut self.refusal, reason.to_owned()) != reason {
+                    tracing::warn!(%server, reason, "the control plane does not let this node in; retrying");
+                }
+            }
+            _ if is_warning => tracing::warn!(%server, reason, "cannot join the control plane; retrying"),
+            _ => tracing::debug!(%server, reason, "cannot join the control plane"),
+        }
+        Ok(())
+    }
+
+    fn refused(&self, server: &str, message: String) -> AgentError {
+        AgentError::Refused {
+            server: server.to_owned(),
+            node: self.agent.node_name(),
+            message,
         }
     }
 }

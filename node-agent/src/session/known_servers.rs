@@ -1,9 +1,8 @@
-//! The servers that an agent knows, and to which of them it connects.
+//! The servers that an agent knows.
 
 use std::sync::Arc;
 
 use bosun_client::endpoint::{is_loopback, parse_addresses};
-use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
 /// The addresses of the servers.
@@ -23,24 +22,6 @@ pub(crate) struct KnownServers {
     /// Whether to connect to servers on other machines.
     may_leave_machine: bool,
     known: watch::Sender<ServerList>,
-    /// The one that leads to the standby server first ([`crate::session::standby`]).
-    direction: Mutex<Direction>,
-}
-
-/// How an agent goes through the list of servers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Direction {
-    Forwards,
-    Backwards,
-}
-
-impl Direction {
-    pub(crate) fn reversed(self) -> Self {
-        match self {
-            Self::Forwards => Self::Backwards,
-            Self::Backwards => Self::Forwards,
-        }
-    }
 }
 
 impl KnownServers {
@@ -54,7 +35,6 @@ impl KnownServers {
             configured,
             may_leave_machine,
             known: watch::Sender::new(known),
-            direction: Mutex::new(Direction::Forwards),
         })
     }
 
@@ -96,34 +76,6 @@ impl KnownServers {
 
     pub(crate) fn addresses(&self) -> Vec<String> {
         self.known.borrow().addresses.clone()
-    }
-
-    /// Lets [`KnownServers::after`] go in this direction from now on.
-    pub(crate) fn turn(&self, direction: Direction) {
-        *self.direction() = direction;
-    }
-
-    /// The server that comes after this one, or the first one.
-    pub(crate) fn after(&self, server: Option<&str>) -> String {
-        let direction = *self.direction();
-        self.neighbour(server, direction)
-    }
-
-    /// The same in this direction.
-    pub(crate) fn neighbour(&self, server: Option<&str>, direction: Direction) -> String {
-        let known = self.known.borrow();
-        let mut addresses = known.addresses.iter();
-        let position = addresses.position(|address| Some(address.as_str()) == server);
-        let step = match direction {
-            Direction::Forwards => 1,
-            Direction::Backwards => known.addresses.len() - 1,
-        };
-        let next = position.map_or(0, |position| position + step);
-        known.addresses[next % known.addresses.len()].clone()
-    }
-
-    fn direction(&self) -> MutexGuard<'_, Direction> {
-        self.direction.lock()
     }
 }
 

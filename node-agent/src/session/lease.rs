@@ -9,7 +9,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_host::Clock;
-use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
@@ -32,11 +31,19 @@ pub struct Lease {
 }
 
 impl Lease {
-    /// The lease after a leader has answered a request that was sent at `sent_at`. A late response never shortens
-    /// the lease.
-    pub fn granted(previous: Option<Self>, sent_at: Instant, duration: Duration, session: u64) -> Self {
-        let continued = previous.filter(|previous| sent_at < previous.expires_at());
-        let since = continued.map_or(sent_at, |previous| previous.since.max(sent_at));
+    /// The lease after a leader has answered, just now, a request that was sent at `sent_at`. A late response never shortens
+    /// the lease. One that comes after its end begins a new generation, because the node may have been given up meanwhile.
+    pub fn granted(
+        previous: Option<Self>,
+        (sent_at, now): (Instant, Instant),
+        duration: Duration,
+        session: u64,
+    ) -> Self {
+        let continued = previous.filter(|previous| previous.is_valid_at(now));
+        let (since, duration) = match continued {
+            Some(longer) if longer.expires_at() > sent_at + duration => (longer.since, longer.duration),
+            Some(_) | None => (sent_at, duration),
+        };
         Self {
             since,
             duration,
@@ -63,13 +70,9 @@ impl Lease {
         }
     }
 
-    /// The lease after a leader has answered that has taken the session over from an earlier one. `None` if the agent has to join again.
-    /// This does not revive an expired lease either: an earlier leader may have replaced the pods that the agent has from that session.
-    pub fn extended_after_takeover(self, sent_at: Instant, session: u64, now: Instant) -> Option<Self> {
-        (self.session == session && self.is_valid_at(now)).then(|| Self {
-            since: self.since.max(sent_at),
-            ..self
-        })
+    /// How long it is valid.
+    pub fn duration(&self) -> Duration {
+        self.duration
     }
 
     /// The number of the session in which it was granted.
@@ -100,18 +103,8 @@ pub(crate) struct SharedLease {
     lease: watch::Sender<Option<Lease>>,
     /// Whether anything needs the lease; without fenced pods, it may expire.
     is_needed: watch::Sender<bool>,
-    reasons_to_wait: Mutex<ReasonsToWait>,
     /// Tells the runtime until when fenced containers may run, by the clock that timers use.
     notify_runtime: Box<dyn Fn(Instant) + Send + Sync>,
-}
-
-/// Why the agent asks later than after half of the lease whether there is no leader.
-#[derive(Clone, Copy, Default)]
-struct ReasonsToWait {
-    /// When the agent last waited for its turn at a leader.
-    leader_heard_at: Option<Instant>,
-    /// How much longer the agent waits for a late server, because the cluster is large. `None` until a leader has said it.
-    patience: Option<Duration>,
 }
 
 impl SharedLease {
@@ -123,7 +116,6 @@ impl SharedLease {
             clock,
             lease: watch::Sender::new(None),
             is_needed: watch::Sender::new(false),
-            reasons_to_wait: Mutex::default(),
             notify_runtime: Box::new(notify_runtime),
         }
     }
@@ -157,97 +149,25 @@ impl SharedLease {
         self.clock.boot_instant()
     }
 
-    /// See [`Lease::granted`].
-    pub(crate) fn grant(&self, sent_at: Instant, duration: Duration, session: u64) {
-        self.change(|lease| Some(Lease::granted(lease, sent_at, duration, session)));
-    }
-
-    /// See [`Lease::extended_after_takeover`]. False if the agent has to join again.
-    pub(crate) fn extend_after_takeover(&self, sent_at: Instant, session: u64) -> bool {
-        let mut extended = None;
-        self.change(|lease| {
-            extended = lease?.extended_after_takeover(sent_at, session, self.now());
-            extended.or(lease)
+    /// Publishes the lease, if it has changed.
+    pub(crate) fn set(&self, lease: Lease) {
+        let before = *self.lease.borrow();
+        if before == Some(lease) {
+            return;
+        }
+        let is_routine = before.is_some_and(|before| {
+            (before.generation, before.session) == (lease.generation, lease.session)
+                && self.now() < before.extension_due_at()
         });
-        extended.is_some()
-    }
-
-    /// Whether there is a lease that has not expired.
-    pub(crate) fn is_valid(&self) -> bool {
-        self.lease
-            .borrow()
-            .is_some_and(|lease| lease.is_valid_at(self.now()))
-    }
-
-    /// How long it takes until half of the lease has passed; zero if it has, or there is none.
-    pub(crate) fn until_half(&self) -> Duration {
-        let half = self.lease.borrow().map(|lease| lease.extension_due_at());
-        half.map_or(Duration::ZERO, |half| half.saturating_duration_since(self.now()))
-    }
-
-    /// Notes that there is a leader, which has no time for this agent yet.
-    pub(crate) fn note_leader(&self) {
-        self.reasons_to_wait().leader_heard_at = Some(self.now());
-    }
-
-    /// Notes the patience that a leader has asked for. It outlasts the session: after the death of a server, the next one begins while
-    /// the other servers are late.
-    pub(crate) fn set_patience(&self, patience: Duration) {
-        self.reasons_to_wait().patience = Some(patience);
-    }
-
-    /// How much longer the agent waits for a late server, because the cluster is large. `None` until a leader has said it.
-    pub(crate) fn patience(&self) -> Option<Duration> {
-        self.reasons_to_wait().patience
-    }
-
-    /// Whether the cluster is so large that the agent avoids new connections while servers are late.
-    pub(crate) fn is_patient(&self) -> bool {
-        self.patience().is_some_and(|patience| !patience.is_zero())
-    }
-
-    fn reasons_to_wait(&self) -> MutexGuard<'_, ReasonsToWait> {
-        self.reasons_to_wait.lock()
-    }
-
-    /// When to try to extend this lease without a leader. While there is one, that cannot succeed, and the questions of thousands of
-    /// agents would delay their turns.
-    pub(crate) fn extension_due_at(&self, lease: Lease) -> Instant {
-        let reasons = *self.reasons_to_wait();
-        let half = lease.extension_due_at();
-        let quarter = lease.duration / 4;
-        let after_leader = reasons
-            .leader_heard_at
-            .map_or(half, |heard_at| heard_at + quarter);
-        // The last quarter is left for questions, in case that leader dies.
-        after_leader
-            .max(half + reasons.patience.unwrap_or_default() / 2)
-            .min(half + quarter)
-    }
-
-    /// See [`Lease::extended_without_leader`].
-    pub(crate) fn extend_without_leader(&self, began: Instant) {
-        let now = self.now();
-        self.change(|lease| lease.map(|lease| lease.extended_without_leader(began, now)));
-    }
-
-    fn change(&self, change: impl FnOnce(Option<Lease>) -> Option<Lease>) {
-        let mut after = None;
-        self.lease.send_if_modified(|lease| {
-            let before = *lease;
-            *lease = change(before);
-            after = *lease;
-            let is_routine = before.zip(after).is_some_and(|(before, after)| {
-                (before.generation, before.session) == (after.generation, after.session)
-                    && self.now() < before.extension_due_at()
-            });
+        self.lease.send_if_modified(|current| {
+            *current = Some(lease);
             !is_routine
         });
-        if let Some(lease) = after {
-            let left = lease.expires_at().saturating_duration_since(self.now());
-            if !left.is_zero() {
-                (self.notify_runtime)(self.clock.instant() + left);
-            }
+        // Read first, so that a pause of this process between the two readings makes the end earlier.
+        let now = self.clock.instant();
+        let left = lease.expires_at().saturating_duration_since(self.now());
+        if !left.is_zero() {
+            (self.notify_runtime)(now + left);
         }
     }
 }

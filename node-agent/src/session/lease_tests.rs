@@ -11,11 +11,11 @@ fn at(start: Instant, millis: u64) -> Instant {
 #[test]
 fn a_lease_counts_from_the_sending_and_a_late_answer_does_not_shorten_it() {
     let start = Instant::now();
-    let lease = Lease::granted(None, at(start, 500), LEASE, 1);
+    let lease = Lease::granted(None, (at(start, 500), at(start, 500)), LEASE, 1);
     assert_eq!(lease.expires_at(), at(start, 8_500));
     assert!(lease.is_valid_at(at(start, 8_499)) && !lease.is_valid_at(at(start, 8_500)));
-    let later = Lease::granted(Some(lease), at(start, 1_500), LEASE, 1);
-    let late = Lease::granted(Some(later), at(start, 1_000), LEASE, 1);
+    let later = Lease::granted(Some(lease), (at(start, 1_500), at(start, 1_500)), LEASE, 1);
+    let late = Lease::granted(Some(later), (at(start, 1_000), at(start, 1_000)), LEASE, 1);
     assert_eq!(late.expires_at(), at(start, 9_500));
     assert_eq!(late.extension_due_at(), at(start, 5_500));
 }
@@ -23,7 +23,7 @@ fn a_lease_counts_from_the_sending_and_a_late_answer_does_not_shorten_it() {
 #[test]
 fn an_expired_lease_is_never_extended() {
     let start = Instant::now();
-    let lease = Lease::granted(None, at(start, 0), LEASE, 1);
+    let lease = Lease::granted(None, (at(start, 0), at(start, 0)), LEASE, 1);
     let extended = lease.extended_without_leader(at(start, 7_000), at(start, 7_900));
     assert_eq!(extended.expires_at(), at(start, 15_000));
     let dead = lease.extended_without_leader(at(start, 7_900), at(start, 8_000));
@@ -31,16 +31,23 @@ fn an_expired_lease_is_never_extended() {
         dead, lease,
         "the round began in time, but its answers came too late"
     );
-    let continued = Lease::granted(Some(lease), at(start, 7_999), LEASE, 2);
+    let continued = Lease::granted(Some(lease), (at(start, 7_999), at(start, 7_999)), LEASE, 2);
     assert_eq!(continued.generation, 1);
-    let another = Lease::granted(Some(lease), at(start, 8_000), LEASE, 2);
-    assert_eq!((another.generation, another.expires_at()), (2, at(start, 16_000)));
+    let another = Lease::granted(Some(lease), (at(start, 7_900), at(start, 8_000)), LEASE, 2);
+    assert_eq!((another.generation, another.expires_at()), (2, at(start, 15_900)));
 }
 
 #[test]
 fn fenced_pods_start_only_after_all_assignments_of_the_session_that_granted_the_lease() {
     let start = Instant::now();
-    let lease = |sent, session, previous| Some(Lease::granted(previous, at(start, sent), LEASE, session));
+    let lease = |sent, session, previous| {
+        Some(Lease::granted(
+            previous,
+            (at(start, sent), at(start, sent)),
+            LEASE,
+            session,
+        ))
+    };
     let (may_start, stop, nothing) = (
         FencingAction {
             may_start: true,
@@ -115,25 +122,12 @@ fn time_during_a_suspension_counts_and_the_runtime_gets_the_rest() {
     let shared_lease = SharedLease::new(clock.clone(), move |until| sender.send(until).unwrap());
     let sent_at = shared_lease.now();
     *clock.0.lock().unwrap() = (at(start, 1_000), Duration::from_secs(3));
-    shared_lease.grant(sent_at, LEASE, 1);
+    shared_lease.set(Lease::granted(None, (sent_at, sent_at), LEASE, 1));
     let lease = shared_lease.subscribe().borrow().unwrap();
     assert_eq!(lease.expires_at(), at(start, 8_000));
     assert_eq!(told.recv().unwrap(), at(start, 5_000), "4 of 8 s are over");
     *clock.0.lock().unwrap() = (at(start, 1_001), Duration::from_mins(1));
     assert!(!lease.is_valid_at(shared_lease.now()));
-    shared_lease.extend_without_leader(sent_at);
+    shared_lease.set(lease.extended_without_leader(sent_at, shared_lease.now()));
     assert!(told.try_recv().is_err());
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_busy_leader_puts_off_questions_until_the_last_quarter_at_most() {
-    let (host, _) = bosun_host_testing::host(1, bosun_host::WallTime::UNIX_EPOCH);
-    for (heard_after, expected) in [(1, 4), (3, 5), (7, 6)] {
-        let shared_lease = SharedLease::new(Arc::clone(&host.clock), drop);
-        let start = shared_lease.now();
-        let lease = Lease::granted(None, start, Duration::from_secs(8), 1);
-        tokio::time::advance(Duration::from_secs(heard_after)).await;
-        shared_lease.note_leader();
-        assert_eq!((shared_lease.extension_due_at(lease) - start).as_secs(), expected);
-    }
 }

@@ -31,8 +31,8 @@ pub struct JoinResponse {
     /// How often the agent sends heartbeats until a HeartbeatResponse names another interval.
     #[prost(int64, tag = "3")]
     pub heartbeat_interval_ms: i64,
-    /// How long after the sending of an acknowledged heartbeat the agent may run fenced pods.
-    /// Counts from the sending of this request, too.
+    /// How long after the sending of an acknowledged heartbeat the agent may run fenced pods, unless the
+    /// HeartbeatResponse names another time. Counts from the sending of this request, too.
     #[prost(int64, tag = "4")]
     pub lease_ms: i64,
     /// Where the servers that vote are reached, host:port, and the version of that list.
@@ -40,11 +40,7 @@ pub struct JoinResponse {
     pub servers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(uint64, tag = "6")]
     pub servers_version: u64,
-    /// When the server has ended the session, the agent joins again at a random moment within this time, so that thousands of agents
-    /// do not come at once after a change of leader. It grows with the number of nodes. 0 from older servers.
-    #[prost(int64, tag = "7")]
-    pub rejoin_within_ms: i64,
-    /// The term of the leader that has begun the session. 0 from older servers, which have no LastingSession.
+    /// The term of the leader that has begun the session.
     #[prost(uint64, tag = "8")]
     pub term: u64,
 }
@@ -56,23 +52,6 @@ impl ::prost::Name for JoinResponse {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/bosun.node.v1.JoinResponse".into()
-    }
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SessionRequest {
-    #[prost(string, tag = "1")]
-    pub node_name: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub session_id: ::prost::alloc::string::String,
-}
-impl ::prost::Name for SessionRequest {
-    const NAME: &'static str = "SessionRequest";
-    const PACKAGE: &'static str = "bosun.node.v1";
-    fn full_name() -> ::prost::alloc::string::String {
-        "bosun.node.v1.SessionRequest".into()
-    }
-    fn type_url() -> ::prost::alloc::string::String {
-        "/bosun.node.v1.SessionRequest".into()
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -100,7 +79,7 @@ pub struct SessionOrigin {
     /// As in JoinRequest; at most 64 bytes.
     #[prost(string, tag = "1")]
     pub boot_id: ::prost::alloc::string::String,
-    /// As in JoinResponse. A leader whose leases have another duration takes no session over.
+    /// As in JoinResponse. A leader whose leases are shorter ends the session, unless HeartbeatRequest.follows_lease is set.
     #[prost(int64, tag = "2")]
     pub lease_ms: i64,
     #[prost(uint64, tag = "3")]
@@ -121,7 +100,7 @@ pub struct SessionEvent {
     /// 1, 2, 3 ... within a session; a gap means that the session must be opened again.
     #[prost(uint64, tag = "1")]
     pub sequence: u64,
-    /// The version of the state that the event is made from; 0 for requests, and from older servers.
+    /// The version of the state that the event is made from; 0 for requests.
     #[prost(uint64, tag = "8")]
     pub state_version: u64,
     #[prost(oneof = "session_event::Event", tags = "2, 3, 4, 5, 6, 7")]
@@ -454,10 +433,13 @@ pub struct HeartbeatRequest {
     /// Now and then: what the node and its containers take. Never stored.
     #[prost(message, optional, tag = "4")]
     pub usage: ::core::option::Option<NodeUsage>,
-    /// Present if the heartbeat does not come beside the stream of its session. With it, a later leader takes the session over, so the
-    /// lease stays valid although the server of that stream is gone.
+    /// Present while the agent's lease is valid. With the origin, a later leader takes the session over, even if the server of the
+    /// session's stream is gone.
     #[prost(message, optional, tag = "5")]
     pub origin: ::core::option::Option<SessionOrigin>,
+    /// The agent goes by HeartbeatResponse.lease_ms. Older agents do not, and older servers drop both fields when they relay.
+    #[prost(bool, tag = "6")]
+    pub follows_lease: bool,
 }
 impl ::prost::Name for HeartbeatRequest {
     const NAME: &'static str = "HeartbeatRequest";
@@ -488,6 +470,14 @@ pub struct NodeUsage {
     /// Processor time since the machine was started, in nanoseconds. 0 from older agents.
     #[prost(uint64, tag = "6")]
     pub cpu_total_nanos: u64,
+    /// Since the agent was started: heartbeats that it has also sent through a second server, leases that have expired, and containers
+    /// that were paused.
+    #[prost(uint64, tag = "7")]
+    pub late_heartbeats: u64,
+    #[prost(uint64, tag = "8")]
+    pub expired_leases: u64,
+    #[prost(uint64, tag = "9")]
+    pub paused_containers: u64,
 }
 impl ::prost::Name for NodeUsage {
     const NAME: &'static str = "NodeUsage";
@@ -531,20 +521,16 @@ pub struct HeartbeatResponse {
     #[prost(uint64, tag = "2")]
     pub servers_version: u64,
     /// How often the agent sends heartbeats from now on. It grows with the number of nodes, so that the servers get no
-    /// more heartbeats than they can answer. 0 from older servers: as before.
+    /// more heartbeats than they can answer.
     #[prost(int64, tag = "3")]
     pub heartbeat_interval_ms: i64,
     /// The term of the leader. If it is not that of JoinResponse, this leader has taken the session over, and does not know whether
     /// the node was given up before. Then the answer only extends a lease that is still valid; otherwise the agent has to join again.
     #[prost(uint64, tag = "4")]
     pub term: u64,
-    /// One of the servers, if that has far fewer agents than this one. The agent moves there if it reaches it.
-    #[prost(string, tag = "5")]
-    pub emptier_server: ::prost::alloc::string::String,
-    /// How much longer than in a small cluster the agent waits for its server before it connects to others. The leader waits this
-    /// much longer for all nodes after a server has fallen silent.
-    #[prost(int64, tag = "6")]
-    pub patience_ms: i64,
+    /// How long the lease lasts from the sending of this heartbeat. 0 from older servers: as in JoinResponse.
+    #[prost(int64, tag = "7")]
+    pub lease_ms: i64,
 }
 impl ::prost::Name for HeartbeatResponse {
     const NAME: &'static str = "HeartbeatResponse";
@@ -611,17 +597,12 @@ pub struct HeartbeatBundleResponse {
     pub heartbeat_interval_ms: i64,
     #[prost(uint64, tag = "5")]
     pub term: u64,
-    /// The version of the leader's state after it has recorded the heartbeats. 0 from older servers.
+    /// The version of the leader's state after it has recorded the heartbeats.
     #[prost(uint64, tag = "6")]
     pub state_version: u64,
-    /// As in HeartbeatResponse, for this many of the agents.
-    #[prost(string, tag = "7")]
-    pub emptier_server: ::prost::alloc::string::String,
-    #[prost(uint32, tag = "8")]
-    pub moves: u32,
     /// As in HeartbeatResponse.
-    #[prost(int64, tag = "9")]
-    pub patience_ms: i64,
+    #[prost(int64, tag = "10")]
+    pub lease_ms: i64,
 }
 impl ::prost::Name for HeartbeatBundleResponse {
     const NAME: &'static str = "HeartbeatBundleResponse";
@@ -705,9 +686,6 @@ pub struct LeaderContactResponse {
     /// The newest voters that this server has in its log, agreed on or not. Answers count together only when these are equal.
     #[prost(message, optional, tag = "3")]
     pub voters: ::core::option::Option<Voters>,
-    /// This server is the leader. Agents keep their standby connection with another one if they can.
-    #[prost(bool, tag = "4")]
-    pub leads: bool,
     /// Those of paused_pods that have finished or are gone, by the entries that this server has applied.
     #[prost(string, repeated, tag = "5")]
     pub replaced_uids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
@@ -779,7 +757,7 @@ pub struct ReportRequest {
     /// What has become of directories of PersistentVolumes.
     #[prost(message, repeated, tag = "6")]
     pub volumes: ::prost::alloc::vec::Vec<VolumeReport>,
-    /// The term of a LastingSession; otherwise 0. A later leader lets the report wait until it has taken the session over.
+    /// The term of the session. A later leader lets the report wait until it has taken the session over.
     #[prost(uint64, tag = "7")]
     pub lasting_since_term: u64,
     /// The latest version that the events of the session have named. The server that sent them may be ahead of the leader.
@@ -1092,37 +1070,10 @@ pub mod node_agents_client {
                 .insert(GrpcMethod::new("bosun.node.v1.NodeAgents", "Join"));
             self.inner.unary(req, path, codec).await
         }
-        /// Opens a session and receives what the node shall run: the full set first, then increments in sequence; the settings that
-        /// pods name come before the pods. A node has one session; a newer one ends the older.
-        /// The stream comes from the leader, and the session ends with its lead.
-        pub async fn session(
-            &mut self,
-            request: impl tonic::IntoRequest<super::SessionRequest>,
-        ) -> std::result::Result<
-            tonic::Response<tonic::codec::Streaming<super::SessionEvent>>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::SmallBufferCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/bosun.node.v1.NodeAgents/Session",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("bosun.node.v1.NodeAgents", "Session"));
-            self.inner.server_streaming(req, path, codec).await
-        }
-        /// The same stream from the server that is called, out of its own copy of the state. It stays open when the leader changes, and
-        /// the next leader takes the session over with its next heartbeat on Heartbeats. It ends when such a heartbeat finds the session
-        /// over. The agent uses Session instead if the status is UNIMPLEMENTED (a server is too old for this) or OUT_OF_RANGE (this server
-        /// is too far behind the leader).
+        /// Receives what the node shall run: the full set first, then increments in sequence; the settings that pods name come before the
+        /// pods. A node has one session; a newer one ends the older. The server that is called sends the stream out of its own copy of the
+        /// state, and refuses if that copy is too far behind. The stream stays open when the leader changes, and the next leader takes the
+        /// session over with its next heartbeat. The stream ends when a heartbeat finds the session over.
         pub async fn lasting_session(
             &mut self,
             request: impl tonic::IntoRequest<super::LastingSessionRequest>,
@@ -1147,35 +1098,8 @@ pub mod node_agents_client {
                 .insert(GrpcMethod::new("bosun.node.v1.NodeAgents", "LastingSession"));
             self.inner.server_streaming(req, path, codec).await
         }
-        /// Says that the agent lives. Never stored; the answer extends the agent's lease.
-        pub async fn heartbeat(
-            &mut self,
-            request: impl tonic::IntoRequest<super::HeartbeatRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::HeartbeatResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::SmallBufferCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/bosun.node.v1.NodeAgents/Heartbeat",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("bosun.node.v1.NodeAgents", "Heartbeat"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// The same heartbeats on one stream, which costs servers much less than a call for each. The agent sends each of them after the
-        /// answer to the one before, so an answer always belongs to the latest. A heartbeat that is refused has no answer: it ends the
-        /// stream, with the status that Heartbeat returns. The status is UNIMPLEMENTED if a server is too old for this; the agent then
-        /// uses Heartbeat.
+        /// Says that the agent lives. Never stored; each response extends the agent's lease. The agent sends a heartbeat after the response to
+        /// the one before, so a response always belongs to the latest heartbeat. A heartbeat that is refused ends the stream.
         pub async fn heartbeats(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::HeartbeatRequest>,
@@ -1323,42 +1247,21 @@ pub mod node_agents_server {
             &self,
             request: tonic::Request<super::JoinRequest>,
         ) -> std::result::Result<tonic::Response<super::JoinResponse>, tonic::Status>;
-        /// Server streaming response type for the Session method.
-        type SessionStream: tonic::codegen::tokio_stream::Stream<
-                Item = std::result::Result<super::SessionEvent, tonic::Status>,
-            >
-            + std::marker::Send
-            + 'static;
-        /// Opens a session and receives what the node shall run: the full set first, then increments in sequence; the settings that
-        /// pods name come before the pods. A node has one session; a newer one ends the older.
-        /// The stream comes from the leader, and the session ends with its lead.
-        async fn session(
-            &self,
-            request: tonic::Request<super::SessionRequest>,
-        ) -> std::result::Result<tonic::Response<Self::SessionStream>, tonic::Status>;
         /// Server streaming response type for the LastingSession method.
         type LastingSessionStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::SessionEvent, tonic::Status>,
             >
             + std::marker::Send
             + 'static;
-        /// The same stream from the server that is called, out of its own copy of the state. It stays open when the leader changes, and
-        /// the next leader takes the session over with its next heartbeat on Heartbeats. It ends when such a heartbeat finds the session
-        /// over. The agent uses Session instead if the status is UNIMPLEMENTED (a server is too old for this) or OUT_OF_RANGE (this server
-        /// is too far behind the leader).
+        /// Receives what the node shall run: the full set first, then increments in sequence; the settings that pods name come before the
+        /// pods. A node has one session; a newer one ends the older. The server that is called sends the stream out of its own copy of the
+        /// state, and refuses if that copy is too far behind. The stream stays open when the leader changes, and the next leader takes the
+        /// session over with its next heartbeat. The stream ends when a heartbeat finds the session over.
         async fn lasting_session(
             &self,
             request: tonic::Request<super::LastingSessionRequest>,
         ) -> std::result::Result<
             tonic::Response<Self::LastingSessionStream>,
-            tonic::Status,
-        >;
-        /// Says that the agent lives. Never stored; the answer extends the agent's lease.
-        async fn heartbeat(
-            &self,
-            request: tonic::Request<super::HeartbeatRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::HeartbeatResponse>,
             tonic::Status,
         >;
         /// Server streaming response type for the Heartbeats method.
@@ -1367,10 +1270,8 @@ pub mod node_agents_server {
             >
             + std::marker::Send
             + 'static;
-        /// The same heartbeats on one stream, which costs servers much less than a call for each. The agent sends each of them after the
-        /// answer to the one before, so an answer always belongs to the latest. A heartbeat that is refused has no answer: it ends the
-        /// stream, with the status that Heartbeat returns. The status is UNIMPLEMENTED if a server is too old for this; the agent then
-        /// uses Heartbeat.
+        /// Says that the agent lives. Never stored; each response extends the agent's lease. The agent sends a heartbeat after the response to
+        /// the one before, so a response always belongs to the latest heartbeat. A heartbeat that is refused ends the stream.
         async fn heartbeats(
             &self,
             request: tonic::Request<tonic::Streaming<super::HeartbeatRequest>>,
@@ -1534,52 +1435,6 @@ pub mod node_agents_server {
                     };
                     Box::pin(fut)
                 }
-                "/bosun.node.v1.NodeAgents/Session" => {
-                    #[allow(non_camel_case_types)]
-                    struct SessionSvc<T: NodeAgents>(pub Arc<T>);
-                    impl<
-                        T: NodeAgents,
-                    > tonic::server::ServerStreamingService<super::SessionRequest>
-                    for SessionSvc<T> {
-                        type Response = super::SessionEvent;
-                        type ResponseStream = T::SessionStream;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::ResponseStream>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::SessionRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as NodeAgents>::session(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = SessionSvc(inner);
-                        let codec = crate::codec::SmallBufferCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.server_streaming(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
                 "/bosun.node.v1.NodeAgents/LastingSession" => {
                     #[allow(non_camel_case_types)]
                     struct LastingSessionSvc<T: NodeAgents>(pub Arc<T>);
@@ -1622,51 +1477,6 @@ pub mod node_agents_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.server_streaming(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/bosun.node.v1.NodeAgents/Heartbeat" => {
-                    #[allow(non_camel_case_types)]
-                    struct HeartbeatSvc<T: NodeAgents>(pub Arc<T>);
-                    impl<
-                        T: NodeAgents,
-                    > tonic::server::UnaryService<super::HeartbeatRequest>
-                    for HeartbeatSvc<T> {
-                        type Response = super::HeartbeatResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::HeartbeatRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as NodeAgents>::heartbeat(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = HeartbeatSvc(inner);
-                        let codec = crate::codec::SmallBufferCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

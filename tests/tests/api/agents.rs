@@ -10,7 +10,7 @@ use bosun_proto::meta_v1::DeleteOptions;
 use bosun_proto::node::session_event::Event;
 use bosun_proto::node::{
     ContainerUsage, FullSet, HeartbeatRequest, JoinRequest, JoinResponse, LogRelay, NodeUsage, OpenLogs,
-    PodReport, ReportRequest, SessionEvent, SessionRequest,
+    PodReport, ReportRequest, SessionEvent,
 };
 use bosun_proto::{Key, Kind, Object, Resource};
 use futures::stream;
@@ -19,7 +19,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status, Streaming};
 
-use crate::server::{TestServer, job, next, object, soon};
+use crate::server::{TestServer, job, next, object, send_heartbeat, soon, stream_request};
 
 mod output;
 mod settings;
@@ -58,11 +58,8 @@ impl<'a> Agent<'a> {
     /// Joins and takes in the full set.
     pub(crate) async fn start(server: &'a TestServer) -> (Self, FullSet) {
         let joined = join(server).await;
-        let request = SessionRequest {
-            node_name: NODE.into(),
-            session_id: joined.session_id.clone(),
-        };
-        let events = soon(server.agents().session(request))
+        let request = stream_request(NODE, "boot", &joined);
+        let events = soon(server.agents().lasting_session(request))
             .await
             .expect("a session")
             .into_inner();
@@ -132,7 +129,7 @@ impl<'a> Agent<'a> {
             usage,
             ..HeartbeatRequest::default()
         };
-        soon(self.server.agents().heartbeat(request)).await.map(drop)
+        soon(send_heartbeat(&mut self.server.agents(), request)).await
     }
 }
 
@@ -425,11 +422,12 @@ async fn each_heartbeat_on_a_stream_is_answered_until_the_session_is_over() {
 #[tokio::test]
 async fn nobody_speaks_for_a_node_that_has_not_joined() {
     let server = TestServer::start().await;
-    let request = SessionRequest {
-        node_name: "unknown".into(),
+    let guessed = JoinResponse {
         session_id: "guessed".into(),
+        ..JoinResponse::default()
     };
-    let status = soon(server.agents().session(request))
+    let request = stream_request("unknown", "boot", &guessed);
+    let status = soon(server.agents().lasting_session(request))
         .await
         .expect_err("no session");
     assert_eq!(status.code(), Code::FailedPrecondition, "{status}");

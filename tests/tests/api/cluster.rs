@@ -12,7 +12,7 @@ use bosun_host::{Connection, Host, Listener, Network, Peer};
 use bosun_proto::core_v1::Node;
 use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::node::node_agents_client::NodeAgentsClient;
-use bosun_proto::node::{HeartbeatRequest, JoinRequest, SessionEvent, SessionRequest};
+use bosun_proto::node::{HeartbeatRequest, JoinRequest, SessionEvent};
 use bosun_proto::{Key, Kind};
 use http::{Method, StatusCode};
 use serde_json::json;
@@ -21,7 +21,7 @@ use tonic::transport::Channel;
 use tonic::{Status, Streaming};
 
 use crate::http::Http;
-use crate::server::{idle_pod, namespace, object, soon};
+use crate::server::{idle_pod, namespace, object, send_heartbeat, soon, stream_request};
 
 /// Far longer than an election takes on a loaded machine.
 const PATIENCE: RetryTimeout = RetryTimeout(Duration::from_secs(40));
@@ -197,17 +197,17 @@ async fn what_one_server_has_acknowledged_every_other_one_shows() {
     cluster.stop().await;
 }
 
-/// Joins, opens the stream of the session, and sends a heartbeat in each of the two ways.
+/// Joins, opens the stream of the session, and sends a heartbeat.
 async fn attend(
     agent: &mut NodeAgentsClient<Channel>,
     join: &JoinRequest,
 ) -> Result<(Streaming<SessionEvent>, HeartbeatRequest), Status> {
-    let session_id = agent.join(join.clone()).await?.into_inner().session_id;
-    let session = SessionRequest {
-        node_name: "n1".into(),
-        session_id: session_id.clone(),
-    };
-    let mut events = agent.session(session).await?.into_inner();
+    let joined = agent.join(join.clone()).await?.into_inner();
+    let request = stream_request("n1", &join.boot_id, &joined);
+    let (mut events, session_id) = (
+        agent.lasting_session(request).await?.into_inner(),
+        joined.session_id,
+    );
     let ended = || Status::unavailable("the stream has ended");
     assert!(events.message().await?.ok_or_else(ended)?.event.is_some());
     let heartbeat = HeartbeatRequest {
@@ -215,14 +215,12 @@ async fn attend(
         session_id,
         ..HeartbeatRequest::default()
     };
-    agent.heartbeat(heartbeat.clone()).await?;
-    let answers = agent.heartbeats(tokio_stream::once(heartbeat.clone())).await?;
-    answers.into_inner().message().await?.ok_or_else(ended)?;
+    send_heartbeat(agent, heartbeat.clone()).await?;
     Ok((events, heartbeat))
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_agent_is_served_through_any_server_and_its_session_ends_with_the_lead() {
+async fn an_agent_is_served_through_any_server_and_its_session_outlasts_the_leader() {
     let mut cluster = Cluster::start().await;
     let node = Node {
         metadata: Some(ObjectMeta {
@@ -252,16 +250,16 @@ async fn an_agent_is_served_through_any_server_and_its_session_ends_with_the_lea
             }
         }
     };
-    let (leader, mut agent, mut events, heartbeat) = soon(Box::pin(attending)).await;
+    let (leader, mut agent, _events, heartbeat) = soon(Box::pin(attending)).await;
     let member = cluster.members.remove(&leader).expect("a member");
     soon(member.server.stop()).await;
-    while let Ok(Some(_)) = soon(events.message()).await {}
-    assert!(
-        soon(agent.heartbeat(heartbeat)).await.is_err(),
-        "the next leader knows no such session"
-    );
-    // An election may take longer than a request waits for it.
-    soon(async { while agent.join(join.clone()).await.is_err() {} }).await;
+    // An election may take longer than a heartbeat waits for it.
+    soon(async {
+        while let Err(status) = send_heartbeat(&mut agent, heartbeat.clone()).await {
+            assert_eq!(status.code(), tonic::Code::Unavailable, "{status}");
+        }
+    })
+    .await;
     cluster.stop().await;
 }
 

@@ -19,7 +19,7 @@ use futures::stream;
 use serde_json::{Value, json};
 use tonic::{Code, Status};
 
-use crate::server::{TestServer, idle_pod, object, soon, wire};
+use crate::server::{TestServer, idle_pod, object, send_heartbeat, soon, wire};
 
 pub(crate) async fn server() -> TestServer {
     let server = TestServer::start_with(|config| config.keys = Keys::DataDirectory).await;
@@ -274,7 +274,7 @@ async fn an_agent_cannot_act_for_another_node() {
         local: false,
     };
     for refused in [
-        soon(agent.heartbeat(heartbeat)).await.map(drop),
+        soon(send_heartbeat(&mut agent, heartbeat)).await,
         soon(agent.dialogue(stream::iter([relay]))).await.map(drop),
         soon(TailsClient::new(channel).keep(output)).await.map(drop),
     ] {

@@ -8,6 +8,7 @@ use bosun_control_plane::{Config, Server};
 use bosun_host::Host;
 use bosun_proto::api::objects_client::ObjectsClient;
 use bosun_proto::node::node_agents_client::NodeAgentsClient;
+use bosun_proto::node::{HeartbeatRequest, JoinResponse, LastingSessionRequest, SessionOrigin};
 use bosun_proto::{Kind, Object, api};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -51,7 +52,7 @@ impl TestServer {
         let listen = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
         let mut config = Config::new(directory.path(), listen);
         // The agents that tests play send heartbeats only when they are told to.
-        (config.nodes.not_ready_after, config.nodes.lost_after) = (DEADLINE, DEADLINE);
+        (config.nodes.not_ready_after, config.nodes.lost_after) = (Some(DEADLINE), Some(DEADLINE));
         configure(&mut config);
         let server = Server::start(config, host.clone()).await.expect("it starts");
         let address = server.address().to_string();
@@ -139,4 +140,29 @@ pub(crate) fn wire(kind: Kind) -> i32 {
 pub(crate) fn names(items: Vec<api::Object>) -> Vec<String> {
     let objects = items.into_iter().filter_map(Object::from_wire);
     objects.map(|object| object.metadata().name.clone()).collect()
+}
+
+/// The request for the stream of a session that has just begun.
+pub(crate) fn stream_request(node: &str, boot_id: &str, joined: &JoinResponse) -> LastingSessionRequest {
+    LastingSessionRequest {
+        node_name: node.into(),
+        session_id: joined.session_id.clone(),
+        origin: Some(SessionOrigin {
+            boot_id: boot_id.into(),
+            lease_ms: joined.lease_ms,
+            term: joined.term,
+        }),
+    }
+}
+
+/// Sends one heartbeat, and waits for its answer.
+pub(crate) async fn send_heartbeat(
+    agent: &mut NodeAgentsClient<Channel>,
+    heartbeat: HeartbeatRequest,
+) -> Result<(), tonic::Status> {
+    let answers = agent.heartbeats(tokio_stream::once(heartbeat)).await?;
+    let answer = answers.into_inner().message().await?;
+    answer
+        .map(drop)
+        .ok_or_else(|| tonic::Status::unavailable("the stream has ended"))
 }

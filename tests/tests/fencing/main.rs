@@ -6,15 +6,15 @@ mod agent;
 mod server;
 mod world;
 
-use world::{LASTING, Rules, SUSPENDING, World};
+use world::{Rules, SUSPENDING, World};
 
 /// How long each world goes on, in milliseconds.
 const SPAN: u64 = 90_000;
 
 /// Worlds in which the rules as they are must hold.
-const WORLDS: u64 = 60;
-/// Worlds in which a missing rule must be found out.
-const WORLDS_TO_FIND: u64 = 300;
+const WORLDS: u64 = 90;
+/// Worlds that find a missing rule out. Some are one in hundreds, so the rules as they are must hold in these, too.
+const TELLING: [u64; 7] = [5, 25, 43, 194, 248, 753, SUSPENDING + 665];
 
 /// What happened in a number of worlds.
 #[derive(Debug, Default)]
@@ -43,9 +43,10 @@ fn play(seed: u64, rules: Rules, seen: &mut Seen) -> Option<String> {
 #[test]
 fn no_pod_lives_after_it_was_replaced() {
     let mut seen = Seen::default();
-    let mut seeds = [0, SUSPENDING, LASTING]
+    let mut seeds = [0, SUSPENDING]
         .into_iter()
-        .flat_map(|first| first..first + WORLDS);
+        .flat_map(|first| first..first + WORLDS)
+        .chain(TELLING);
     let violation = seeds.find_map(|seed| play(seed, Rules::default(), &mut seen));
     assert_eq!(violation, None);
     // The worlds are hard enough to mean something.
@@ -55,9 +56,13 @@ fn no_pod_lives_after_it_was_replaced() {
     );
 }
 
-/// Tries the worlds from `first` on. Beginning with one that is known to find the missing rule saves time.
-fn is_found_out(rules: Rules, first: u64) -> bool {
-    (first..first + WORLDS_TO_FIND).any(|seed| play(seed, rules, &mut Seen::default()).is_some())
+/// After a change of the protocol, other worlds may be the telling ones. Then the error names one.
+fn assert_is_found_out(rules: Rules) {
+    let finds_out = |seed: &u64| play(*seed, rules, &mut Seen::default()).is_some();
+    if !TELLING.iter().any(finds_out) {
+        let mut seeds = (0..2_000).flat_map(|seed| [seed, SUSPENDING + seed]);
+        panic!("add this seed to TELLING: {:?}", seeds.find(finds_out));
+    }
 }
 
 #[test]
@@ -66,16 +71,16 @@ fn the_attack_finds_out_a_leader_that_answers_although_it_may_be_replaced() {
         answer_only_when_certain: false,
         ..Rules::default()
     };
-    assert!(is_found_out(rules, 4));
+    assert_is_found_out(rules);
 }
 
 #[test]
-fn the_attack_finds_out_a_lease_as_long_as_the_leaders_patience() {
+fn the_attack_finds_out_a_lease_as_long_as_the_leader_waits() {
     let rules = Rules {
         lease: 9_900,
         ..Rules::default()
     };
-    assert!(is_found_out(rules, 8));
+    assert_is_found_out(rules);
 }
 
 #[test]
@@ -84,7 +89,7 @@ fn the_attack_finds_out_a_lease_that_counts_from_the_answer() {
         count_from_sending: false,
         ..Rules::default()
     };
-    assert!(is_found_out(rules, 161));
+    assert_is_found_out(rules);
 }
 
 #[test]
@@ -93,7 +98,7 @@ fn the_attack_finds_out_servers_that_say_too_soon_that_there_is_no_leader() {
         ask_for_silence: false,
         ..Rules::default()
     };
-    assert!(is_found_out(rules, 52));
+    assert_is_found_out(rules);
 }
 
 #[test]
@@ -102,7 +107,7 @@ fn the_attack_finds_out_a_leader_that_trusts_its_old_majority_when_its_machine_w
         count_suspended: false,
         ..Rules::default()
     };
-    assert!(is_found_out(rules, SUSPENDING));
+    assert_is_found_out(rules);
 }
 
 #[test]
@@ -111,7 +116,7 @@ fn the_attack_finds_out_a_leader_that_forgets_that_it_was_cut_off() {
         grace_after_a_break: false,
         ..Rules::default()
     };
-    assert!(is_found_out(rules, 6));
+    assert_is_found_out(rules);
 }
 
 #[test]
@@ -120,5 +125,5 @@ fn the_attack_finds_out_a_lease_that_is_revived_in_a_session_of_an_earlier_leade
         revive_only_by_joining: false,
         ..Rules::default()
     };
-    assert!(is_found_out(rules, LASTING));
+    assert_is_found_out(rules);
 }

@@ -1,24 +1,27 @@
-//! A server: elections are the least that Raft promises, without any lease of the voters; what it says to agents and when it
-//! gives a node up are the real decisions.
+//! A server. Its elections are the least that Raft promises, without any lease of the voters. Its [`QuorumContact`], its [`Sessions`] and its
+//! [`Liveness`] are the real ones.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use bosun_control_plane::heartbeats::{Liveness, NodeTimeouts, ReceivedHeartbeat, Sessions};
 use bosun_control_plane::raft::{ClockReadings, LastContact, LeaderContact, QuorumContact, SeenQuorum};
-use bosun_core::liveness::{HeartbeatTimeouts, Liveness, NodeHealth};
-use bosun_proto::node::{LeaderContactResponse, VoterSet, Voters};
+use bosun_core::node_health::NodeHealth;
+use bosun_node_agent::session::protocol::{Failure, Sent};
+use bosun_proto::node::{
+    HeartbeatRequest, HeartbeatResponse, JoinResponse, LeaderContactResponse, SessionOrigin, VoterSet, Voters,
+};
 use tokio::time::Instant;
 
 use crate::world::{Clock, Message, Rules, Who, World};
 
-const NODE: &str = "n";
+pub(crate) const NODE: &str = "n";
 const HEARTBEAT: u64 = 50;
 const ELECTION: (u64, u64) = (150, 300);
 /// For how long a leader goes by its older contact.
-const PATIENCE: Duration = Duration::from_millis(ELECTION.1);
+const CONTACT_TIMEOUT: Duration = Duration::from_millis(ELECTION.1);
 const LOOK: u64 = 100;
-/// If a check comes later than this, the process was stopped in between.
-const PAUSE_MAX: Duration = Duration::from_millis(500);
+const NODE_HEARTBEAT_MS: i64 = 500;
 
 pub(crate) struct Server {
     place: usize,
@@ -33,6 +36,7 @@ pub(crate) struct Server {
     /// The term that votes are asked for, and how many there are.
     votes: Option<(u64, usize)>,
     office: Option<Office>,
+    sessions: Sessions,
 }
 
 /// What a server has while it leads.
@@ -40,18 +44,16 @@ struct Office {
     acknowledged: BTreeMap<usize, Instant>,
     contact: Option<QuorumContact>,
     next_append: u64,
-    eye: Option<Eye>,
-    session: Option<(u64, Instant)>,
+    monitor: Option<Monitor>,
     /// What it knows to be assigned: it cannot see what others wrote after it was replaced.
     pods: Vec<u64>,
 }
 
-struct Eye {
-    start: Instant,
+struct Monitor {
     liveness: Liveness,
-    contact: Instant,
-    looked: Instant,
-    next: u64,
+    /// The beginning of the first contact with the majority.
+    first_contact: Instant,
+    check_at: Instant,
 }
 
 impl Server {
@@ -67,6 +69,7 @@ impl Server {
             election_due: clock.at(0) + Duration::from_millis(20 * place as u64),
             votes: None,
             office: None,
+            sessions: Sessions::default(),
         }
     }
 
@@ -105,7 +108,7 @@ impl Server {
         let contact = LeaderContact {
             server_id: self.place as u64,
             silence: self.last_contact.silence(here),
-            election_timeout: PATIENCE,
+            election_timeout: CONTACT_TIMEOUT,
             voters_made_by: (1, 0, 1),
             voters: vec![voters.clone()],
         };
@@ -117,7 +120,6 @@ impl Server {
         LeaderContactResponse {
             server_id: contact.server_id,
             knows_no_leader,
-            leads: false,
             replaced_uids: Vec::new(),
             voters: Some(Voters {
                 term: 1,
@@ -145,7 +147,7 @@ fn follow(world: &mut World, place: usize) {
     let (now, rules) = (world.now, world.rules);
     let server = &mut world.servers[place];
     let here = server.contact_instant(now, rules);
-    server.clocks.note(here, server.instant(now), PATIENCE);
+    server.clocks.note(here, server.instant(now), CONTACT_TIMEOUT);
     let acknowledged = server.quorum_acknowledged();
     let Some(office) = &mut server.office else { return };
     let seen = SeenQuorum {
@@ -153,7 +155,7 @@ fn follow(world: &mut World, place: usize) {
         alone: false,
         acknowledged: acknowledged.and_then(|at| server.clocks.boot_instant(at)),
     };
-    office.contact = QuorumContact::next(office.contact, seen, PATIENCE, here);
+    office.contact = QuorumContact::next(office.contact, seen, CONTACT_TIMEOUT, here);
     if let (Some(at), Some(_)) = (acknowledged, office.contact) {
         server.last_contact.note(at);
     }
@@ -174,6 +176,7 @@ fn take_in(world: &mut World, place: usize, from: Who, message: Message) {
             server.term = term;
             server.votes = None;
             server.office = None;
+            server.sessions.stop_leading(term - 1);
         }
     };
     let answer = match message {
@@ -213,61 +216,34 @@ fn take_in(world: &mut World, place: usize, from: Who, message: Message) {
                 *votes += 1;
                 if *votes * 2 > server.count {
                     server.votes = None;
+                    server.sessions.start_leading(term);
                     server.office = Some(Office {
                         acknowledged: BTreeMap::new(),
                         contact: None,
                         next_append: now,
-                        eye: None,
-                        session: None,
+                        monitor: None,
                         pods: world.pods.assigned(),
                     });
                 }
             }
             None
         }
-        Message::Join { sent } => {
-            follow(world, place);
-            join(world, place, sent);
-            None
+        Message::Join(sent) => Some(Message::Joined(sent, join(world, place))),
+        Message::Heartbeat(sent, heartbeat) => {
+            return pass_on_or_answer(world, (from, place), sent, heartbeat);
         }
-        Message::Heartbeat {
-            session,
-            sent,
-            lasting_since,
-        } => {
-            let certain = server.contact(now, rules).is_some() || !rules.answer_only_when_certain;
-            let term = server.term;
-            let office = server.office.as_mut().filter(|_| certain);
-            let current = office.and_then(|office| {
-                if lasting_since.is_some_and(|began| began < term) {
-                    office.session.get_or_insert((session, here));
-                }
-                office.session.as_mut()
-            });
-            match current {
-                Some((current, heard)) if *current == session => {
-                    *heard = here;
-                    Some(Message::Answered { session, sent, term })
-                }
-                // The agent tries again.
-                None if lasting_since.is_some() && !certain => None,
-                _ => Some(Message::Refused { session }),
-            }
-        }
-        Message::Open { session } => {
+        Message::Open(number, id) => {
             // Also one that was replaced long ago goes on telling what it knows.
-            let office = server.office.as_ref();
-            let office =
-                office.filter(|office| office.session.is_some_and(|(current, _)| current == session));
-            office.map(|office| Message::FullSet {
-                session,
-                pods: office.pods.clone(),
-            })
+            let office = server
+                .office
+                .as_ref()
+                .filter(|_| server.sessions.is_current(NODE, &id));
+            office.map(|office| Message::FullSet(number, office.pods.clone()))
         }
-        Message::AnyLeader { round } => {
-            let answer = server.answer(here, rules.ask_for_silence);
-            Some(Message::LeaderContact { round, answer })
-        }
+        Message::AskForLeader(sent) => Some(Message::LeaderContact(
+            sent,
+            server.answer(here, rules.ask_for_silence),
+        )),
         _ => None,
     };
     if let Some(answer) = answer {
@@ -275,25 +251,73 @@ fn take_in(world: &mut World, place: usize, from: Who, message: Message) {
     }
 }
 
-fn join(world: &mut World, place: usize, sent: Instant) {
+fn join(world: &mut World, place: usize) -> Result<JoinResponse, Failure> {
+    follow(world, place);
     let (now, rules) = (world.now, world.rules);
     let server = &mut world.servers[place];
-    let here = server.instant(now);
     // What it writes needs a majority, so only a leader that has one can take a node in.
-    if server.contact(now, rules).is_none() {
+    server.contact(now, rules).ok_or(Failure::Refused)?;
+    let joined = JoinResponse {
+        session_id: format!("{place}/{now}"),
+        heartbeat_interval_ms: NODE_HEARTBEAT_MS,
+        lease_ms: rules.lease.cast_signed(),
+        term: server.term,
+        ..JoinResponse::default()
+    };
+    let origin = SessionOrigin {
+        lease_ms: joined.lease_ms,
+        term: joined.term,
+        ..SessionOrigin::default()
+    };
+    let has_begun = server
+        .sessions
+        .begin(NODE, &joined.session_id, origin, server.instant(now));
+    let office = server.office.as_mut().filter(|_| has_begun);
+    office.ok_or(Failure::Refused)?.pods = world.pods.assigned();
+    Ok(joined)
+}
+
+/// A follower passes a heartbeat on to anybody who may be taken for the leader.
+fn pass_on_or_answer(world: &mut World, (from, place): (Who, usize), sent: Sent, request: HeartbeatRequest) {
+    let (now, rules, server) = (world.now, world.rules, &world.servers[place]);
+    if !server.leads() && from == Who::Agent {
+        let leaders = (0..world.servers.len()).filter(|other| world.servers[*other].leads());
+        for leader in leaders.collect::<Vec<_>>() {
+            world.send(
+                Who::Server(place),
+                Who::Server(leader),
+                Message::Heartbeat(sent, request.clone()),
+            );
+        }
         return;
     }
-    let session = world.now * 10 + place as u64;
-    if let Some(office) = &mut server.office {
-        office.session = Some((session, here));
-        office.pods = world.pods.assigned();
-        let term = server.term;
-        world.send(
-            Who::Server(place),
-            Who::Agent,
-            Message::Joined { sent, session, term },
-        );
-    }
+    let is_certain =
+        server.contact(now, rules).is_some() || (server.leads() && !rules.answer_only_when_certain);
+    let (heartbeat, lease) = (
+        ReceivedHeartbeat {
+            request,
+            stream: None,
+        },
+        Duration::from_millis(rules.lease),
+    );
+    let result = if !is_certain {
+        Err(Failure::Refused)
+    } else if server.sessions.record_heartbeat(
+        heartbeat,
+        (server.term, lease),
+        server.instant(now),
+        |_, _| true,
+    ) {
+        Ok(HeartbeatResponse {
+            heartbeat_interval_ms: NODE_HEARTBEAT_MS,
+            lease_ms: rules.lease.cast_signed(),
+            term: server.term,
+            ..HeartbeatResponse::default()
+        })
+    } else {
+        Err(Failure::SessionOver)
+    };
+    world.send(Who::Server(place), Who::Agent, Message::Answered(sent, result));
 }
 
 fn elect(world: &mut World, place: usize) {
@@ -337,47 +361,43 @@ fn look(world: &mut World, place: usize) {
     let contact = server.contact(now, rules);
     let Some(office) = &mut server.office else { return };
     let Some(contact) = contact else { return };
-    let eye = office.eye.get_or_insert_with(|| Eye {
-        start: here,
-        liveness: Liveness::new(
-            HeartbeatTimeouts::default(),
-            [(NODE.to_owned(), NodeHealth::Reachable)],
-            Duration::ZERO,
-        ),
-        contact: contact.since,
-        looked: here,
-        next: now,
+    let monitor = office.monitor.get_or_insert_with(|| Monitor {
+        liveness: Liveness::default(),
+        first_contact: contact.since,
+        check_at: here,
     });
-    if now < eye.next {
+    let Some(stalled_for) = here.checked_duration_since(monitor.check_at) else {
+        return;
+    };
+    monitor.check_at = here + Duration::from_millis(LOOK);
+    let liveness = &mut monitor.liveness;
+    liveness.set_timeouts(NodeTimeouts::SMALL, here);
+    liveness.watch(NODE, NodeHealth::Reachable, here);
+    if rules.grace_after_a_break {
+        liveness.note_contact(contact.since, stalled_for, here);
+    } else {
+        liveness.note_contact(monitor.first_contact, Duration::ZERO, here);
+    }
+    for (node, heard_at) in server.sessions.newly_heard() {
+        liveness.heartbeat(&node, heard_at);
+    }
+    let Some((_, health)) = liveness.due(here).pop() else {
+        return;
+    };
+    let is_lost = health == NodeHealth::Lost;
+    if is_lost
+        && !server
+            .sessions
+            .give_up(NODE, NodeTimeouts::SMALL.lost_after, here)
+    {
         return;
     }
-    eye.next = now + LOOK;
-    let at = here - eye.start;
-    let broken = eye.contact != contact.since || here - eye.looked > PAUSE_MAX;
-    if broken && rules.grace_after_a_break {
-        eye.liveness.restart_timeouts(at);
-    }
-    eye.contact = contact.since;
-    eye.looked = here;
-    if let Some((_, heard)) = office.session
-        && let Some(heard) = heard.checked_duration_since(eye.start)
-    {
-        eye.liveness.heartbeat(NODE, heard);
-    }
-    let mut lost = None;
-    for (node, health) in eye.liveness.due(at) {
-        eye.liveness.record(&node, health);
-        if health == NodeHealth::Lost {
-            office.session = None;
-            lost = Some(office.pods.clone());
-        }
-    }
+    liveness.record(NODE, health);
     // Where a majority is of a later term it cannot be agreed on any more.
-    let term = server.term;
+    let (term, pods) = (server.term, office.pods.clone());
     let agreeing = world.servers.iter().filter(|server| server.term <= term);
-    if let Some(pods) = lost
-        && agreeing.count() * 2 > world.servers.len()
-    {
+    if is_lost && agreeing.count() * 2 > world.servers.len() {
         world.pods.give_up(&pods, now);
+        world.servers[place].sessions.finish_giving_up(NODE);
     }
 }

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use bosun_host::Entropy;
 use bosun_host_testing::SeededEntropy;
-use bosun_proto::node::LeaderContactResponse;
+use bosun_node_agent::session::protocol::{Failure, Sent};
+use bosun_proto::node::{HeartbeatRequest, HeartbeatResponse, JoinResponse, LeaderContactResponse};
 use tokio::time::Instant;
 
 use crate::agent::Agent;
@@ -17,8 +18,6 @@ pub(crate) const STEP: u64 = 10;
 const SERVERS: [usize; 2] = [3, 5];
 /// The worlds with this seed and later ones suspend the machines of leaders, too.
 pub(crate) const SUSPENDING: u64 = 1_000_000;
-/// From this seed on, sessions also outlast their leaders.
-pub(crate) const LASTING: u64 = 2_000_000;
 /// The longest that a message is under way unless something is wrong.
 const DELAY_MAX: u64 = 60;
 /// By when the processes of a pod are dead once its lease has run out.
@@ -78,42 +77,16 @@ pub(crate) enum Message {
     Voted {
         term: u64,
     },
-    Join {
-        sent: Instant,
-    },
-    Joined {
-        sent: Instant,
-        session: u64,
-        term: u64,
-    },
-    Open {
-        session: u64,
-    },
-    FullSet {
-        session: u64,
-        pods: Vec<u64>,
-    },
-    Heartbeat {
-        session: u64,
-        sent: Instant,
-        /// The term in which the session began, if a later leader may take it over.
-        lasting_since: Option<u64>,
-    },
-    Answered {
-        session: u64,
-        sent: Instant,
-        term: u64,
-    },
-    Refused {
-        session: u64,
-    },
-    AnyLeader {
-        round: u64,
-    },
-    LeaderContact {
-        round: u64,
-        answer: LeaderContactResponse,
-    },
+    Join(Sent),
+    Joined(Sent, Result<JoinResponse, Failure>),
+    /// Asks for the stream of the session with this number and id.
+    Open(u64, String),
+    /// The pods of the session with this number.
+    FullSet(u64, Vec<u64>),
+    Heartbeat(Sent, HeartbeatRequest),
+    Answered(Sent, Result<HeartbeatResponse, Failure>),
+    AskForLeader(Sent),
+    LeaderContact(Sent, LeaderContactResponse),
 }
 
 /// A clock that drifts by up to one percent.
@@ -191,7 +164,6 @@ pub(crate) struct World {
     /// Whose machines are suspended, and until when.
     suspended: BTreeMap<Who, u64>,
     suspends_leaders: bool,
-    pub(crate) has_lasting_sessions: bool,
     /// What came to a process that stands still.
     waiting: BTreeMap<Who, Vec<(Who, Message)>>,
 }
@@ -206,7 +178,7 @@ impl World {
             rate: 9_900 + entropy.next_u64() % 201,
         };
         let count = SERVERS[usize::try_from(seed % 2).expect("0 or 1")];
-        let agent = Agent::new(clock());
+        let agent = Agent::new(clock(), count, seed);
         let servers = (0..count)
             .map(|place| Server::new(place, count, clock()))
             .collect();
@@ -223,7 +195,6 @@ impl World {
             stopped: BTreeMap::new(),
             suspended: BTreeMap::new(),
             suspends_leaders: seed >= SUSPENDING,
-            has_lasting_sessions: seed >= LASTING,
             waiting: BTreeMap::new(),
         }
     }

@@ -1,21 +1,17 @@
-//! Hundreds of nodes, and a leader that is overloaded. It must not give up a healthy node.
+//! Hundreds of nodes, and a server that is overloaded or hangs. No healthy node may be called NotReady or lose its lease.
 //!
 //! Servers and agents are the real ones. The agents share a few machines, because the simulator needs time for each machine in each step.
 //! Everybody speaks plain text: this test is not about rights.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::net::SocketAddr;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bosun_client::{ApiError, Client, Query, RetryTimeout};
-use bosun_control_plane::{Config, NodeTimeouts, Server, StorageLimits};
+use bosun_control_plane::{Config, NodeTimeouts, Server, StorageLimits, TimeoutSettings};
 use bosun_core::kinds::{job, node};
-use bosun_host::{Connection, Host, Listener, Network};
+use bosun_host::Host;
 use bosun_node_agent::runtime::{
     Cleanup, ContainerId, ContainerSpec, LogRequest, LogStream, Recovery, Runtime, RuntimeError,
     RuntimeEvent, StopSignal,
@@ -26,17 +22,16 @@ use bosun_proto::scalars::Amount;
 use bosun_proto::{Kind, Object, Resource, Time};
 use parking_lot::{Mutex, MutexGuard};
 use serde_json::json;
-use tokio::io::{AsyncBufRead, AsyncRead, BufReader, ReadBuf, ReadHalf};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, Sleep, sleep};
+use tokio::time::{Instant, sleep};
 
+use crate::processor::{Processor, ServerNetwork};
 use crate::programs::addresses;
 use crate::run::log_if_asked;
 use crate::settings::{PORT, SERVERS, SETTLED, TICK, names};
 use crate::world::{Machine, Trace, World, elapsed, epoch};
 
-const SEED: u64 = 1;
 const NODES: usize = 200;
 /// The machines on which the agents run.
 const RACKS: usize = 2;
@@ -45,14 +40,8 @@ const OBSERVER: &str = "observer";
 const BURST: &str = "burst";
 const PODS: usize = 2 * NODES;
 
-/// How long the leader is overloaded, at least: several times as long as a node may be silent.
-const OVERLOAD_MIN: Duration = Duration::from_secs(5);
-/// The processor time that each message to the leader takes. Later ones wait for it.
-const MESSAGE_TIME: Duration = Duration::from_micros(200);
-/// How often another program takes the leader's processor, and for how long. That is longer than the leader may rely on the last answer
-/// of its majority, so it answers no heartbeat for a moment.
-const STALL_INTERVAL: Duration = Duration::from_secs(2);
-const STALL: Duration = Duration::from_millis(300);
+/// How long the trouble lasts, at least: longer than a node may be silent.
+const TROUBLE_MIN: Duration = Duration::from_secs(5);
 /// By how much each sync of the leader's disk takes longer.
 const SYNC_MILLISECONDS: u64 = 20;
 
@@ -61,22 +50,49 @@ const LOOK: Duration = Duration::from_millis(200);
 /// Several times as long as the whole run.
 const RUN_MAX: Duration = Duration::from_mins(1);
 
-/// Those of production, but a silent node is NotReady after half the time. So a short run shows it.
-fn node_times() -> NodeTimeouts {
-    NodeTimeouts {
-        not_ready_after: Duration::from_millis(1_500),
-        ..NodeTimeouts::default()
+/// What happens while the cluster gets a burst of pods.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Trouble {
+    OverloadedLeader,
+    HangingLeader,
+    HangingFollower,
+}
+
+impl Trouble {
+    /// Under overload, a silent node is NotReady after half the time of production. So a short run shows it.
+    fn not_ready_after(self) -> Duration {
+        match self {
+            Self::OverloadedLeader => NodeTimeouts::SMALL.not_ready_after / 2,
+            Self::HangingLeader | Self::HangingFollower => NodeTimeouts::SMALL.not_ready_after,
+        }
     }
 }
 
 #[test]
 fn an_overloaded_leader_gives_up_no_healthy_node() {
+    play(1, Trouble::OverloadedLeader);
+}
+
+/// One crowd for each 16 seeds of the other simulation, which take about as long.
+#[test]
+fn no_healthy_node_suffers_in_a_crowd_of_many_seeds() {
+    let troubles = [
+        Trouble::HangingLeader,
+        Trouble::HangingFollower,
+        Trouble::OverloadedLeader,
+    ];
+    for (seed, trouble) in crate::seeds().step_by(16).zip(troubles.into_iter().cycle()) {
+        play(seed, trouble);
+    }
+}
+
+fn play(seed: u64, trouble: Trouble) {
     log_if_asked();
     let (server_names, node_names) = (names("server", SERVERS), names("node", NODES));
     let all = server_names.iter().chain(&node_names).cloned();
-    let world = World::new(SEED, all.chain([OBSERVER.to_owned()]), Trace::new(None));
+    let world = World::new(seed, all.chain([OBSERVER.to_owned()]), Trace::new(None));
     let mut sim = turmoil::Builder::new()
-        .rng_seed(SEED)
+        .rng_seed(seed)
         .epoch(epoch().into())
         .simulation_duration(RUN_MAX)
         .tick_duration(TICK)
@@ -88,52 +104,62 @@ fn an_overloaded_leader_gives_up_no_healthy_node() {
     for name in &server_names {
         let (machine, processor) = (world.machine(name).clone(), Processor::default());
         servers.push((machine.clone(), processor.clone()));
-        sim.host(name.as_str(), move || serve(machine.clone(), processor.clone()));
+        sim.host(name.as_str(), move || {
+            serve(machine.clone(), processor.clone(), trouble)
+        });
     }
     let contacts = Contacts::default();
     for rack in 0..RACKS {
-        let of_rack = node_names.iter().enumerate().skip(rack).step_by(RACKS);
-        let machines: Vec<(usize, Machine)> = of_rack
-            .map(|(number, name)| (number, world.machine(name).clone()))
-            .collect();
+        let of_rack = node_names.iter().skip(rack).step_by(RACKS);
+        let machines: Vec<Machine> = of_rack.map(|name| world.machine(name).clone()).collect();
         let contacts = contacts.clone();
-        sim.host(format!("rack-{rack}"), move || {
+        sim.host(format!("rack-{}", rack + 1), move || {
             attend(machines.clone(), contacts.clone())
         });
     }
     let observer = world.machine(OBSERVER).clone();
-    sim.client(OBSERVER, observe(observer, servers, contacts));
+    sim.client(OBSERVER, observe(observer, servers, contacts, trouble));
     if let Err(broken) = sim.run() {
-        panic!("after {:?}: {broken}", sim.elapsed());
+        panic!("seed {seed}, {trouble:?}, after {:?}: {broken}", sim.elapsed());
     }
 }
 
-/// Overloads the leader and gives it a burst of pods. Returns an error that names the nodes that have suffered from it.
+/// Makes the trouble and a burst of pods. Returns an error that names the nodes that have suffered from it.
 async fn observe(
     machine: Machine,
     servers: Vec<(Machine, Processor)>,
     contacts: Contacts,
+    trouble: Trouble,
 ) -> turmoil::Result {
-    let client = Client::new(&machine.host(), &addresses())?.with_retry_timeout(RetryTimeout(RUN_MAX));
+    let mut client = Client::new(&machine.host(), &addresses())?.with_retry_timeout(RetryTimeout(RUN_MAX));
     while contacts.connected() < NODES {
         sleep(LOOK).await;
     }
     let ready_before = ready_since(&client).await?;
     let members = client.servers().await?.servers;
-    let leader = members.iter().find(|server| server.leader);
-    let leader = leader.ok_or("no server leads")?;
-    let mut servers = servers.iter();
-    let (machine, processor) = servers
-        .find(|(machine, _)| *machine.name == *leader.name)
-        .ok_or("the leader has another name")?;
-    machine.slow_down(SYNC_MILLISECONDS);
-    processor.overload();
+    let hits_leader = trouble != Trouble::HangingFollower;
+    let victim = members.iter().find(|server| server.leader == hits_leader);
+    let victim = victim.ok_or("no server leads")?;
+    if trouble == Trouble::OverloadedLeader {
+        let found = servers.iter().find(|(machine, _)| *machine.name == *victim.name);
+        let (machine, processor) = found.ok_or("the leader has another name")?;
+        machine.slow_down(SYNC_MILLISECONDS);
+        processor.overload();
+    } else {
+        let others = names("server", SERVERS).into_iter().chain(names("rack", RACKS));
+        for other in others.filter(|other| *other != victim.name) {
+            turmoil::hold(victim.name.as_str(), other);
+        }
+        let mut others = addresses();
+        others.retain(|address| *address != victim.address);
+        client = Client::new(&machine.host(), &others)?.with_retry_timeout(RetryTimeout(RUN_MAX));
+    }
     contacts.forget_past();
-    let end = elapsed() + OVERLOAD_MIN;
+    let end = elapsed() + TROUBLE_MIN;
     let job = run_burst(&client).await?;
     sleep(end.saturating_sub(elapsed())).await;
 
-    let mut problems = contacts.problems();
+    let mut problems = contacts.problems(trouble);
     let ready_after = ready_since(&client).await?;
     for (node, since) in &ready_before {
         let now = ready_after.get(node);
@@ -190,7 +216,7 @@ async fn run_burst(client: &Client) -> Result<Arc<Job>, ApiError> {
 }
 
 /// A server whose messages wait for its processor.
-async fn serve(machine: Machine, processor: Processor) -> turmoil::Result {
+async fn serve(machine: Machine, processor: Processor, trouble: Trouble) -> turmoil::Result {
     let host = machine.host();
     let network = ServerNetwork {
         network: Arc::clone(&host.network),
@@ -207,7 +233,10 @@ async fn serve(machine: Machine, processor: Processor) -> turmoil::Result {
             log_segment_bytes: 1 << 20,
             ..StorageLimits::default()
         },
-        nodes: node_times(),
+        nodes: TimeoutSettings {
+            not_ready_after: Some(trouble.not_ready_after()),
+            ..TimeoutSettings::default()
+        },
         servers: addresses(),
         name: Some(machine.name.to_string()),
         advertise: Some(format!("{}:{PORT}", machine.name)),
@@ -220,12 +249,12 @@ async fn serve(machine: Machine, processor: Processor) -> turmoil::Result {
 }
 
 /// The agents of one machine. Each has the disk and the containers of a machine of its own.
-async fn attend(machines: Vec<(usize, Machine)>, contacts: Contacts) -> turmoil::Result {
+async fn attend(machines: Vec<Machine>, contacts: Contacts) -> turmoil::Result {
     // Until there is a cluster, they could only repeat their attempts.
     sleep(SETTLED).await;
     let mut agents = JoinSet::new();
-    for (number, machine) in machines {
-        agents.spawn_local(run_agent(number, machine, contacts.clone()));
+    for machine in machines {
+        agents.spawn_local(run_agent(machine, contacts.clone()));
     }
     while let Some(ended) = agents.join_next().await {
         ended??;
@@ -233,12 +262,10 @@ async fn attend(machines: Vec<(usize, Machine)>, contacts: Contacts) -> turmoil:
     Ok(())
 }
 
-/// Runs the agent of one node. Each tries the servers in another order than the one before.
-async fn run_agent(number: usize, machine: Machine, contacts: Contacts) -> turmoil::Result {
+/// Runs the agent of one node.
+async fn run_agent(machine: Machine, contacts: Contacts) -> turmoil::Result {
     let host = machine.host();
-    let mut servers = addresses();
-    servers.rotate_left(number % SERVERS);
-    let mut config = bosun_node_agent::Config::new(&*machine.name, servers, "/agent");
+    let mut config = bosun_node_agent::Config::new(&*machine.name, addresses(), "/agent");
     config.insecure_plaintext = true;
     config.capacity = BTreeMap::from([
         ("cpu".to_owned(), Amount::from_value(4)),
@@ -291,16 +318,16 @@ impl Contacts {
         }
     }
 
-    /// Which agents had to begin another session, or were not answered for too long.
-    fn problems(&self) -> Vec<String> {
+    /// Which agents have lost more sessions than that of a server that hangs, or were not answered for too long.
+    fn problems(&self, trouble: Trouble) -> Vec<String> {
         let mut problems = Vec::new();
         for (node, contact) in &*self.lock() {
-            if contact.sessions > 0 {
+            if contact.sessions > usize::from(trouble != Trouble::OverloadedLeader) {
                 problems.push(format!("{node} has lost {} sessions", contact.sessions));
             }
             let silence = elapsed().saturating_sub(contact.answered_at);
             let silence = silence.max(contact.silence_max);
-            if silence >= node_times().not_ready_after {
+            if silence >= trouble.not_ready_after() {
                 problems.push(format!("{node} had no heartbeat answered for {silence:?}"));
             }
         }
@@ -352,125 +379,5 @@ impl<R: Runtime> Runtime for WatchedContainers<R> {
 
     async fn logs(&self, request: LogRequest) -> Result<LogStream, String> {
         self.containers.logs(request).await
-    }
-}
-
-/// The processor of a server. Once it is overloaded, it takes in the messages that arrive one after the other. Clones share it.
-#[derive(Clone, Default)]
-struct Processor(Arc<Mutex<Workload>>);
-
-#[derive(Default)]
-struct Workload {
-    is_overloaded: bool,
-    /// When the processor has taken in all that has arrived so far.
-    free_at: Duration,
-    /// When the other program needs the processor next.
-    next_stall: Duration,
-}
-
-impl Processor {
-    fn lock(&self) -> MutexGuard<'_, Workload> {
-        self.0.lock()
-    }
-
-    fn overload(&self) {
-        self.lock().is_overloaded = true;
-    }
-
-    /// Takes a message that has just arrived. Returns how long it has to wait.
-    fn enqueue(&self) -> Duration {
-        let mut workload = self.lock();
-        if !workload.is_overloaded {
-            return Duration::ZERO;
-        }
-        let now = elapsed();
-        let mut begin = workload.free_at.max(now);
-        if begin >= workload.next_stall {
-            workload.next_stall = begin + STALL_INTERVAL;
-            begin += STALL;
-        }
-        workload.free_at = begin + MESSAGE_TIME;
-        begin.saturating_sub(now)
-    }
-
-    /// The same connection, whose received bytes wait for the processor.
-    fn connection(&self, connection: Connection) -> Connection {
-        let peer = connection.peer().clone();
-        let (reader, writer) = tokio::io::split(connection);
-        let reader = QueuedReader {
-            reader: BufReader::new(reader),
-            processor: self.clone(),
-            waiting: None,
-        };
-        Connection::new(tokio::io::join(reader, writer), peer)
-    }
-}
-
-struct QueuedReader {
-    reader: BufReader<ReadHalf<Connection>>,
-    processor: Processor,
-    /// Ends when the processor takes in what is in the buffer. `None` if it has.
-    waiting: Option<Pin<Box<Sleep>>>,
-}
-
-impl AsyncRead for QueuedReader {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        let this = &mut *self;
-        if this.reader.buffer().is_empty() {
-            let arrived = ready!(Pin::new(&mut this.reader).poll_fill_buf(context))?;
-            if arrived.is_empty() {
-                // The other end has closed the connection.
-                return Poll::Ready(Ok(()));
-            }
-            let wait = this.processor.enqueue();
-            this.waiting = (!wait.is_zero()).then(|| Box::pin(sleep(wait)));
-        }
-        if let Some(waiting) = &mut this.waiting {
-            ready!(waiting.as_mut().poll(context));
-            this.waiting = None;
-        }
-        Pin::new(&mut this.reader).poll_read(context, buffer)
-    }
-}
-
-/// The network of a server. Requests and answers to it wait for its processor.
-struct ServerNetwork {
-    network: Arc<dyn Network>,
-    processor: Processor,
-}
-
-#[async_trait]
-impl Network for ServerNetwork {
-    async fn listen(&self, address: SocketAddr) -> io::Result<Box<dyn Listener>> {
-        Ok(Box::new(ServerListener {
-            listener: self.network.listen(address).await?,
-            processor: self.processor.clone(),
-        }))
-    }
-
-    async fn connect(&self, address: &str) -> io::Result<Connection> {
-        let connection = self.network.connect(address).await?;
-        Ok(self.processor.connection(connection))
-    }
-}
-
-struct ServerListener {
-    listener: Box<dyn Listener>,
-    processor: Processor,
-}
-
-#[async_trait]
-impl Listener for ServerListener {
-    async fn accept(&self) -> io::Result<Connection> {
-        let connection = self.listener.accept().await?;
-        Ok(self.processor.connection(connection))
-    }
-
-    fn address(&self) -> SocketAddr {
-        self.listener.address()
     }
 }

@@ -14,6 +14,7 @@ mod crowd;
 mod evidence;
 mod faults;
 mod invariants;
+mod processor;
 mod programs;
 mod regressions;
 mod run;
@@ -81,12 +82,18 @@ fn one_seed() {
 
 #[test]
 fn many_seeds() {
+    let seeds = seeds();
+    println!("seeds {seeds:?}");
+    sweep::sweep(seeds);
+}
+
+/// The seeds that the environment asks for.
+fn seeds() -> std::ops::Range<u64> {
     let first = match number(FIRST).unwrap_or(FIRST_DEFAULT) {
         // Short, so that people can type it.
         0 => Host::system().entropy.next_u64() % 1_000_000_000,
         first => first,
     };
     let count = number(COUNT).unwrap_or(COUNT_DEFAULT);
-    println!("{count} seeds from {first}");
-    sweep::sweep(first..first + count);
+    first..first + count
 }

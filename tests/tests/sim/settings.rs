@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use bosun_control_plane::NodeTimeouts;
+use bosun_control_plane::TimeoutSettings;
 
 /// How far each machine runs before the next one does. Messages arrive in between. Each step costs something, also if nothing
 /// happens.
@@ -29,13 +29,16 @@ pub(crate) const CLIENTS: usize = 2;
 /// Where servers listen.
 pub(crate) const PORT: u16 = 7400;
 
+/// How long an agent may run fenced pods without an answer.
+pub(crate) const LEASE: Duration = Duration::from_secs(2);
+
 /// A third of the production times.
-pub(crate) fn node_times() -> NodeTimeouts {
-    NodeTimeouts {
-        heartbeat_interval: Duration::from_millis(200),
-        not_ready_after: Duration::from_secs(1),
-        lease: Duration::from_secs(2),
-        lost_after: Duration::from_millis(3_600),
+pub(crate) fn node_times() -> TimeoutSettings {
+    TimeoutSettings {
+        heartbeat_interval: Some(Duration::from_millis(200)),
+        not_ready_after: Some(Duration::from_secs(1)),
+        lease: Some(LEASE),
+        lost_after: Some(Duration::from_millis(3_600)),
     }
 }
 

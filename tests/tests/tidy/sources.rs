@@ -45,7 +45,7 @@ const LAYERS: [(&str, &[&str]); 6] = [
             "event",
             "job_dependencies",
             "kinds",
-            "liveness",
+            "node_health",
             "managed_fields",
             "plan",
             "refusal",

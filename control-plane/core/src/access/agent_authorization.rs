@@ -12,7 +12,7 @@ use bosun_proto::api::{KeepTailsRequest, Tail, WholeOutput};
 use bosun_proto::core_v1::Pod;
 use bosun_proto::node::{
     DialogueRelay, EventReport, HeartbeatRequest, JoinRequest, LastingSessionRequest, LeaderContactRequest,
-    LogRelay, ReportRequest, SessionRequest,
+    LogRelay, ReportRequest,
 };
 
 use crate::kinds::pod;
@@ -124,16 +124,6 @@ impl AgentMessage for JoinRequest {
     }
 }
 
-impl AgentMessage for SessionRequest {
-    fn topics(&self) -> Vec<MessageTopic<'_>> {
-        let Self {
-            node_name,
-            session_id: _,
-        } = self;
-        vec![MessageTopic::Node(node_name)]
-    }
-}
-
 impl AgentMessage for LastingSessionRequest {
     fn topics(&self) -> Vec<MessageTopic<'_>> {
         let Self {
@@ -154,6 +144,7 @@ impl AgentMessage for HeartbeatRequest {
             servers_version: _,
             usage: _,
             origin: _,
+            follows_lease: _,
         } = self;
         vec![MessageTopic::Node(node_name)]
     }

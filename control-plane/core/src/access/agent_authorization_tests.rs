@@ -68,10 +68,6 @@ fn messages_about(node: &str, fixture: &Fixture) -> Vec<Row> {
         node: Some(joining),
         ..JoinRequest::default()
     };
-    let session = SessionRequest {
-        node_name: node_name.clone(),
-        ..SessionRequest::default()
-    };
     let lasting_session = LastingSessionRequest {
         node_name: node_name.clone(),
         ..LastingSessionRequest::default()
@@ -102,9 +98,7 @@ fn messages_about(node: &str, fixture: &Fixture) -> Vec<Row> {
     };
     vec![
         row("NodeAgents/Join", join),
-        row("NodeAgents/Session", session),
         row("NodeAgents/LastingSession", lasting_session),
-        row("NodeAgents/Heartbeat", heartbeat.clone()),
         row("NodeAgents/Heartbeats", heartbeat),
         row("NodeAgents/Report", report),
         row("NodeAgents/Report", event_about(&pod)),

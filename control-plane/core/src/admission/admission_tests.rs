@@ -6,8 +6,8 @@ use bosun_proto::meta_v1::{DeleteOptions, ObjectMeta, Preconditions};
 use bosun_proto::{Key, Kind, Object, Resource, Time};
 
 use super::*;
-use crate::liveness::NodeHealth;
 use crate::managed_fields::FieldManager;
+use crate::node_health::NodeHealth;
 use crate::refusal::Refusal;
 use crate::stamp::Stamp;
 use crate::state::Snapshot;

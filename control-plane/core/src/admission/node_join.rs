@@ -215,7 +215,7 @@ mod tests {
     use bosun_proto::scalars::Amount;
 
     use super::*;
-    use crate::liveness::NodeHealth;
+    use crate::node_health::NodeHealth;
     use crate::testing::Fixture;
 
     const TRUSTED: &str = "node-restriction.kubernetes.io/trusted";

@@ -25,12 +25,36 @@ pub struct HeardNode {
     pub usage: Option<Arc<NodeUsage>>,
 }
 
+impl HeardNode {
+    /// Adds a number from the latest measurement, if there is one.
+    fn add_count(&self, samples: &mut Samples<'_>, count: fn(&NodeUsage) -> u64) {
+        if let Some(usage) = &self.usage {
+            samples.add(&[], count(usage));
+        }
+    }
+}
+
 impl Measured for HeardNode {
     const METRICS: &'static [Metric<Self>] = &[
         gauge(
             "bosun_node_heartbeat_age_seconds",
             "Time since the latest heartbeat of a node.",
             |node: &Self, samples| samples.add(&[], node.silence.as_secs_f64()),
+        ),
+        counter(
+            "bosun_node_late_heartbeats_total",
+            "Heartbeats that the agent has also sent through a second server, because its own server was late.",
+            |node: &Self, samples| node.add_count(samples, |usage| usage.late_heartbeats),
+        ),
+        counter(
+            "bosun_node_expired_leases_total",
+            "How often the lease of the agent has expired.",
+            |node: &Self, samples| node.add_count(samples, |usage| usage.expired_leases),
+        ),
+        counter(
+            "bosun_node_paused_containers_total",
+            "Containers that were paused because the lease of the agent had expired.",
+            |node: &Self, samples| node.add_count(samples, |usage| usage.paused_containers),
         ),
         counter(
             "node_cpu_usage_seconds_total",
@@ -44,11 +68,7 @@ impl Measured for HeardNode {
         gauge(
             "node_memory_working_set_bytes",
             "Memory of the machine of a node that is in use and cannot be reclaimed.",
-            |node: &Self, samples| {
-                if let Some(usage) = &node.usage {
-                    samples.add(&[], usage.memory_bytes);
-                }
-            },
+            |node: &Self, samples| node.add_count(samples, |usage| usage.memory_bytes),
         ),
     ];
 

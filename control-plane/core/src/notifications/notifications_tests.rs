@@ -7,7 +7,7 @@ use bosun_proto::batch_v1::{CronJob, Job};
 
 use super::*;
 use crate::kinds::job;
-use crate::liveness::NodeHealth;
+use crate::node_health::NodeHealth;
 use crate::state::encode_snapshot;
 use crate::testing::Fixture;
 

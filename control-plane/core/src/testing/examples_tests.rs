@@ -10,7 +10,7 @@ use bosun_proto::{Key, Kind, Object, Resource};
 use super::{Fixture, objects_from_yaml};
 use crate::access::rbac::{self, AccessRequest, AccessTarget, Subject};
 use crate::kinds;
-use crate::liveness::NodeHealth;
+use crate::node_health::NodeHealth;
 use crate::state::{ResourceAmounts, Write};
 
 /// Applies one example and compares what it made with `expected`: kind and name of each object.

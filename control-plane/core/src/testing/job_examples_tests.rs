@@ -6,7 +6,7 @@ use super::Fixture;
 use super::examples_tests::{
     apply, conditions, is_complete, jobs_of, open_pods, phase, run_open_pods, run_to_the_end,
 };
-use crate::liveness::NodeHealth;
+use crate::node_health::NodeHealth;
 
 /// 2026-01-01T00:00:00Z, when a fixture begins, in minutes since 1970.
 const START_MINUTE: i64 = 29_453_760;

@@ -10,7 +10,7 @@ use super::fixture::Fixture;
 use crate::controllers::queue::{Item, WorkQueue};
 use crate::controllers::{CONTROLLERS, node_lifecycle};
 use crate::event;
-use crate::liveness::NodeHealth;
+use crate::node_health::NodeHealth;
 use crate::plan::{PLAN_OBJECTS_MAX, Plan};
 use crate::scheduler;
 use crate::state::Reason;

@@ -5,7 +5,7 @@ use bosun_proto::{Key, Kind, Resource};
 
 use super::fixture::{Fixture, NAMESPACE};
 use crate::kinds::pod;
-use crate::liveness::NodeHealth;
+use crate::node_health::NodeHealth;
 
 const INDEX_ANNOTATION: &str = "batch.kubernetes.io/job-completion-index";
 

@@ -13,7 +13,7 @@ use super::fixture::{Fixture, NAMESPACE};
 use super::invariants::{self, Invariants};
 use super::workload;
 use crate::kinds::{job, pod};
-use crate::liveness::NodeHealth;
+use crate::node_health::NodeHealth;
 
 /// The taint by which a node is kept for some.
 const KEPT: &str = "example.com/kept";

@@ -38,21 +38,6 @@ impl LeaderCall {
     }
 }
 
-/// Requests of which thousands may come at once, each with much work for the leader.
-pub(super) enum Flood {
-    Reports,
-    Joins,
-}
-
-/// The flood that a request may be part of.
-pub(super) fn flood_of(path: &str) -> Option<Flood> {
-    match path {
-        "/bosun.node.v1.NodeAgents/Report" => Some(Flood::Reports),
-        "/bosun.node.v1.NodeAgents/Join" => Some(Flood::Joins),
-        _ => None,
-    }
-}
-
 /// The kind of request; `None` if every server answers it by itself.
 pub(super) fn leader_call(method: &Method, path: &str) -> Option<LeaderCall> {
     match Protocol::of(path) {
@@ -89,15 +74,15 @@ fn grpc_call(path: &str) -> Option<LeaderCall> {
         | (jobs_server::SERVICE_NAME, "Start" | "Cancel") => Some(LeaderCall::Write),
         (cluster_server::SERVICE_NAME, "JoinServer" | "RotateDataKey") => Some(LeaderCall::Change),
         // Sessions with agents are in the leader's memory, and logs are requested through them.
-        (objects_server::SERVICE_NAME, "Logs")
-        | (jobs_server::SERVICE_NAME, "Run" | "Follow" | "Wait")
-        | (node_agents_server::SERVICE_NAME, "Session") => Some(LeaderCall::Subscription),
+        (objects_server::SERVICE_NAME, "Logs") | (jobs_server::SERVICE_NAME, "Run" | "Follow" | "Wait") => {
+            Some(LeaderCall::Subscription)
+        }
         // A deletion that is repeated deletes nothing more. The two about servers can take the lead from the server
         // that answers. A key that was let in already gets the same answer to its invitation again.
         (objects_server::SERVICE_NAME, "DeleteCollection")
         | (invitations_server::SERVICE_NAME, "Accept")
         | (cluster_server::SERVICE_NAME, "RemoveServer" | "TransferLeader")
-        | (node_agents_server::SERVICE_NAME, "Join" | "Heartbeat" | "Report") => Some(LeaderCall::Idempotent),
+        | (node_agents_server::SERVICE_NAME, "Join" | "Report") => Some(LeaderCall::Idempotent),
         (node_agents_server::SERVICE_NAME, "SendLogs") => Some(LeaderCall::Upload),
         (objects_server::SERVICE_NAME, "Exec" | "Attach" | "PortForward")
         | (node_agents_server::SERVICE_NAME, "Dialogue") => Some(LeaderCall::Stream),
@@ -126,10 +111,7 @@ mod tests {
             ("/bosun.api.v1.Cluster/Backup", None),
             ("/bosun.api.v1.Cluster/Recover", None),
             ("/bosun.api.v1.Cluster/RemoveServer", Some(LeaderCall::Idempotent)),
-            (
-                "/bosun.node.v1.NodeAgents/Heartbeat",
-                Some(LeaderCall::Idempotent),
-            ),
+            ("/bosun.node.v1.NodeAgents/Report", Some(LeaderCall::Idempotent)),
             // The server that an agent is connected to bundles them.
             ("/bosun.node.v1.NodeAgents/Heartbeats", None),
             ("/bosun.node.v1.NodeAgents/LastingSession", None),

@@ -5,7 +5,7 @@
 //! in both directions pass through, and a client that disconnects ends the request on the leader, too. [`leader_calls`]
 //! says which requests need the leader.
 //!
-//! Heartbeats of agents are the exception: a server bundles them (`nodes/heartbeat_relay.rs`).
+//! Heartbeats of agents are the exception: a server bundles them (`nodes/heartbeats/relay.rs`).
 //!
 //! Without a leader, a request waits about as long as an election takes. It is only sent again if the first attempt did
 //! nothing (the leader was unreachable, or said that it no longer leads), or if repeating it does no harm.
@@ -16,7 +16,6 @@ mod replayable_body;
 mod send;
 #[cfg(test)]
 mod tests;
-mod turns;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,9 +30,8 @@ use tonic::{Code, Status};
 use tower::{Service, ServiceExt};
 
 pub(crate) use layer::Forwarding;
-use leader_calls::{Flood, LeaderCall, flood_of};
+use leader_calls::LeaderCall;
 use replayable_body::ReplayableBody;
-use turns::Turns;
 
 use super::protocol::Protocol;
 use crate::caller::CallerRequest;
@@ -55,9 +53,6 @@ pub(crate) struct Forwarder {
     outages: watch::Receiver<Option<Outage>>,
     channel: LeaderChannel,
     entropy: Arc<dyn Entropy>,
-    report_turns: Turns,
-    /// Their own, so that an agent that needs a lease does not wait behind the reports of all others.
-    join_turns: Turns,
 }
 
 /// The result of sending a request once.
@@ -78,8 +73,6 @@ impl Forwarder {
             outages: watch::channel(None).1,
             channel: LeaderChannel::new(Arc::clone(&host.network)),
             entropy: Arc::clone(&host.entropy),
-            report_turns: Turns::new(),
-            join_turns: Turns::new(),
         }
     }
 
@@ -113,8 +106,7 @@ impl Forwarder {
                 }
             }
         };
-        let mut leadership = self.leadership.clone();
-        let mut deadline = None;
+        let (mut leadership, mut deadline) = (self.leadership.clone(), None);
         // The response of an attempt with an unknown outcome. It stays valid if a later attempt finds no leader.
         let mut in_doubt = None;
         loop {
@@ -137,7 +129,8 @@ impl Forwarder {
                             Box::pin(self.send(&leader, seen.term, request, call, guard)).await
                         }
                         Destination::ThisServer | Destination::NoLeader => {
-                            self.answer_locally(inner.clone(), request).await
+                            let Ok(response) = inner.clone().oneshot(request).await;
+                            classify(response)
                         }
                     };
                     match attempt {
@@ -168,22 +161,6 @@ impl Forwarder {
         }
     }
 
-    /// Answers on this server.
-    async fn answer_locally<S>(&self, inner: S, request: CallerRequest) -> Attempt
-    where
-        S: Service<CallerRequest, Response = Response<Body>, Error = std::convert::Infallible>,
-    {
-        let turns = flood_of(request.request.uri().path()).map(|flood| match flood {
-            Flood::Reports => &self.report_turns,
-            Flood::Joins => &self.join_turns,
-        });
-        let Ok(response) = match turns {
-            Some(turns) => turns.run(async { inner.oneshot(request).await }).await,
-            None => inner.oneshot(request).await,
-        };
-        classify(response)
-    }
-
     /// The response to a request that no leader has accepted. Says why there is none, if that is known.
     fn explain(&self, protocol: Protocol, refused: Response<Body>) -> Response<Body> {
         match &*self.outages.borrow() {
@@ -199,7 +176,7 @@ impl Forwarder {
     }
 
     /// The pause before the next attempt. If there was no leader to send the request to, only a change of leader helps.
-    /// Thousands of heartbeats may wait for that, so they do not wake up again and again.
+    /// Thousands of reports may wait for that, so they do not wake up again and again.
     fn pause(&self, seen: &Leadership) -> Duration {
         match Destination::of(seen, self.server_id) {
             Destination::NoLeader => LEADER_SEARCH_MAX,

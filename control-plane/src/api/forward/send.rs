@@ -48,14 +48,10 @@ impl Forwarder {
         }
         continue_trace(headers);
         let address = &leader.server.address;
-        let channel = match call {
-            _ if call.may_stall(request.uri().path()) => self.channel.separate(address),
-            LeaderCall::Subscription => self.channel.for_session(address),
-            LeaderCall::Write
-            | LeaderCall::Change
-            | LeaderCall::Idempotent
-            | LeaderCall::Upload
-            | LeaderCall::Stream => self.channel.shared(address),
+        let channel = if call.may_stall(request.uri().path()) {
+            self.channel.separate(address)
+        } else {
+            self.channel.shared(address)
         };
         let channel = match channel {
             Ok(channel) => channel,

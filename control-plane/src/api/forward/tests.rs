@@ -23,8 +23,8 @@ use crate::test_leadership::{led_by, server};
 const CREATE: &str = "/bosun.api.v1.Objects/Create";
 const CHANGE: &str = "/bosun.api.v1.Cluster/JoinServer";
 const SEND_LOGS: &str = "/bosun.node.v1.NodeAgents/SendLogs";
-const HEARTBEAT: &str = "/bosun.node.v1.NodeAgents/Heartbeat";
-const SESSION: &str = "/bosun.node.v1.NodeAgents/Session";
+const REPORT: &str = "/bosun.node.v1.NodeAgents/Report";
+const WAIT: &str = "/bosun.api.v1.Jobs/Wait";
 const LIST: &str = "/bosun.api.v1.Objects/List";
 
 /// What a server was asked: path, headers, content.
@@ -145,7 +145,7 @@ async fn what_needs_the_leader_goes_there_and_back_unchanged_and_the_rest_stays(
     let network = Arc::new(Pipes::default());
     let here = peer(&network, 1, Some(2), good);
     let leader = peer(&network, 2, Some(2), good);
-    for path in [CREATE, HEARTBEAT] {
+    for path in [CREATE, REPORT] {
         assert_eq!(
             read(here.ask(path).await).await,
             (Bytes::from_static(b"answer"), Code::Ok)
@@ -223,7 +223,7 @@ async fn a_lead_lost_meanwhile_leaves_a_change_undecided_and_ends_streams() {
     }
     peer(&network, 3, Some(3), open_stream);
     here.lead.send_replace(led_by(1, Some(3)));
-    let session = here.ask(SESSION).await;
+    let session = here.ask(WAIT).await;
     here.lead.send_replace(led_by(1, Some(2)));
     assert_eq!(read(session).await.1, Code::Unavailable);
 }
@@ -240,7 +240,7 @@ async fn a_session_whose_leader_breaks_off_ends_with_a_status() {
         });
         async { Response::new(Body::new(StreamBody::new(frames))) }.boxed()
     });
-    assert_eq!(read(here.ask(SESSION).await).await.1, Code::Unavailable);
+    assert_eq!(read(here.ask(WAIT).await).await.1, Code::Unavailable);
 }
 
 #[tokio::test(start_paused = true)]
@@ -340,7 +340,7 @@ async fn a_refusal_of_the_leader_ends_with_its_headers() {
     let _leader = peer(&network, 2, Some(2), || {
         async { Status::not_found("none").into_http() }.boxed()
     });
-    for path in [CREATE, CHANGE, SEND_LOGS, HEARTBEAT, SESSION] {
+    for path in [CREATE, CHANGE, SEND_LOGS, REPORT, WAIT] {
         let response = here.ask(path).await;
         assert!(http_body::Body::is_end_stream(response.body()), "{path}");
         assert_eq!(read(response).await.1, Code::NotFound);

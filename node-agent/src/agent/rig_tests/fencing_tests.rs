@@ -15,27 +15,12 @@ async fn an_agent_whose_session_has_ended_joins_again_over_the_same_connection()
     assert_eq!(script.lock().unwrap().connected, connected);
 }
 
-/// Each agent left a leader that was busy for 1.5 s, with a TLS handshake at another server.
-#[tokio::test(start_paused = true)]
-async fn an_agent_keeps_its_session_while_a_leader_refuses_heartbeats_for_two_seconds() {
-    let script = rig().await;
-    let heard = script.lock().unwrap().heard;
-    until(&script, |script| script.heard > heard).await;
-    let connected = script.lock().unwrap().connected.clone();
-    script.lock().unwrap().leads = false;
-    sleep(Duration::from_millis(1_900)).await;
-    assert_eq!(script.lock().unwrap().connected, connected);
-    script.lock().unwrap().leads = true;
-    sleep(Duration::from_secs(1)).await;
-    assert_eq!(script.lock().unwrap().sessions, 1);
-}
-
-/// A node is not ready after 3 s, however many nodes there are. By then its agent must have been heard through another server.
+/// A node is not ready after five intervals or more. By then its agent must have been heard through another server.
 #[tokio::test(start_paused = true)]
 async fn an_agent_that_sends_fewer_heartbeats_still_tries_another_server_in_time() {
     let is_silent = |script: &mut Script| script.delay = Duration::from_hours(1);
     let refuses = |script: &mut Script| script.leads = false;
-    for (fault, left_within_ms) in [(is_silent as fn(&mut Script), 2_100), (refuses, 2_600)] {
+    for fault in [is_silent as fn(&mut Script), refuses] {
         let script = rig().await;
         script.lock().unwrap().interval_ms = 1_000;
         sleep(Duration::from_secs(5)).await;
@@ -46,11 +31,7 @@ async fn an_agent_that_sends_fewer_heartbeats_still_tries_another_server_in_time
         let connections = script.lock().unwrap().connected.len();
         fault(&mut script.lock().unwrap());
         until(&script, |script| script.connected.len() > connections).await;
-        assert!(
-            heard.elapsed().as_millis() < left_within_ms,
-            "{:?}",
-            heard.elapsed()
-        );
+        assert!(heard.elapsed().as_millis() < 2_100, "{:?}", heard.elapsed());
     }
 }
 
@@ -91,6 +72,7 @@ async fn a_pod_assigned_during_a_disconnection_starts_after_it() {
         let mut script = script.lock().unwrap();
         // The control plane has replaced both, and has sent another one.
         script.assigned = vec![make("fenced-2", "stop")];
+        script.sessions += 1;
         script.leads = true;
     }
     until(&script, |script| script.asked.len() > 4).await;
@@ -175,17 +157,4 @@ async fn a_late_answer_extends_the_lease_from_the_heartbeat_that_it_belongs_to()
         after > Duration::from_millis(7_990) && after < Duration::from_millis(8_010),
         "{after:?}"
     );
-}
-
-#[tokio::test(start_paused = true)]
-async fn an_older_leader_gets_a_call_for_each_heartbeat() {
-    let script = rig().await;
-    sleep(Duration::from_mins(1)).await;
-    assert_eq!(script.lock().unwrap().calls, 0);
-    script.lock().unwrap().are_older = true;
-    sleep(Duration::from_mins(1)).await;
-    assert_eq!(asked(&script), STARTED);
-    let script = script.lock().unwrap();
-    assert!(script.calls > 100, "{}", script.calls);
-    assert_eq!(script.sessions, 1);
 }

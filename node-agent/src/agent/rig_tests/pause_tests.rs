@@ -15,7 +15,7 @@ fn recorded(uid: &str, action: &str) -> Pod {
 
 /// An agent with a `pause` pod and a `wait` pod, ten minutes into an outage. The runtime has paused the first.
 async fn outage() -> Shared {
-    let script = spawn_rig("one:1", 1);
+    let script = spawn_rig();
     script.lock().unwrap().assigned = vec![recorded("fenced", "pause"), recorded("waits", "wait")];
     until(&script, |script| script.told.len() == 2).await;
     script.lock().unwrap().leads = false;

@@ -31,7 +31,7 @@ async fn an_answer_in_a_session_that_was_taken_over_does_not_revive_a_lease() {
         script.lock().unwrap().term = term;
         until(&script, |script| script.heard > heard).await;
     };
-    // The lease counts from the sending, so it ends 0.9 s before the agent's patience. The next answer comes in between.
+    // The second answer comes after the end of the lease, but before its call times out.
     next_heartbeat(900, 1).await;
     next_heartbeat(7_500, 2).await;
     let lease_end = script.lock().unwrap().until;
@@ -44,15 +44,15 @@ async fn an_answer_in_a_session_that_was_taken_over_does_not_revive_a_lease() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_agent_gets_its_pods_from_the_leader_while_its_server_is_far_behind() {
+async fn an_agent_gets_its_pods_from_another_server_while_its_own_is_far_behind() {
     let script = rig().await;
-    script.lock().unwrap().are_behind = true;
-    script.lock().unwrap().assigned.push(make("new", "keep"));
-    script.lock().unwrap().sessions = 7;
-    until(&script, |script| script.told.contains_key("new")).await;
-    script.lock().unwrap().are_behind = false;
-    for (minutes, sessions) in [(4, 8), (7, 9), (11, 9)] {
-        sleep(Duration::from_mins(minutes)).await;
-        assert_eq!(script.lock().unwrap().sessions, sessions);
+    {
+        let mut script = script.lock().unwrap();
+        (script.behind, script.others_forward, script.sessions) = (Some(1), true, 7);
+        script.assigned.push(make("new", "keep"));
     }
+    until(&script, |script| script.told.contains_key("new")).await;
+    sleep(Duration::from_mins(10)).await;
+    let script = script.lock().unwrap();
+    assert!(script.sessions == 9 && script.heard_through != 1);
 }

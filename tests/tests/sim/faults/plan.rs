@@ -5,7 +5,7 @@ use std::time::Duration;
 use bosun_host::Entropy;
 use bosun_host_testing::SeededEntropy;
 
-use crate::settings::{SAFETY, SETTLED, node_times};
+use crate::settings::{LEASE, SAFETY, SETTLED};
 use crate::world::DiskDamage;
 
 /// How many faults one run has, at least and at most.
@@ -254,7 +254,7 @@ impl Draw<'_> {
     /// A fault that outlasts a lease, and mostly the time after which a node is lost.
     fn long(&self, fault: Fault) -> Planned {
         let from = SETTLED + Duration::from_millis(self.below(3_000));
-        let to = (from + node_times().lease + Duration::from_millis(self.below(4_000))).min(SAFETY);
+        let to = (from + LEASE + Duration::from_millis(self.below(4_000))).min(SAFETY);
         Planned { from, to, fault }
     }
 

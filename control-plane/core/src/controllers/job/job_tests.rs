@@ -7,7 +7,7 @@ use bosun_proto::{Kind, Resource};
 use super::*;
 use crate::kinds::job::pods;
 use crate::kinds::pod;
-use crate::liveness::NodeHealth;
+use crate::node_health::NodeHealth;
 use crate::state::Write;
 use crate::testing::Fixture;
 

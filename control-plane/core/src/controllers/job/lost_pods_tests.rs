@@ -8,7 +8,7 @@ use bosun_proto::log::Entry;
 use super::*;
 use crate::admission::{pod_status, update_status};
 use crate::kinds::job::{self, pods::failures_of_index};
-use crate::liveness::NodeHealth;
+use crate::node_health::NodeHealth;
 use crate::state::{Machine, Write};
 use crate::testing::Fixture;
 

@@ -1,8 +1,8 @@
 //! What happens to a node and its pods when its heartbeats stop or come back; and the taints that follow from its
 //! conditions.
 //!
-//! The leader calls [`plans`] for each change of a node's [`NodeHealth`], which only its
-//! [`crate::liveness::Liveness`] knows. The [`NodeLifecycleController`] keeps the taints in line with the Node
+//! The leader calls [`plans`] for each change of a node's [`NodeHealth`], which only
+//! the leader knows. The [`NodeLifecycleController`] keeps the taints in line with the Node
 //! object, no matter who changed it.
 
 pub mod fail_pods_of_dead_nodes;
@@ -16,7 +16,7 @@ use bosun_proto::{Key, Kind, Object, Resource};
 
 use super::Controller;
 use crate::kinds::node;
-use crate::liveness::NodeHealth;
+use crate::node_health::NodeHealth;
 use crate::plan::{PLAN_OBJECTS_MAX, Plan};
 use crate::state::{Change, Snapshot, Write};
 
@@ -61,7 +61,7 @@ impl Controller for NodeLifecycleController {
     }
 }
 
-/// The health that a Node object shows: what a new leader starts its [`crate::liveness::Liveness`] with. The object
+/// The health that a Node object shows: what a new leader starts with. The object
 /// does not tell lost from unreachable nodes. The new leader finds that out again, and then has nothing left to
 /// write.
 pub fn recorded_health(node: &Node) -> NodeHealth {

@@ -11,7 +11,7 @@ use crate::admission::node_loss_policy::choose;
 use crate::admission::{self, DeleteRequest, node_pressure};
 use crate::controllers::node_lifecycle;
 use crate::kinds::{node, pod, storage_class};
-use crate::liveness::NodeHealth;
+use crate::node_health::NodeHealth;
 use crate::state::{Machine, Snapshot, Write, encode_snapshot};
 use crate::testing::Fixture;
 use crate::volumes::PodVolumes;

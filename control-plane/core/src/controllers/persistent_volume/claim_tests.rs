@@ -6,7 +6,7 @@ use bosun_proto::{Key, Kind, Resource};
 
 use crate::admission::volume_report;
 use crate::kinds::{persistent_volume, persistent_volume_claim, pod, storage_class};
-use crate::liveness::NodeHealth;
+use crate::node_health::NodeHealth;
 use crate::state::Reason;
 use crate::testing::Fixture;
 

@@ -9,7 +9,7 @@ use super::claim_tests::{add_claim, add_pod, cluster, cluster_with, phase_of, vo
 use crate::admission::volume_report;
 use crate::controllers::Controller as _;
 use crate::kinds::persistent_volume;
-use crate::liveness::NodeHealth;
+use crate::node_health::NodeHealth;
 use crate::scheduler;
 use crate::state::Reason;
 use crate::testing::Fixture;

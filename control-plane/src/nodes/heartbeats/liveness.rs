@@ -1,71 +1,43 @@
 //! Which nodes are alive, as the leader sees it: when it last got a heartbeat from each, on its own monotonic clock.
 //!
-//! Pure and never stored. It reports which nodes changed their health; [`crate::controllers::node_lifecycle`] decides
-//! what is written then. Times are durations since an arbitrary start, the same for all calls.
+//! Pure and never stored. It reports which nodes changed their health; [`bosun_core::controllers::node_lifecycle`] decides
+//! what is written then.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// How long a node may send no heartbeat.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct HeartbeatTimeouts {
-    /// After this, the node is not ready, and pods that may run twice for a while are replaced.
-    pub unreachable_after: Duration,
-    /// After this, pods that must never run twice are replaced as well: their agent has stopped them by now.
-    pub lost_after: Duration,
-}
+use bosun_core::node_health::NodeHealth;
+use tokio::time::Instant;
 
-impl Default for HeartbeatTimeouts {
-    fn default() -> Self {
-        Self {
-            unreachable_after: Duration::from_secs(3),
-            lost_after: Duration::from_secs(10),
-        }
-    }
-}
+use super::timeouts::NodeTimeouts;
 
-impl HeartbeatTimeouts {
-    /// After this, a node still counts as reachable, but its heartbeat is overdue.
-    pub fn overdue_after(&self) -> Duration {
-        self.unreachable_after / 2
-    }
-}
-
-/// Whether a node sends heartbeats. It gets worse in this order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum NodeHealth {
-    /// Its agent sends heartbeats.
-    Reachable,
-    /// No heartbeat for [`HeartbeatTimeouts::unreachable_after`].
-    Unreachable,
-    /// No heartbeat for [`HeartbeatTimeouts::lost_after`].
-    Lost,
-}
+/// A leader whose process has stood still for this long may have missed heartbeats.
+const STALL_MAX: Duration = Duration::from_millis(500);
 
 /// The last heartbeat of each node, and the health that its Node object shows.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Liveness {
-    timeouts: HeartbeatTimeouts,
     nodes: BTreeMap<String, Watched>,
+    /// Since when the majority had answered without a gap, at the latest grace period.
+    contact_since: Option<Instant>,
+    timeouts: NodeTimeouts,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Watched {
-    /// The last heartbeat, or when the timeouts were restarted.
-    since: Duration,
-    /// The last heartbeat, if there was one.
-    last_heartbeat: Option<Duration>,
-    /// False while there was no heartbeat since the restart: the node is not called ready before there is one.
+    /// The last heartbeat, or the beginning of the latest grace period.
+    since: Instant,
+    /// False while there was no heartbeat in this grace period: the node is not called ready before there is one.
     heard: bool,
     recorded: NodeHealth,
 }
 
 impl Watched {
-    fn health(&self, timeouts: &HeartbeatTimeouts, at: Duration) -> NodeHealth {
-        let silence = at.saturating_sub(self.since);
+    fn health(&self, timeouts: &NodeTimeouts, now: Instant) -> NodeHealth {
+        let silence = now.saturating_duration_since(self.since);
         if silence >= timeouts.lost_after {
             NodeHealth::Lost
-        } else if silence >= timeouts.unreachable_after {
+        } else if silence >= timeouts.not_ready_after {
             self.recorded.max(NodeHealth::Unreachable)
         } else if self.heard {
             NodeHealth::Reachable
@@ -76,56 +48,48 @@ impl Watched {
 }
 
 impl Liveness {
-    /// What a new leader starts with: each node with the health that its Node object shows, and full timeouts from
-    /// `at`.
-    pub fn new(
-        timeouts: HeartbeatTimeouts,
-        nodes: impl IntoIterator<Item = (String, NodeHealth)>,
-        at: Duration,
-    ) -> Self {
-        let watched = |recorded| Watched {
-            since: at,
-            last_heartbeat: None,
-            heard: false,
-            recorded,
-        };
-        Self {
-            timeouts,
-            nodes: nodes
-                .into_iter()
-                .map(|(node, recorded)| (node, watched(recorded)))
-                .collect(),
+    /// The rule for grace: the timeouts of all nodes begin again if the leader may have missed heartbeats. That is so if it is new, if
+    /// its contact with the majority had a gap, or if its process has just stalled. Returns whether a grace period begins.
+    pub fn note_contact(&mut self, unbroken_since: Instant, stalled_for: Duration, now: Instant) -> bool {
+        let had_gap = self.contact_since.replace(unbroken_since) != Some(unbroken_since);
+        let begins_grace = had_gap || stalled_for > STALL_MAX;
+        if begins_grace {
+            self.begin_grace(now);
+        }
+        begins_grace
+    }
+
+    /// Sets the times by which silence is judged. They count from now, because a node that is silent goes by the earlier ones.
+    pub fn set_timeouts(&mut self, timeouts: NodeTimeouts, now: Instant) {
+        if std::mem::replace(&mut self.timeouts, timeouts) != timeouts {
+            self.begin_grace(now);
         }
     }
 
-    /// Notes the last heartbeat of a node. Does nothing if it is known already: the timeouts may have been restarted since,
-    /// and the node may have died before that.
-    pub fn heartbeat(&mut self, node: &str, at: Duration) {
-        let Some(watched) = self.nodes.get_mut(node) else {
-            let watched = Watched {
-                since: at,
-                last_heartbeat: Some(at),
-                heard: true,
-                recorded: NodeHealth::Unreachable,
-            };
-            self.nodes.insert(node.to_owned(), watched);
-            return;
-        };
-        if watched.last_heartbeat.is_none_or(|last| last < at) {
-            watched.since = watched.since.max(at);
-            watched.last_heartbeat = Some(at);
-            watched.heard = true;
+    fn begin_grace(&mut self, now: Instant) {
+        for watched in self.nodes.values_mut() {
+            (watched.since, watched.heard) = (now, false);
+        }
+    }
+
+    /// Notes a heartbeat that arrived at `at`. One from before the grace period says nothing: the node may have died since.
+    pub fn heartbeat(&mut self, node: &str, at: Instant) {
+        self.watch(node, NodeHealth::Unreachable, at);
+        if let Some(watched) = self.nodes.get_mut(node).filter(|watched| watched.since <= at) {
+            (watched.since, watched.heard) = (at, true);
         }
     }
 
     /// Adds a node with the health that its Node object shows, and full timeouts. Does nothing for a known node.
-    pub fn watch(&mut self, node: &str, recorded: NodeHealth, at: Duration) {
-        self.nodes.entry(node.to_owned()).or_insert(Watched {
-            since: at,
-            last_heartbeat: None,
-            heard: false,
-            recorded,
-        });
+    pub fn watch(&mut self, node: &str, recorded: NodeHealth, now: Instant) {
+        if !self.nodes.contains_key(node) {
+            let watched = Watched {
+                since: now,
+                heard: false,
+                recorded,
+            };
+            self.nodes.insert(node.to_owned(), watched);
+        }
     }
 
     /// Removes a node whose object was deleted.
@@ -133,44 +97,21 @@ impl Liveness {
         self.nodes.remove(node);
     }
 
-    /// Restarts the timeouts of all nodes: the leader was cut off or busy with joins, and may have missed their heartbeats.
-    pub fn restart_timeouts(&mut self, at: Duration) {
-        for watched in self.nodes.values_mut() {
-            watched.since = watched.since.max(at);
-            watched.heard = false;
-        }
+    /// The nodes whose health differs from what their Node objects show, with that health.
+    pub fn due(&self, now: Instant) -> Vec<(String, NodeHealth)> {
+        let changed = self.nodes.iter().filter_map(|(node, watched)| {
+            let health = watched.health(&self.timeouts, now);
+            (health != watched.recorded).then(|| (node.clone(), health))
+        });
+        changed.collect()
     }
 
-    /// The nodes whose health at `at` differs from what their Node objects show, with that health.
-    pub fn due(&self, at: Duration) -> Vec<(String, NodeHealth)> {
-        let nodes = self
-            .nodes
-            .iter()
-            .map(|(node, watched)| (node, watched.recorded, watched.health(&self.timeouts, at)));
-        nodes
-            .filter(|(_, recorded, health)| recorded != health)
-            .map(|(node, _, health)| (node.clone(), health))
-            .collect()
-    }
-
-    /// How many nodes still count as reachable, although they have been silent for half of the time that this allows, or were never
-    /// heard by this leader.
-    pub fn overdue(&self, at: Duration) -> usize {
-        let silence_max = self.timeouts.overdue_after();
-        let reachable = self
-            .nodes
-            .values()
-            .filter(|watched| watched.recorded == NodeHealth::Reachable);
-        reachable
-            .filter(|watched| watched.last_heartbeat.is_none_or(|last| last + silence_max < at))
-            .count()
-    }
-
-    /// For how long the node has not been heard, since the timeouts were last restarted.
-    pub fn silence(&self, node: &str, at: Duration) -> Duration {
-        self.nodes
-            .get(node)
-            .map_or(Duration::ZERO, |watched| at.saturating_sub(watched.since))
+    /// For how long the node has not been heard, since the beginning of the latest grace period.
+    pub fn silence(&self, node: &str, now: Instant) -> Duration {
+        let watched = self.nodes.get(node);
+        watched.map_or(Duration::ZERO, |watched| {
+            now.saturating_duration_since(watched.since)
+        })
     }
 
     /// The nodes whose objects show them as unreachable or lost.
@@ -206,13 +147,19 @@ mod tests {
 
     use super::*;
 
-    fn seconds(seconds: u64) -> Duration {
-        Duration::from_secs(seconds)
+    fn seconds(seconds: u64) -> Instant {
+        static START: std::sync::LazyLock<Instant> = std::sync::LazyLock::new(Instant::now);
+        *START + Duration::from_secs(seconds)
     }
 
     fn leader(nodes: &[(&str, NodeHealth)]) -> Liveness {
-        let nodes = nodes.iter().map(|(node, health)| ((*node).to_owned(), *health));
-        Liveness::new(HeartbeatTimeouts::default(), nodes, seconds(100))
+        let mut liveness = Liveness::default();
+        for (node, health) in nodes {
+            liveness.watch(node, *health, seconds(90));
+        }
+        liveness.set_timeouts(NodeTimeouts::SMALL, seconds(90));
+        assert!(liveness.note_contact(seconds(99), Duration::ZERO, seconds(100)));
+        liveness
     }
 
     /// What is due, recorded at once.
@@ -235,16 +182,6 @@ mod tests {
         liveness.watch("a", Reachable, seconds(102));
         assert_eq!(turn(&mut liveness, 102), []);
         assert_eq!(turn(&mut liveness, 103), one("a", Unreachable));
-    }
-
-    #[test]
-    fn a_node_is_overdue_until_it_is_heard_or_unreachable() {
-        let mut liveness = leader(&[("a", Reachable), ("b", Reachable), ("c", Lost)]);
-        assert_eq!(liveness.overdue(seconds(100)), 2);
-        liveness.heartbeat("a", seconds(101));
-        assert_eq!([102, 103].map(|at| liveness.overdue(seconds(at))), [1, 2]);
-        assert_eq!(turn(&mut liveness, 103), one("b", Unreachable));
-        assert_eq!(liveness.overdue(seconds(103)), 1);
     }
 
     #[test]
@@ -289,7 +226,9 @@ mod tests {
         assert_eq!(turn(&mut liveness, 105).len(), 2);
         liveness.heartbeat("a", seconds(106));
         assert_eq!(turn(&mut liveness, 106), one("a", Reachable));
-        liveness.restart_timeouts(seconds(107));
+        assert!(!liveness.note_contact(seconds(99), STALL_MAX, seconds(106)));
+        assert!(liveness.note_contact(seconds(99), 2 * STALL_MAX, seconds(106)));
+        assert!(liveness.note_contact(seconds(107), Duration::ZERO, seconds(107)));
         // Its session outlives a gap in the leader's contact, and still has its last heartbeat.
         liveness.heartbeat("b", seconds(101));
         assert_eq!(turn(&mut liveness, 109), []);
@@ -300,11 +239,25 @@ mod tests {
         );
     }
 
+    /// A pod with a delay is replaced by the silence of its node, and is paused by the lease that the node has got last.
+    #[test]
+    fn other_timeouts_neither_revive_a_silent_node_nor_count_its_earlier_silence() {
+        let mut liveness = leader(&[("a", Reachable)]);
+        liveness.heartbeat("a", seconds(101));
+        assert_eq!(turn(&mut liveness, 104), one("a", Unreachable));
+        liveness.set_timeouts(crate::TimeoutSettings::default().longest(), seconds(105));
+        assert_eq!(turn(&mut liveness, 105), []);
+        assert_eq!(turn(&mut liveness, 130), one("a", Lost));
+        liveness.set_timeouts(NodeTimeouts::SMALL, seconds(131));
+        assert_eq!(turn(&mut liveness, 132), []);
+        assert_eq!(liveness.silence("a", seconds(132)).as_secs(), 1);
+    }
+
     #[test]
     fn thousands_of_nodes_are_noticed_as_fast_as_one() {
         let names: Vec<String> = (0..5_000).map(|number| format!("node-{number:04}")).collect();
-        let known = names.iter().map(|name| (name.clone(), Reachable));
-        let mut liveness = Liveness::new(HeartbeatTimeouts::default(), known, seconds(100));
+        let known: Vec<_> = names.iter().map(|name| (name.as_str(), Reachable)).collect();
+        let mut liveness = leader(&known);
         for name in &names {
             liveness.heartbeat(name, seconds(101));
         }

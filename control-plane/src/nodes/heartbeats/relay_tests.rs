@@ -5,10 +5,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use bosun_host::WallTime;
 use bosun_host_testing::Pipes;
 use bosun_proto::node::relayed_heartbeats_server::{RelayedHeartbeats, RelayedHeartbeatsServer};
-use bosun_proto::node::{ContainerUsage, NodeUsage};
+use bosun_proto::node::{ContainerUsage, HeartbeatRequest, NodeUsage};
 use futures::StreamExt;
 use futures::future::join_all;
-use tonic::{Request, Response};
+use tonic::{Code, Request, Response};
 
 use super::*;
 use crate::test_leadership::{led_by, server};
@@ -20,7 +20,6 @@ const SERVERS_VERSION: u64 = 7;
 enum Behaviour {
     Answers,
     IsSilent,
-    IsOlder,
 }
 
 /// A leader for which the session of the node `lost` is over.
@@ -53,12 +52,9 @@ impl RelayedHeartbeats for TestLeader {
                 heartbeat_interval_ms: 1_000,
                 term: 4,
                 state_version: 9,
-                emptier_server: "s3:1".to_owned(),
-                moves: 1,
-                patience_ms: 2_000,
+                lease_ms: 14_000,
             })),
             Behaviour::IsSilent => std::future::pending().await,
-            Behaviour::IsOlder => Err(Status::unimplemented("")),
         }
     }
 }
@@ -100,11 +96,16 @@ fn heartbeat(node: &str) -> HeartbeatRequest {
     }
 }
 
+fn relayed(heartbeat: HeartbeatRequest) -> RelayedHeartbeat {
+    RelayedHeartbeat {
+        heartbeat: Some(heartbeat),
+        ..RelayedHeartbeat::default()
+    }
+}
+
 /// Whether the leader records a heartbeat.
 async fn send(relay: &HeartbeatRelay, heartbeat: HeartbeatRequest) -> Result<bool, Code> {
-    let answer = relay
-        .send(&HeaderValue::from_static("anybody"), heartbeat, None)
-        .await;
+    let answer = relay.send(relayed(heartbeat)).await;
     answer
         .map(|response| response.is_some())
         .map_err(|status| status.code())
@@ -117,7 +118,6 @@ async fn heartbeats_of_a_moment_share_a_bundle_and_each_gets_its_own_answer() {
     let (_lead, relay) = relay(&network, Some(2));
     let sent = ["a", "lost", "b"].map(|node| send(&relay, heartbeat(node)));
     assert_eq!(join_all(sent).await, [Ok(true), Ok(false), Ok(true)]);
-    let caller = HeaderValue::from_static("anybody");
     for (servers_version, servers) in [(SERVERS_VERSION, 0), (1, 1)] {
         let heartbeat = HeartbeatRequest {
             servers_version,
@@ -126,24 +126,19 @@ async fn heartbeats_of_a_moment_share_a_bundle_and_each_gets_its_own_answer() {
         let LeaderAnswer {
             response,
             state_version,
-        } = relay.send(&caller, heartbeat, None).await.unwrap().unwrap();
+        } = relay.send(relayed(heartbeat)).await.unwrap().unwrap();
         assert_eq!((response.term, state_version), (4, 9));
         assert_eq!(
             (response.servers.len(), response.servers_version),
             (servers, SERVERS_VERSION)
         );
         assert_eq!(
-            (response.heartbeat_interval_ms, response.patience_ms),
-            (1_000, 2_000)
+            (response.heartbeat_interval_ms, response.lease_ms),
+            (1_000, 14_000)
         );
     }
     let bundles = leader.bundles.lock().clone();
     assert_eq!(bundles, [vec!["a", "lost", "b"], vec!["a"], vec!["a"]]);
-    let answers = join_all(["a", "b"].map(|node| relay.send(&caller, heartbeat(node), None))).await;
-    let moves = answers
-        .into_iter()
-        .map(|answer| answer.unwrap().unwrap().response.emptier_server);
-    assert_eq!(moves.collect::<Vec<_>>(), ["s3:1", ""]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -191,20 +186,15 @@ async fn heartbeats_under_way_fail_with_their_leader_and_the_next_ones_go_to_the
 async fn without_an_answer_of_the_leader_agents_get_none() {
     let network = Arc::new(Pipes::default());
     lead(&network, 2, Behaviour::IsSilent);
-    lead(&network, 3, Behaviour::IsOlder);
-    for (leader, expected) in [
-        (Some(2), Code::Unavailable),
-        // The agent goes on with a call for each heartbeat.
-        (Some(3), Code::Unimplemented),
-        // Nobody listens there.
-        (Some(4), Code::Unavailable),
-        // This server leads since a moment ago.
-        (Some(1), Code::Unavailable),
-        (None, Code::Unavailable),
-    ] {
+    // Nobody listens at the address of server 4. Server 1 is this one, which leads since a moment ago.
+    for leader in [Some(2), Some(4), Some(1), None] {
         let (_lead, relay) = relay(&network, leader);
         let start = Instant::now();
-        assert_eq!(send(&relay, heartbeat("a")).await, Err(expected), "{leader:?}");
+        assert_eq!(
+            send(&relay, heartbeat("a")).await,
+            Err(Code::Unavailable),
+            "{leader:?}"
+        );
         assert!(start.elapsed() < ANSWER_MAX * 2);
     }
 }

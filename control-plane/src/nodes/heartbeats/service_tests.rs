@@ -1,11 +1,8 @@
 //! A server that is alone in its cluster, and so leads, gets a bundle.
 
-use std::time::Duration;
-
 use bosun_core::state::Write;
 use bosun_host::{KeyDigest, WallTime};
-use bosun_proto::Key;
-use bosun_proto::core_v1::Node;
+use bosun_proto::{Key, Kind};
 
 use super::*;
 use crate::replica::test_replica::{leading, let_in, write};
@@ -29,19 +26,19 @@ async fn only_the_agent_of_a_node_sends_its_heartbeats() {
     let (host, _) = bosun_host_testing::host(1, WallTime::UNIX_EPOCH);
     let replica = leading(&host).await;
     let sessions = Sessions::default();
-    let times = AgentTimeouts {
-        heartbeat_interval: Duration::from_millis(500),
-        lease: Duration::from_secs(8),
-        not_ready_after: Duration::from_secs(3),
-    };
-    let heartbeats = Heartbeats::new(&replica, &sessions, &LastingStreams::default(), &host, times);
+    let times = TimeoutSettings::default();
+    let heartbeats = Heartbeats::new(&replica, &sessions, &SessionStreams::default(), &host, times);
     let keys = [1, 2, 3].map(|byte| KeyDigest([byte; 32]));
     let callers = keys.map(|key| format!("key/{key}"));
     let [first, second, unknown] = callers.each_ref().map(String::as_str);
     let term = replica.certain_term().unwrap();
     for (node, key) in ["n1", "n2"].into_iter().zip(keys) {
         let_in::<Node>(&replica, node, key).await;
-        assert!(sessions.begin(node, SESSION, term, "", host.clock.instant()));
+        let origin = SessionOrigin {
+            term,
+            ..SessionOrigin::default()
+        };
+        assert!(sessions.begin(node, SESSION, origin, host.clock.instant()));
     }
     let record = |rows: &[(&str, &str, &str)]| {
         let relayed = rows
@@ -64,7 +61,7 @@ async fn only_the_agent_of_a_node_sends_its_heartbeats() {
         // Only a later version knows such callers.
         ("robot/x", "n2", SESSION),
     ]);
-    assert_eq!(refused, [1, 2, 6, 4], "those with a wrong sender come first");
+    assert_eq!(refused, [1, 2, 4, 6]);
 
     let snapshot = replica.snapshot();
     let node = snapshot.get(&Key::new(Kind::Node, "", "n1")).unwrap();

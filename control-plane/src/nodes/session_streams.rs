@@ -11,7 +11,6 @@ use bosun_proto::node::SessionOrigin;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
-use super::rejoining::Beginning;
 use super::request_queue::{RequestQueue, Requests};
 
 /// A server ends its streams if it has not applied what the leader had this long ago, as when its disk hangs. The heartbeats of its agents
@@ -21,52 +20,48 @@ const BEHIND_MAX: Duration = Duration::from_secs(10);
 
 /// The streams by node name. Cheap to clone.
 #[derive(Clone, Default)]
-pub(crate) struct LastingStreams(Arc<Mutex<StreamTable>>);
+pub(crate) struct SessionStreams(Arc<Mutex<StreamTable>>);
 
 #[derive(Default)]
 struct StreamTable {
-    by_node: BTreeMap<String, LastingStream>,
+    by_node: BTreeMap<String, SessionStream>,
     /// How many were opened so far.
     opened: u64,
     /// A version of the leader's state that this server did not have, and since when it knows of it.
     awaited: Option<(u64, Instant)>,
 }
 
-struct LastingStream {
+struct SessionStream {
     number: u64,
     session_id: String,
     origin: SessionOrigin,
     queue: RequestQueue,
-    /// The agent's turn in the queue for joining; `None` after its first heartbeat.
-    beginning: Option<Beginning>,
 }
 
 /// Removes a stream from the table when it is dropped.
 pub(super) struct OpenStream {
-    streams: LastingStreams,
+    streams: SessionStreams,
     node: String,
     number: u64,
 }
 
-impl LastingStreams {
+impl SessionStreams {
     /// Opens the stream of a session that the leader has confirmed. An earlier stream of the node ends.
     pub(super) fn open(
         &self,
         node: &str,
         session_id: String,
         origin: SessionOrigin,
-        beginning: Beginning,
     ) -> (OpenStream, Requests) {
         let (queue, requests) = RequestQueue::new();
         let mut table = self.lock();
         table.opened += 1;
         let number = table.opened;
-        let stream = LastingStream {
+        let stream = SessionStream {
             number,
             session_id,
             origin,
             queue,
-            beginning: Some(beginning),
         };
         table.by_node.insert(node.to_owned(), stream);
         let open = OpenStream {
@@ -77,12 +72,9 @@ impl LastingStreams {
         (open, requests)
     }
 
-    /// Notes a heartbeat of a session. Returns the origin of that if its stream is here.
-    pub(super) fn note_heartbeat(&self, node: &str, session_id: &str) -> Option<SessionOrigin> {
-        let mut table = self.lock();
-        let stream = table.find(node, session_id)?;
-        stream.beginning = None;
-        Some(stream.origin.clone())
+    /// The origin of a session, if its stream is here.
+    pub(super) fn origin(&self, node: &str, session_id: &str) -> Option<SessionOrigin> {
+        Some(self.lock().find(node, session_id)?.origin.clone())
     }
 
     /// Where requests for the agent of a session go, if its stream is here.
@@ -107,7 +99,7 @@ impl LastingStreams {
             tracing::warn!(
                 own,
                 of_leader,
-                "this server is far behind the leader; its agents get their pods from there"
+                "this server is far behind the leader; its agents have to join through another server"
             );
             table.by_node.clear();
         }
@@ -119,7 +111,7 @@ impl LastingStreams {
 }
 
 impl StreamTable {
-    fn find(&mut self, node: &str, session_id: &str) -> Option<&mut LastingStream> {
+    fn find(&mut self, node: &str, session_id: &str) -> Option<&mut SessionStream> {
         let stream = self.by_node.get_mut(node);
         stream.filter(|stream| stream.session_id == session_id)
     }
@@ -138,34 +130,32 @@ impl Drop for OpenStream {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::nodes::JoinQueue;
 
-    async fn open(streams: &LastingStreams, session_id: &str) -> (OpenStream, Requests) {
-        let beginning = JoinQueue::new().turn().await.unwrap();
-        streams.open("n", session_id.to_owned(), SessionOrigin::default(), beginning)
+    fn open(streams: &SessionStreams, session_id: &str) -> (OpenStream, Requests) {
+        streams.open("n", session_id.to_owned(), SessionOrigin::default())
     }
 
     #[tokio::test]
     async fn a_node_has_one_stream_until_its_agent_leaves_or_its_session_is_over() {
-        let streams = LastingStreams::default();
-        let is_here = |session_id| streams.note_heartbeat("n", session_id).is_some();
-        let (first, first_requests) = open(&streams, "s1").await;
-        let (second, _requests) = open(&streams, "s2").await;
+        let streams = SessionStreams::default();
+        let is_here = |session_id| streams.origin("n", session_id).is_some();
+        let (first, first_requests) = open(&streams, "s1");
+        let (second, _requests) = open(&streams, "s2");
         assert!(first_requests.is_closed());
         drop(first);
         streams.end("n", "s1");
         assert!(!is_here("s1") && is_here("s2"));
         drop(second);
         assert!(!is_here("s2"));
-        let (_third, requests) = open(&streams, "s3").await;
+        let (_third, requests) = open(&streams, "s3");
         streams.end("n", "s3");
         assert!(requests.is_closed());
     }
 
     #[tokio::test]
     async fn a_server_that_is_always_a_little_behind_keeps_its_streams_and_one_that_is_stuck_does_not() {
-        let streams = LastingStreams::default();
-        let (_open, requests) = open(&streams, "s").await;
+        let streams = SessionStreams::default();
+        let (_open, requests) = open(&streams, "s");
         let start = Instant::now();
         let at = |second| start + Duration::from_secs(second);
         for second in 0..60 {

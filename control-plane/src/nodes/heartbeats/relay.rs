@@ -1,26 +1,21 @@
 //! Passes heartbeats on to the leader, in bundles and on an urgent connection of their own.
 //!
-//! Thousands of agents send two heartbeats a second each. A call for each would keep the leader busy, and on a connection with other
+//! Agents send thousands of heartbeats in a second. A call for each would keep the leader busy, and on a connection with other
 //! requests they would wait behind those. An agent gets its answer only after the leader has answered the bundle.
 
-use std::collections::BTreeSet;
 use std::mem::take;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_host::{Host, Workers};
 use bosun_proto::node::relayed_heartbeats_client::RelayedHeartbeatsClient;
-use bosun_proto::node::{
-    HeartbeatBundle, HeartbeatBundleResponse, HeartbeatRequest, HeartbeatResponse, RelayedHeartbeat,
-    SessionOrigin,
-};
+use bosun_proto::node::{HeartbeatBundle, HeartbeatBundleResponse, HeartbeatResponse, RelayedHeartbeat};
 use futures::FutureExt;
-use http::HeaderValue;
 use parking_lot::{Mutex, MutexGuard};
 use prost::Message as _;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep, timeout};
-use tonic::{Code, Status};
+use tonic::Status;
 
 use crate::leader_channel::{Destination, LeaderChannel, leader_changed};
 use crate::raft::{Leadership, ServerId};
@@ -63,7 +58,7 @@ struct WaitingAgent {
 /// The leader's answer to one heartbeat.
 pub(crate) struct LeaderAnswer {
     pub(crate) response: HeartbeatResponse,
-    /// The version of the leader's state at that time; 0 if the leader is too old to say so.
+    /// The version of the leader's state at that time.
     pub(crate) state_version: u64,
 }
 
@@ -82,41 +77,25 @@ impl HeartbeatRelay {
         }
     }
 
-    /// Has the leader record a heartbeat, and returns its answer; `None` if the session is over. `caller` is who has sent the heartbeat, as
-    /// in the header of forwarded requests, and `origin` that of a session whose stream is on this server. Fails with `UNIMPLEMENTED` if the
-    /// leader is too old for bundles.
-    pub(crate) async fn send(
-        &self,
-        caller: &HeaderValue,
-        heartbeat: HeartbeatRequest,
-        origin: Option<SessionOrigin>,
-    ) -> HeartbeatResult {
+    /// Has the leader record a heartbeat, and returns its answer; `None` if the session is over.
+    pub(crate) async fn send(&self, relayed: RelayedHeartbeat) -> HeartbeatResult {
         let (answer, answered) = oneshot::channel();
-        self.add(caller, heartbeat, origin, answer);
+        self.add(relayed, answer);
         let stopped = |_| Err(Status::unavailable("this server is shutting down"));
         answered.await.unwrap_or_else(stopped)
     }
 
-    /// Adds a heartbeat to the bundle. The first one sees to it that the bundle is sent.
-    fn add(
-        &self,
-        caller: &HeaderValue,
-        heartbeat: HeartbeatRequest,
-        origin: Option<SessionOrigin>,
-        answer: oneshot::Sender<HeartbeatResult>,
-    ) {
+    /// Adds a heartbeat to the bundle. The first heartbeat starts the timer that sends the bundle.
+    fn add(&self, relayed: RelayedHeartbeat, answer: oneshot::Sender<HeartbeatResult>) {
+        let heartbeat = relayed.heartbeat.as_ref();
         let mut waiting = self.lock();
         let is_first = waiting.agents.is_empty();
         waiting.agents.push(WaitingAgent {
-            servers_version: heartbeat.servers_version,
+            servers_version: heartbeat.map_or(0, |heartbeat| heartbeat.servers_version),
             answer,
         });
-        waiting.bytes += heartbeat.encoded_len();
-        waiting.bundle.heartbeats.push(RelayedHeartbeat {
-            caller: caller.to_str().unwrap_or_default().to_owned(),
-            heartbeat: Some(heartbeat),
-            origin,
-        });
+        waiting.bytes += relayed.encoded_len();
+        waiting.bundle.heartbeats.push(relayed);
         let full = (waiting.bytes >= BUNDLE_BYTES_MAX).then(|| take(&mut *waiting));
         drop(waiting);
         let relay = self.clone();
@@ -146,20 +125,15 @@ impl HeartbeatRelay {
             bytes: _,
             agents,
         } = waiting;
-        // It was full before its time.
+        // The bundle got full, and was sent before its timer ended.
         if agents.is_empty() {
             return;
         }
         bundle.server_id = self.server_id;
         let answer = self.ask_leader(bundle).await;
-        let refused: BTreeSet<u32> = match &answer {
-            Ok(answer) => answer.refused.iter().copied().collect(),
-            Err(_) => BTreeSet::new(),
-        };
         for (place, agent) in (0..).zip(agents) {
             let answer = match &answer {
-                Ok(_) if refused.contains(&place) => Ok(None),
-                Ok(answer) => Ok(Some(leader_answer(answer, place, agent.servers_version))),
+                Ok(answer) => Ok(leader_answer(answer, place, agent.servers_version)),
                 Err(status) => Err(status.clone()),
             };
             // The agent may have disconnected.
@@ -191,9 +165,6 @@ impl HeartbeatRelay {
         };
         match answer {
             Ok(Ok(answer)) => Ok(answer.into_inner()),
-            Ok(Err(status)) if status.code() == Code::Unimplemented => Err(Status::unimplemented(
-                "the leader is older than this server, and takes each heartbeat by itself",
-            )),
             Ok(Err(status)) => Err(failed(status.message())),
             Err(_) => {
                 self.channel.give_up(sent_at);
@@ -207,8 +178,12 @@ impl HeartbeatRelay {
     }
 }
 
-/// The answer to the agent at this place in the bundle, which has this version of the list of servers.
-fn leader_answer(answer: &HeartbeatBundleResponse, place: u32, known_version: u64) -> LeaderAnswer {
+/// The answer to the agent at this place in the bundle, which has this version of the list of servers. `None` if its session is over.
+pub(super) fn leader_answer(
+    answer: &HeartbeatBundleResponse,
+    place: u32,
+    known_version: u64,
+) -> Option<LeaderAnswer> {
     let servers = if answer.servers_version == known_version {
         Vec::new()
     } else {
@@ -218,20 +193,15 @@ fn leader_answer(answer: &HeartbeatBundleResponse, place: u32, known_version: u6
         servers,
         servers_version: answer.servers_version,
         heartbeat_interval_ms: answer.heartbeat_interval_ms,
-        patience_ms: answer.patience_ms,
+        lease_ms: answer.lease_ms,
         term: answer.term,
-        emptier_server: if place < answer.moves {
-            answer.emptier_server.clone()
-        } else {
-            String::new()
-        },
     };
-    LeaderAnswer {
+    (!answer.refused.contains(&place)).then_some(LeaderAnswer {
         response,
         state_version: answer.state_version,
-    }
+    })
 }
 
 #[cfg(test)]
-#[path = "heartbeat_relay_tests.rs"]
+#[path = "relay_tests.rs"]
 mod tests;

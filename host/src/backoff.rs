@@ -1,0 +1,52 @@
+//! Exponential back-off: the delays between attempts. The caller sleeps, adds jitter, and decides when to give up.
+
+use std::time::Duration;
+
+/// Delays that double, from a first one up to a longest one.
+#[derive(Clone, Debug)]
+pub struct Backoff {
+    first: Duration,
+    longest: Duration,
+    /// Always between `first` and `longest`.
+    next: Duration,
+}
+
+impl Backoff {
+    /// Starts at `first`, which must not be longer than `longest`.
+    pub const fn new(first: Duration, longest: Duration) -> Self {
+        Self {
+            first,
+            longest,
+            next: first,
+        }
+    }
+
+    /// Returns the delay before the next attempt, and doubles the following delay.
+    #[expect(
+        clippy::should_implement_trait,
+        reason = "the delays never end, so there is no `None`"
+    )]
+    pub fn next(&mut self) -> Duration {
+        let delay = self.next;
+        self.next = delay.saturating_mul(2).min(self.longest);
+        delay
+    }
+
+    /// Starts again at the first delay, usually after a success.
+    pub fn reset(&mut self) {
+        self.next = self.first;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn delays_double_up_to_the_longest_until_a_reset() {
+        let mut backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(5));
+        assert_eq!([(); 5].map(|()| backoff.next().as_secs()), [1, 2, 4, 5, 5]);
+        backoff.reset();
+        assert_eq!([(); 2].map(|()| backoff.next().as_secs()), [1, 2]);
+    }
+}

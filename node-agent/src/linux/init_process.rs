@@ -2,6 +2,8 @@
 //! orphans, and it spares the container's program from being PID 1, which would not get SIGTERM without a handler.
 //! From inside the container it looks like that program: it forwards signals to it, its output is the container's,
 //! and it has the same user. It exits when the process that holds the containers exits, for whatever reason.
+//!
+//! This module starts the process. Its source is `linux/programs/init.c`.
 
 use std::io::{self, PipeReader, PipeWriter, Read, pipe};
 use std::os::fd::{AsRawFd, OwnedFd};
@@ -9,6 +11,7 @@ use std::os::unix::process::CommandExt;
 use std::process::{Child, Command};
 use std::sync::Arc;
 
+use bosun_linux::programs;
 use rustix::fs::{Mode, OFlags, open};
 use rustix::process::getuid;
 use rustix::thread::{
@@ -16,123 +19,18 @@ use rustix::thread::{
     configure_capability_in_ambient_set, set_capabilities,
 };
 
-use super::elf;
+use super::memfd;
 use super::namespaces::restore;
-use super::user::{User, ids_of};
+use super::user::{User, ids_of, may_change_user};
 
 /// The PID of the container's program in its own namespace: the next one after init.
 pub(crate) const MAIN_PID: i32 = 2;
 
-/// Its system calls, in order. SIGNALS are all signals but SIGCHLD, which is ignored, so that the kernel reaps.
-/// Standard input sends SIGIO when its other end is closed. Standard output first reports that everything is ready,
-/// and is the container's output from then on.
-#[cfg(target_arch = "x86_64")]
-#[rustfmt::skip]
-const CODE: &[u8] = &[
-    // rt_sigprocmask(SIG_BLOCK, SIGNALS, 0, 8)
-    0xB8, 0x0E, 0x00, 0x00, 0x00, 0x31, 0xFF, 0x48, 0x8D, 0x35, 0x25, 0x01, 0x00, 0x00, 0x31, 0xD2, 0x6A, 0x08, 0x41, 0x5A,
-    0x0F, 0x05,
-    // rt_sigaction(SIGCHLD, IGNORE, 0, 8)
-    0xB8, 0x0D, 0x00, 0x00, 0x00, 0x6A, 0x11, 0x5F, 0x48, 0x8D, 0x35, 0x16, 0x01, 0x00, 0x00, 0x0F, 0x05,
-    // fcntl(0, F_SETOWN, 1)
-    0xB8, 0x48, 0x00, 0x00, 0x00, 0x31, 0xFF, 0x6A, 0x08, 0x5E, 0x6A, 0x01, 0x5A, 0x0F, 0x05,
-    // fcntl(0, F_SETFL, O_ASYNC)
-    0xB8, 0x48, 0x00, 0x00, 0x00, 0x6A, 0x04, 0x5E, 0xBA, 0x00, 0x20, 0x00, 0x00, 0x0F, 0x05,
-    // prctl(PR_SET_NAME, NAME)
-    0xB8, 0x9D, 0x00, 0x00, 0x00, 0x6A, 0x0F, 0x5F, 0x48, 0x8D, 0x35, 0x07, 0x01, 0x00, 0x00, 0x0F, 0x05,
-    // mount("proc", "/proc", "proc", NOSUID | NODEV | NOEXEC, 0)
-    0xB8, 0xA5, 0x00, 0x00, 0x00, 0x48, 0x8D, 0x3D, 0xCC, 0x00, 0x00, 0x00, 0x48, 0x8D, 0x35, 0xC4, 0x00, 0x00, 0x00, 0x48,
-    0x89, 0xFA, 0x6A, 0x0E, 0x41, 0x5A, 0x45, 0x31, 0xC0, 0x0F, 0x05,
-    // to the end if that failed
-    0x85, 0xC0, 0x0F, 0x85, 0x99, 0x00, 0x00, 0x00,
-    // setgroups(0, 0)
-    0xB8, 0x74, 0x00, 0x00, 0x00, 0x31, 0xFF, 0x31, 0xF6, 0x0F, 0x05,
-    // setresgid(GID, GID, GID)
-    0xB8, 0x77, 0x00, 0x00, 0x00, 0x8B, 0x3D, 0x8A, 0x00, 0x00, 0x00, 0x89, 0xFE, 0x89, 0xFA, 0x0F, 0x05,
-    // setresuid(UID, UID, UID)
-    0xB8, 0x75, 0x00, 0x00, 0x00, 0x8B, 0x3D, 0x7D, 0x00, 0x00, 0x00, 0x89, 0xFE, 0x89, 0xFA, 0x0F, 0x05,
-    // capset(CAPABILITIES, NONE)
-    0xB8, 0x7E, 0x00, 0x00, 0x00, 0x48, 0x8D, 0x3D, 0x6F, 0x00, 0x00, 0x00, 0x48, 0x8D, 0x35, 0x86, 0x00, 0x00, 0x00, 0x0F,
-    0x05,
-    // prctl(PR_SET_DUMPABLE, 1)
-    0xB8, 0x9D, 0x00, 0x00, 0x00, 0x6A, 0x04, 0x5F, 0x6A, 0x01, 0x5E, 0x0F, 0x05,
-    // write(1, "/", 1)
-    0xB8, 0x01, 0x00, 0x00, 0x00, 0x89, 0xC7, 0x48, 0x8D, 0x35, 0x53, 0x00, 0x00, 0x00, 0x89, 0xC2, 0x0F, 0x05,
-    // to the end if that failed
-    0x83, 0xF8, 0x01, 0x75, 0x33,
-    // dup2(2, 1)
-    0xB8, 0x21, 0x00, 0x00, 0x00, 0x6A, 0x02, 0x5F, 0x6A, 0x01, 0x5E, 0x0F, 0x05,
-    // next: rt_sigtimedwait(SIGNALS, 0, 0, 8)
-    0xB8, 0x80, 0x00, 0x00, 0x00, 0x48, 0x8D, 0x3D, 0x37, 0x00, 0x00, 0x00, 0x31, 0xF6, 0x31, 0xD2, 0x6A, 0x08, 0x41, 0x5A,
-    0x0F, 0x05,
-    // to the end if it is SIGIO
-    0x83, 0xF8, 0x1D, 0x74, 0x0B,
-    // kill(MAIN_PID, signal)
-    0x96, 0x6A, 0x02, 0x5F, 0x6A, 0x3E, 0x58, 0x0F, 0x05,
-    // to next
-    0xEB, 0xDA,
-    // end: exit
-    0xB8, 0x3C, 0x00, 0x00, 0x00, 0x0F, 0x05,
-];
-#[cfg(target_arch = "aarch64")]
-#[rustfmt::skip]
-const CODE: &[u8] = &[
-    // rt_sigprocmask(SIG_BLOCK, SIGNALS, 0, 8)
-    0x00, 0x00, 0x80, 0xD2, 0x81, 0x0A, 0x00, 0x50, 0x02, 0x00, 0x80, 0xD2, 0x03, 0x01, 0x80, 0xD2, 0xE8, 0x10, 0x80, 0xD2,
-    0x01, 0x00, 0x00, 0xD4,
-    // rt_sigaction(SIGCHLD, IGNORE, 0, 8)
-    0x20, 0x02, 0x80, 0xD2, 0x01, 0x0A, 0x00, 0x50, 0xC8, 0x10, 0x80, 0xD2, 0x01, 0x00, 0x00, 0xD4,
-    // fcntl(0, F_SETOWN, 1)
-    0x00, 0x00, 0x80, 0xD2, 0x01, 0x01, 0x80, 0xD2, 0x22, 0x00, 0x80, 0xD2, 0x28, 0x03, 0x80, 0xD2, 0x01, 0x00, 0x00, 0xD4,
-    // fcntl(0, F_SETFL, O_ASYNC)
-    0x00, 0x00, 0x80, 0xD2, 0x81, 0x00, 0x80, 0xD2, 0x02, 0x00, 0x84, 0xD2, 0x28, 0x03, 0x80, 0xD2, 0x01, 0x00, 0x00, 0xD4,
-    // prctl(PR_SET_NAME, NAME)
-    0xE0, 0x01, 0x80, 0xD2, 0x41, 0x09, 0x00, 0x50, 0xE8, 0x14, 0x80, 0xD2, 0x01, 0x00, 0x00, 0xD4,
-    // mount("proc", "/proc", "proc", NOSUID | NODEV | NOEXEC, 0)
-    0x80, 0x07, 0x00, 0x30, 0x61, 0x07, 0x00, 0x10, 0xE2, 0x03, 0x00, 0xAA, 0xC3, 0x01, 0x80, 0xD2, 0x04, 0x00, 0x80, 0xD2,
-    0x08, 0x05, 0x80, 0xD2, 0x01, 0x00, 0x00, 0xD4,
-    // to the end if that failed
-    0xE0, 0x05, 0x00, 0xB5,
-    // setgroups(0, 0)
-    0x01, 0x00, 0x80, 0xD2, 0xE8, 0x13, 0x80, 0xD2, 0x01, 0x00, 0x00, 0xD4,
-    // setresgid(GID, GID, GID)
-    0xA0, 0x05, 0x00, 0x18, 0xE1, 0x03, 0x00, 0xAA, 0xE2, 0x03, 0x00, 0xAA, 0xA8, 0x12, 0x80, 0xD2, 0x01, 0x00, 0x00, 0xD4,
-    // setresuid(UID, UID, UID)
-    0x20, 0x05, 0x00, 0x18, 0xE1, 0x03, 0x00, 0xAA, 0xE2, 0x03, 0x00, 0xAA, 0x68, 0x12, 0x80, 0xD2, 0x01, 0x00, 0x00, 0xD4,
-    // capset(CAPABILITIES, NONE)
-    0xA0, 0x04, 0x00, 0x10, 0x61, 0x05, 0x00, 0x50, 0x68, 0x0B, 0x80, 0xD2, 0x01, 0x00, 0x00, 0xD4,
-    // prctl(PR_SET_DUMPABLE, 1)
-    0x80, 0x00, 0x80, 0xD2, 0x21, 0x00, 0x80, 0xD2, 0xE8, 0x14, 0x80, 0xD2, 0x01, 0x00, 0x00, 0xD4,
-    // write(1, "/", 1)
-    0x20, 0x00, 0x80, 0xD2, 0xC1, 0x03, 0x00, 0x10, 0x22, 0x00, 0x80, 0xD2, 0x08, 0x08, 0x80, 0xD2, 0x01, 0x00, 0x00, 0xD4,
-    // to the end if that failed
-    0x1F, 0x04, 0x00, 0xF1, 0x61, 0x02, 0x00, 0x54,
-    // dup3(2, 1, 0)
-    0x40, 0x00, 0x80, 0xD2, 0x21, 0x00, 0x80, 0xD2, 0x02, 0x00, 0x80, 0xD2, 0x08, 0x03, 0x80, 0xD2, 0x01, 0x00, 0x00, 0xD4,
-    // next: rt_sigtimedwait(SIGNALS, 0, 0, 8)
-    0x80, 0x02, 0x00, 0x50, 0x01, 0x00, 0x80, 0xD2, 0x02, 0x00, 0x80, 0xD2, 0x03, 0x01, 0x80, 0xD2, 0x28, 0x11, 0x80, 0xD2,
-    0x01, 0x00, 0x00, 0xD4,
-    // to the end if it is SIGIO
-    0x1F, 0x74, 0x00, 0xF1, 0xC0, 0x00, 0x00, 0x54,
-    // kill(MAIN_PID, signal)
-    0xE1, 0x03, 0x00, 0xAA, 0x40, 0x00, 0x80, 0xD2, 0x28, 0x10, 0x80, 0xD2, 0x01, 0x00, 0x00, 0xD4,
-    // to next
-    0xF4, 0xFF, 0xFF, 0x17,
-    // end: exit
-    0xA8, 0x0B, 0x80, 0xD2, 0x01, 0x00, 0x00, 0xD4,
-];
-/// Values of CAPABILITIES, the first argument of capset(2): version 3, with which the process drops all capabilities,
-/// and an invalid version, with which the call fails and changes nothing.
-const DROP_ALL: u64 = 0x2008_0522;
-const KEEP: u64 = 0;
-/// What the calls refer to, after GID, UID and CAPABILITIES: a path, the set SIGNALS, the action IGNORE, whose zeros
-/// are also NONE, and NAME.
-const DATA: &[u8] = b"/proc\0\xFF\xFF\xFE\xFF\xFF\xFF\xFF\xFF\x01\0\0\0\0\0\0\0\
-    \0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0bosun-init\0";
+/// What init reports when it has mounted /proc and dropped its privileges. Any other report says what failed.
+const READY: &str = "ready";
 
 /// What is needed to start init processes.
 pub(crate) struct InitProgram {
-    /// The program for containers that run as the agent's user.
     program: OwnedFd,
     /// Reports SIGIO to init processes when `_holder_end` closes.
     holder: PipeReader,
@@ -144,7 +42,7 @@ impl InitProgram {
     pub(crate) fn new() -> io::Result<Self> {
         let (holder, holder_end) = pipe()?;
         Ok(Self {
-            program: program(User::default())?,
+            program: memfd::executable("bosun-init", programs::INIT)?,
             holder,
             _holder_end: holder_end,
         })
@@ -170,59 +68,117 @@ impl InitProcess {
             OFlags::RDONLY | OFlags::CLOEXEC,
             Mode::empty(),
         )?;
-        let (mut ready, ready_writer) = pipe()?;
-        let of_user = self.user.map(program).transpose()?;
-        let program = of_user.as_ref().unwrap_or(&self.init.program);
-        let mut command = Command::new(path(program.as_raw_fd()));
+        let (mut report_reader, report_writer) = pipe()?;
+        let mut command = Command::new(path(self.init.program.as_raw_fd()));
         command
             .arg0("bosun-init")
             .env_clear()
             .current_dir("/")
             .process_group(0)
             .stdin(holder)
-            .stdout(ready_writer)
+            .stdout(report_writer)
             .stderr(self.output);
-        let mut child = with_capability_to_mount(|| command.spawn())?;
+        let mut needed = CapabilitySet::SYS_ADMIN;
+        // An agent that may not change its user runs only containers of its own user.
+        if let Some((uid, gid)) = self.user.filter(|_| may_change_user()).map(ids_of) {
+            command.env("UID", uid.to_string()).env("GID", gid.to_string());
+            needed |= CapabilitySet::SETUID | CapabilitySet::SETGID;
+        }
+        let mut child = with_ambient_capabilities(needed, || command.spawn())?;
         // It holds the write end of the pipe, which is read to its end below.
         drop(command);
         // Read to the end, so that init has switched its output. A program that opened that output earlier would
         // write into this pipe, which is about to break.
-        if ready.read_to_end(&mut Vec::new())? == 0 {
-            child.wait()?;
-            return Err(io::Error::other("/proc cannot be mounted"));
+        let mut report = String::new();
+        report_reader.read_to_string(&mut report)?;
+        if report == READY {
+            return Ok(child);
         }
-        Ok(child)
+        let status = child.wait()?;
+        Err(io::Error::other(match status.code() {
+            Some(errno) => format!("{report}: {}", io::Error::from_raw_os_error(errno)),
+            None => format!("it ended with {status}"),
+        }))
     }
 }
 
-/// Calls `start`, whose child process keeps the capability to mount /proc. Unless the user is root, execve(2) drops
-/// every capability that is not ambient (capabilities(7)).
-fn with_capability_to_mount(start: impl FnOnce() -> io::Result<Child>) -> io::Result<Child> {
-    const NEEDED: CapabilitySet = CapabilitySet::SYS_ADMIN;
-    if getuid().is_root() || capability_is_in_ambient_set(NEEDED)? {
+/// Calls `start`, whose child process keeps the `needed` capabilities. Unless the user is root, execve(2) drops every
+/// capability that is not ambient (capabilities(7)).
+fn with_ambient_capabilities(
+    needed: CapabilitySet,
+    start: impl FnOnce() -> io::Result<Child>,
+) -> io::Result<Child> {
+    if getuid().is_root() {
+        return start();
+    }
+    let mut missing = CapabilitySet::empty();
+    for capability in needed {
+        missing.set(capability, !capability_is_in_ambient_set(capability)?);
+    }
+    if missing.is_empty() {
         return start();
     }
     let own = capabilities(None)?;
-    let inheritable = own.inheritable | NEEDED;
+    let inheritable = own.inheritable | missing;
     set_capabilities(None, CapabilitySets { inheritable, ..own })?;
-    let added = configure_capability_in_ambient_set(NEEDED, true);
+    let added = missing
+        .iter()
+        .try_for_each(|capability| configure_capability_in_ambient_set(capability, true));
     let started = added.map_err(io::Error::from).and_then(|()| start());
     // A capability that is no longer inheritable leaves the ambient set, too.
     restore(|| set_capabilities(None, own));
     started
 }
 
-fn program(user: User) -> io::Result<OwnedFd> {
-    let (uid, gid) = ids_of(user);
-    // The container may open /proc/1/fd/1 only if it has all capabilities of process 1 (ptrace(2)), so process 1 drops
-    // its own. With root there is no need: either setresuid(2) drops them, or the container runs as root and has them,
-    // too.
-    let capabilities = if getuid().is_root() { KEEP } else { DROP_ALL };
-    let numbers = [
-        &gid.to_le_bytes()[..],
-        &uid.to_le_bytes(),
-        &capabilities.to_le_bytes(),
-    ]
-    .concat();
-    elf::in_memory("bosun-init", &[CODE, &numbers, DATA].concat())
+#[cfg(test)]
+mod tests {
+    use bosun_host::Host;
+    use bosun_host_testing::skipped;
+    use rustix::thread::UnshareFlags;
+
+    use super::*;
+    use crate::linux::namespaces::{enter_new, on_own_thread};
+
+    /// Starts init in new namespaces. Returns its status in /proc.
+    fn status_of_init(uid: u32) -> Result<String, String> {
+        on_own_thread(&Host::system(), move || {
+            let process = InitProcess {
+                init: Arc::new(InitProgram::new().map_err(|error| error.to_string())?),
+                user: Some(User {
+                    uid: Some(uid),
+                    gid: Some(5678),
+                }),
+                output: pipe().unwrap().1.into(),
+            };
+            let init = Arc::clone(&process.init);
+            enter_new(UnshareFlags::NEWNS | UnshareFlags::NEWPID)?;
+            let mut child = process.start().map_err(|error| error.to_string())?;
+            let status = crate::linux::proc::read_proc(&*Host::system().disk, "/proc/1/status");
+            // For init, this is the exit of the supervisor.
+            drop(init);
+            assert!(child.wait().unwrap().success());
+            Ok(status.unwrap())
+        })
+    }
+
+    #[test]
+    fn init_drops_its_privileges_or_does_not_start() {
+        if !may_change_user() || crate::linux::user_namespace::is_needed() {
+            return skipped("the user of init processes: it takes root with CAP_SYS_ADMIN");
+        }
+        let status = status_of_init(1234).unwrap();
+        for line in [
+            "Name:\tbosun-init\n",
+            "Uid:\t1234\t1234\t1234\t1234\n",
+            "Gid:\t5678\t5678\t5678\t5678\n",
+            "CapPrm:\t0000000000000000\n",
+        ] {
+            assert!(status.contains(line), "{line:?} is not in {status}");
+        }
+        // setresuid(2) would take this ID for "leave unchanged", and init would stay root.
+        assert_eq!(
+            status_of_init(u32::MAX).unwrap_err(),
+            "its user and group cannot be changed: Invalid argument (os error 22)"
+        );
+    }
 }

@@ -2,7 +2,6 @@
 //! engines, and imports nothing else of this crate.
 
 pub(crate) mod cgroups;
-pub(crate) mod elf;
 pub(crate) mod escaped_processes;
 pub(crate) mod freezer;
 pub(crate) mod ignored_signals;
@@ -10,6 +9,7 @@ pub(crate) mod init_process;
 pub(crate) mod join_program;
 pub(crate) mod leftovers;
 pub(crate) mod machine;
+pub(crate) mod memfd;
 pub(crate) mod mirror;
 pub(crate) mod mounts;
 pub(crate) mod namespace_pause;

@@ -4,12 +4,13 @@ use crate::expect_none;
 use crate::repository::{files, read};
 
 /// Each crate of ours with the crates of ours it may use. The floors of ARCHITECTURE.md, spelled out.
-const ALLOWED: [(&str, &[&str]); 16] = [
+const ALLOWED: [(&str, &[&str]); 17] = [
     ("proto", &[]),
     ("proto/generator", &[]),
     ("host", &[]),
     ("host/testing", &["bosun-host"]),
     ("identity", &["bosun-proto", "bosun-host", HOST_TESTING]),
+    ("linux", &[]),
     ("yaml", &[]),
     ("control-plane/core", &["bosun-proto"]),
     ("control-plane/raft-histogram", &[]),
@@ -40,6 +41,7 @@ const ALLOWED: [(&str, &[&str]); 16] = [
         &[
             "bosun-client",
             "bosun-identity",
+            "bosun-linux",
             "bosun-proto",
             "bosun-host",
             HOST_TESTING,

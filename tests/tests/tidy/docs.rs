@@ -4,10 +4,11 @@ use crate::expect_none;
 use crate::repository::{exists, files};
 
 /// Folders that a path in a page may begin with, seen from the root.
-const TOP: [&str; 13] = [
+const TOP: [&str; 14] = [
     "chaos/",
     "proto/",
     "host/",
+    "linux/",
     "control-plane/",
     "client/",
     "node-agent/",

@@ -10,9 +10,10 @@ const LINES_MAX: usize = 500;
 const PAUSE_MAX_MS: u32 = 20;
 
 /// The folders that a release is built from.
-const PRODUCTION: [&str; 9] = [
+const PRODUCTION: [&str; 10] = [
     "chaos/",
     "identity/",
+    "linux/",
     "yaml/",
     "proto/",
     "host/",

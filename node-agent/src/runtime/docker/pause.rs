@@ -1,36 +1,16 @@
-//! The image of sandbox containers. It is built here, from a program of a hundred bytes, so that the first pod
-//! needs no registry.
+//! The image of sandbox containers. It is built here, from `linux/programs/pause.c`, so that the first pod needs no
+//! registry.
 
+use bosun_linux::programs;
 use http_body_util::BodyExt;
 use serde_json::Value;
 use tokio::time::timeout;
 
 use super::client::{ANSWER_MAX, DockerClient, DockerResponse, url_encoded};
-use crate::linux::elf::program;
 use crate::runtime::engine::EngineError;
 
 /// Its name.
 pub(super) const IMAGE: &str = "bosun-pause:1";
-
-/// The program waits for signals for ever: pause(2) in a loop.
-#[cfg(target_arch = "x86_64")]
-const CODE: &[u8] = &[
-    0xB8, 0x22, 0, 0, 0, // mov eax, 34 (pause)
-    0x0F, 0x05, // syscall
-    0xEB, 0xF7, // back to the beginning
-];
-
-/// The same by ppoll(2) without files and without end, since there is no pause(2).
-#[cfg(target_arch = "aarch64")]
-const CODE: &[u8] = &[
-    0x00, 0x00, 0x80, 0xD2, // mov x0, 0
-    0x01, 0x00, 0x80, 0xD2, // mov x1, 0
-    0x02, 0x00, 0x80, 0xD2, // mov x2, 0
-    0x03, 0x00, 0x80, 0xD2, // mov x3, 0
-    0x28, 0x09, 0x80, 0xD2, // mov x8, 73 (ppoll)
-    0x01, 0x00, 0x00, 0xD4, // svc 0
-    0xFA, 0xFF, 0xFF, 0x17, // back to the beginning
-];
 
 /// Files in a tar archive begin at multiples of this.
 const BLOCK: usize = 512;
@@ -40,7 +20,7 @@ pub(super) async fn load(client: &DockerClient) -> Result<(), EngineError> {
     let (repository, tag) = IMAGE.split_once(':').unwrap_or((IMAGE, "latest"));
     let change = url_encoded(r#"ENTRYPOINT ["/pause"]"#);
     let path = format!("/images/create?fromSrc=-&repo={repository}&tag={tag}&changes={change}");
-    let answer = client.upload(&path, archive(&program(CODE))).await?;
+    let answer = client.upload(&path, archive(programs::PAUSE)).await?;
     let status = answer.status();
     let body = timeout(ANSWER_MAX, answer.into_body().collect()).await;
     let body =
@@ -76,28 +56,39 @@ fn archive(content: &[u8]) -> Vec<u8> {
 mod tests {
     #![expect(clippy::disallowed_methods, reason = "runs the real program")]
 
+    use std::os::unix::process::ExitStatusExt;
+    use std::process::Command;
+    use std::time::{Duration, Instant};
+
     use super::*;
-    use std::os::unix::fs::PermissionsExt;
+
+    /// The state of a process when it no longer runs: S if it sleeps, Z if it has exited. R if it still runs after 10 s.
+    fn settled_state(pid: u32) -> String {
+        let deadline = Instant::now() + Duration::from_secs(10);
+        loop {
+            let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap();
+            let state = stat.split(' ').nth(2).unwrap();
+            if !["R", "D"].contains(&state) || Instant::now() > deadline {
+                return state.to_owned();
+            }
+            std::thread::sleep(Duration::from_millis(1));
+        }
+    }
 
     #[test]
-    fn the_program_waits_until_it_is_ended() {
+    fn the_archive_has_a_program_that_sleeps_until_it_is_killed() {
         let directory = tempfile::tempdir().unwrap();
+        std::fs::write(directory.path().join("image.tar"), archive(programs::PAUSE)).unwrap();
+        let mut tar = Command::new("tar");
+        tar.args(["-xf", "image.tar"]).current_dir(&directory);
+        assert!(tar.status().unwrap().success());
         let path = directory.path().join("pause");
-        std::fs::write(&path, program(CODE)).unwrap();
-        std::fs::set_permissions(&path, PermissionsExt::from_mode(0o755)).unwrap();
-        let mut child = std::process::Command::new(&path).spawn().unwrap();
-        // The program sleeps only in its system call. One that ends instead becomes a zombie, with the state Z.
-        let state = loop {
-            let stat = std::fs::read_to_string(format!("/proc/{}/stat", child.id())).unwrap();
-            match stat.split(' ').nth(2).unwrap() {
-                "R" | "D" => std::thread::yield_now(),
-                state => break state.to_owned(),
-            }
-        };
-        assert_eq!(state, "S");
+        assert_eq!(std::fs::read(&path).unwrap(), programs::PAUSE);
+
+        let mut child = Command::new(&path).spawn().unwrap();
+        let state = settled_state(child.id());
         child.kill().unwrap();
-        let ended = std::os::unix::process::ExitStatusExt::signal(&child.wait().unwrap());
-        assert_eq!(ended, Some(9));
-        assert_eq!(archive(&program(CODE)).len() % BLOCK, 0);
+        let signal = child.wait().unwrap().signal();
+        assert_eq!((state.as_str(), signal), ("S", Some(9)));
     }
 }

@@ -1,3 +1,11 @@
 //! What the node agent needs from Linux and safe Rust cannot express. Knows nothing of pods.
+//!
+//! This is the only crate that may use `unsafe`. Each public function is safe to call with any arguments, and each
+//! `unsafe` block says why. Code that needs no `unsafe` belongs in `node-agent/src/linux/`.
 
 pub mod programs;
+mod readable;
+mod unshare;
+
+pub use self::readable::Readable;
+pub use self::unshare::unshare;

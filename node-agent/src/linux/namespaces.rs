@@ -42,14 +42,10 @@ impl OwnNamespaces {
 
     /// Runs `work`, which moves this thread into other namespaces, and then returns it. Must not be called on the first
     /// thread of the process, whose namespaces these are.
-    #[expect(
-        deprecated,
-        reason = "the hazard is a shared table of descriptors, which is left alone; the successor is unsafe to call"
-    )]
     pub(crate) fn leave_for<T>(&self, work: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
         // Only a thread with its own root and working directory can change its mount namespace. Done first, so that the
         // thread can return even if `work` fails at once.
-        rustix::thread::unshare(UnshareFlags::FS)
+        bosun_linux::unshare(UnshareFlags::FS)
             .map_err(|error| format!("cannot prepare a thread that starts containers: {error}"))?;
         let result = work();
         restore(|| self.enter());
@@ -92,12 +88,8 @@ pub(crate) fn on_own_thread<T: Send + 'static>(
 
 /// Moves this thread into new namespaces, among them one for mounts. Mounts that the node adds or removes later are
 /// added and removed there, too.
-#[expect(
-    deprecated,
-    reason = "the hazard is a shared table of descriptors, which is left alone; the successor is unsafe to call"
-)]
 pub(crate) fn enter_new(which: UnshareFlags) -> Result<(), String> {
-    let made = rustix::thread::unshare(which).and_then(|()| {
+    let made = bosun_linux::unshare(which).and_then(|()| {
         mount_change(
             "/",
             MountPropagationFlags::DOWNSTREAM | MountPropagationFlags::REC,
@@ -107,14 +99,10 @@ pub(crate) fn enter_new(which: UnshareFlags) -> Result<(), String> {
 }
 
 /// Moves this thread into the mount namespace of a process.
-#[expect(
-    deprecated,
-    reason = "the hazard is a shared table of descriptors, which is left alone; the successor is unsafe to call"
-)]
 pub(crate) fn enter_mounts_of(process: Pid) -> io::Result<()> {
     let path = format!("/proc/{}/ns/mnt", process.as_raw_nonzero());
     let name_space = open(path, OFlags::RDONLY | OFlags::CLOEXEC, Mode::empty())?;
-    rustix::thread::unshare(UnshareFlags::FS)?;
+    bosun_linux::unshare(UnshareFlags::FS)?;
     move_into_link_name_space(name_space.as_fd(), Some(LinkNameSpaceType::Mount))?;
     Ok(())
 }

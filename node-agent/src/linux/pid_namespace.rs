@@ -47,12 +47,8 @@ impl PidNamespace {
     }
 
     /// Moves this thread into the mount namespace, and the processes that it starts into both.
-    #[expect(
-        deprecated,
-        reason = "the hazard is a shared table of descriptors, which is left alone; the successor is unsafe to call"
-    )]
     pub(crate) fn enter(&self) -> io::Result<()> {
-        rustix::thread::unshare(UnshareFlags::FS)?;
+        bosun_linux::unshare(UnshareFlags::FS)?;
         let both = ThreadNameSpaceType::MOUNT | ThreadNameSpaceType::PROCESS_ID;
         Ok(move_into_thread_name_spaces(self.init.as_fd(), both)?)
     }

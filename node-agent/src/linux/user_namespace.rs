@@ -39,14 +39,10 @@ pub(crate) fn is_needed() -> bool {
 /// # Errors
 /// The machine does not allow it. The process has to end then: it may already be in a namespace to which its user is
 /// not mapped.
-#[expect(
-    deprecated,
-    reason = "the hazard is a shared table of descriptors, which is left alone; the successor is unsafe to call"
-)]
 pub(crate) fn enter() -> Result<(), String> {
     let (uid, gid) = (getuid().as_raw(), getgid().as_raw());
     let mapper = may_change_user().then(start_mapper);
-    rustix::thread::unshare(UnshareFlags::NEWUSER | UnshareFlags::NEWNS)
+    bosun_linux::unshare(UnshareFlags::NEWUSER | UnshareFlags::NEWNS)
         .map_err(|error| format!("unshare: {error}"))?;
     let maps_all = mapper.is_some_and(|mapper| mapper.is_ok_and(write_maps));
     if !maps_all {

@@ -6,9 +6,8 @@ use std::os::fd::OwnedFd;
 use std::time::Duration;
 
 use bosun_host::Disk;
+use bosun_linux::Readable;
 use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open, pidfd_send_signal};
-use tokio::io::Interest;
-use tokio::io::unix::AsyncFd;
 use tokio::time::timeout;
 
 use super::cgroups::{ControlGroup, memory_group};
@@ -70,17 +69,13 @@ fn processes_of(disk: &dyn Disk, cgroup: &str) -> Vec<ProcessStat> {
 }
 
 /// A descriptor that becomes readable when its process exits.
-#[expect(
-    deprecated,
-    reason = "the hazard is a type that lies about the descriptor it owns; OwnedFd does not, and the successor is unsafe to call"
-)]
-pub(crate) fn exit_of(pidfd: OwnedFd) -> io::Result<AsyncFd<OwnedFd>> {
-    AsyncFd::with_interest(pidfd, Interest::READABLE)
+pub(crate) fn exit_of(pidfd: OwnedFd) -> io::Result<Readable> {
+    Readable::register(pidfd)
 }
 
 /// One particular process. Safe to use even after its PID was reused.
 pub(crate) struct WatchedProcess {
-    process: AsyncFd<OwnedFd>,
+    process: Readable,
     /// Its PID while it runs.
     pub(crate) pid: i32,
     memory: Option<ControlGroup>,

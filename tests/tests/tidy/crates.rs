@@ -183,6 +183,21 @@ fn every_crate_has_a_floor() {
 }
 
 #[test]
+fn only_one_crate_may_use_unsafe() {
+    assert!(read("Cargo.toml").contains("\nunsafe_code = \"forbid\"\n"));
+    let found: Vec<_> = ALLOWED
+        .into_iter()
+        .filter(|(folder, _)| !["linux", FUZZ].contains(folder))
+        .map(|(folder, _)| format!("{folder}/Cargo.toml"))
+        .filter(|path| !read(path).contains("[lints]\nworkspace = true\n"))
+        .collect();
+    expect_none(
+        "Inherit the lints of the workspace; unsafe code belongs in linux/",
+        &found,
+    );
+}
+
+#[test]
 fn only_tests_replace_the_host() {
     let mut found = Vec::new();
     for (folder, _) in ALLOWED {

@@ -3,6 +3,7 @@
 //! This is the only crate that may use `unsafe`. Each public function is safe to call with any arguments, and each
 //! `unsafe` block says why. Code that needs no `unsafe` belongs in `node-agent/src/linux/`.
 
+pub mod before_exec;
 pub mod programs;
 mod readable;
 mod unshare;

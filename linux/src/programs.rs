@@ -4,7 +4,7 @@
 /// PID 1 of a container that is a host process.
 pub const INIT: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/init"));
 
-/// Joins control groups, and then executes another program.
+/// Joins control groups, changes its user, and then executes another program.
 pub const JOIN: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/join"));
 
 /// Sleeps until it is killed.

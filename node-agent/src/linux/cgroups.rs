@@ -2,14 +2,13 @@
 //! and removes them. A container without limits gets none: it would cost 5 to 8 % of a pod, and still let some
 //! processes escape (docs/reference/benchmarks.md has the figures).
 //!
-//! A process cannot be started inside a group without code between fork and exec. So another program joins the groups
-//! and then executes the container's program: a tiny one ([`JoinProgram`]), or a shell. It is only used where there are
-//! limits.
+//! [`Join`] starts a process inside the groups.
 
 use std::collections::BTreeSet;
-use std::ffi::OsString;
+use std::ffi::OsStr;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::Duration;
 
 use bosun_host::{Disk, OpenMode};
@@ -18,15 +17,11 @@ use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::time::sleep;
 
-use super::join_program::JoinProgram;
+use super::join_program::{Join, JoinProgram, UserChange};
 use super::proc::read_proc;
 
 /// All groups that are created here are below a group of this name.
 pub(super) const PARENT: &str = "bosun";
-/// The shell that joins the groups, unless [`JoinProgram`] does.
-const SHELL: &str = "/bin/sh";
-/// Joins each group listed before `--`, then executes the command after it.
-const JOIN: &str = "while [ \"$1\" != -- ]; do echo $$ >\"$1\" || exit 125; shift; done; shift; exec \"$@\"";
 /// The scheduling period over which a CPU limit holds, in microseconds. Source: Kubernetes.
 pub(crate) const CPU_PERIOD: u64 = 100_000;
 /// The kernel accepts no smaller CPU quota, in microseconds.
@@ -59,7 +54,7 @@ pub(crate) struct Cgroups {
     cpu: Option<Hierarchy>,
     memory: Option<Hierarchy>,
     processes: Option<Hierarchy>,
-    /// What joins groups. If absent, a shell does.
+    /// Absent if this machine executes no programs in memory.
     joiner: Option<JoinProgram>,
 }
 
@@ -81,7 +76,7 @@ pub(super) enum Version {
 pub(crate) struct ControlGroup {
     directories: Vec<PathBuf>,
     memory: Option<(PathBuf, Version)>,
-    /// What joins them. If absent, a shell does.
+    /// Absent if this machine executes no programs in memory.
     joiner: Option<JoinProgram>,
 }
 
@@ -184,21 +179,13 @@ impl ControlGroup {
         set.is_ok()
     }
 
-    /// What can replace the shell that [`Self::joining`] names.
-    pub(crate) fn joiner(&self) -> Option<&JoinProgram> {
-        self.joiner.as_ref()
-    }
-
-    /// A command that joins the groups and then executes `program` with `arguments`.
-    pub(crate) fn joining(&self, program: OsString, arguments: &[OsString]) -> Vec<OsString> {
-        let mut command: Vec<OsString> = [SHELL, "-c", JOIN, "sh"].map(OsString::from).to_vec();
-        for directory in &self.directories {
-            command.push(directory.join("cgroup.procs").into());
-        }
-        command.push("--".into());
-        command.push(program);
-        command.extend_from_slice(arguments);
-        command
+    /// A command that joins the groups, changes to `user`, and then executes `program`.
+    pub(crate) fn command(&self, program: &OsStr, user: Option<UserChange>) -> io::Result<Command> {
+        let directories = self.directories.iter();
+        let files = directories
+            .map(|directory| directory.join("cgroup.procs"))
+            .collect();
+        Join { files, user }.command(self.joiner.as_ref(), program)
     }
 
     /// Whether the kernel killed a process of the container because memory ran out. `None` if that is unknown, because
@@ -410,18 +397,5 @@ mod tests {
             1
         );
         assert_eq!(oom_kills(""), 0);
-    }
-
-    #[test]
-    fn the_joining_shell_names_every_group_and_keeps_the_arguments() {
-        let group = ControlGroup {
-            directories: vec![PathBuf::from("/a"), PathBuf::from("/b")],
-            ..ControlGroup::default()
-        };
-        let command = group.joining("/bin/x".into(), &["y z".into()]);
-        assert_eq!(
-            command[3..],
-            ["sh", "/a/cgroup.procs", "/b/cgroup.procs", "--", "/bin/x", "y z"]
-        );
     }
 }

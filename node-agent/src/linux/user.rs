@@ -43,7 +43,7 @@ pub(crate) fn group_of(user: User) -> Option<u32> {
 }
 
 /// Calls `start` while this thread has these supplementary groups and, if given, this user. A process that it starts inherits
-/// them. The standard library would clear the groups when it changes the user, and not every node has setpriv(1).
+/// them. The standard library would clear the groups when it changes the user.
 ///
 /// The saved IDs stay, so the thread can change back, and the user cannot trace it. execve(2) overwrites them.
 pub(crate) fn with_groups<T>(

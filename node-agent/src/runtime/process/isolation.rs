@@ -127,14 +127,7 @@ impl Isolation {
         };
         let pid_namespace = pid_namespace.filter(|_| is_container);
         match spawned {
-            Ok(spawned) => Ok(Launched::new(
-                host,
-                spawned,
-                streams,
-                pid_namespace,
-                spec.tty,
-                started_at,
-            )),
+            Ok(spawned) => Ok(Launched::new(host, spawned, streams, pid_namespace, started_at)),
             Err(error) => {
                 if let Some(pid_namespace) = pid_namespace {
                     pid_namespace.discard();

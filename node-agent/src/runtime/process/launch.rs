@@ -1,8 +1,8 @@
 //! Starts one host process. Owns how its command is found, what environment it gets and why a start fails. Runs on a
 //! launcher thread: starting blocks until the new program is loaded.
 //!
-//! Nothing here needs code between fork and exec, so that the standard library takes its fast way (posix_spawn), whose
-//! cost does not grow with the memory of the agent.
+//! Most processes need no code between fork and exec, so the standard library takes its fast way (posix_spawn), whose
+//! cost does not grow with the memory of the agent. A process with a terminal is forked.
 
 use std::ffi::{OsStr, OsString};
 use std::io;
@@ -13,15 +13,17 @@ use std::process::{Child, Command};
 use std::sync::Arc;
 
 use bosun_host::{Clock, Host, WallTime};
+use bosun_linux::before_exec;
 use rustix::fs::FileType;
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, Signal, getuid, kill_process, pidfd_open};
 
 use super::standard_streams::{FarEnds, Streams};
 use crate::linux::cgroups::ControlGroup;
+use crate::linux::join_program::UserChange;
 use crate::linux::leftovers::{ProcessMark, SessionMark};
 use crate::linux::pid_namespace::PidNamespace;
-use crate::linux::proc::{ProcessStat, process_stat, ticks_since_boot};
+use crate::linux::proc::{process_stat, ticks_since_boot};
 use crate::linux::user::{User, group_of, ids_of, may_change_user, with_groups};
 use crate::runtime::ContainerSpec;
 
@@ -58,7 +60,6 @@ impl Launched {
         spawned: Spawned,
         streams: Streams,
         pid_namespace: Option<Arc<PidNamespace>>,
-        tty: bool,
         started_at: WallTime,
     ) -> Self {
         let Spawned {
@@ -67,9 +68,9 @@ impl Launched {
             start_ticks,
         } = spawned;
         let number = pid.as_raw_nonzero().get();
-        let start_ticks = start_ticks
-            .filter(|_| !tty)
-            .or_else(|| stat_of_started(host, number, tty).map(|stat| stat.start_ticks));
+        // The process is a child that is not reaped yet. So its PID cannot be reused, and /proc has it even after its exit.
+        let start_ticks =
+            start_ticks.or_else(|| process_stat(&*host.disk, number).map(|stat| stat.start_ticks));
         Self {
             pid,
             pidfd,
@@ -117,7 +118,7 @@ pub(super) fn spawn(
             format!("command {name:?} was not found on this node (PATH is {path}); the process runtime takes programs from the node, not from an image")
         })?
     };
-    let mut command = command(spec, program, group).map_err(|error| explain(name, directory, &error))?;
+    let mut command = command(spec, &program, group).map_err(|error| explain(name, directory, &error))?;
     // With a control group, the command changes the user itself.
     let user = user_to_set(spec).filter(|_| group.is_none());
     let groups = groups_to_set(spec);
@@ -163,19 +164,6 @@ pub(super) fn spawn(
     })
 }
 
-/// Reads /proc about a process that was just started. With a terminal, waits until it leads a session, by which it is
-/// signalled later. It is a child that is not reaped yet, so its PID cannot be reused, and /proc has it even after its
-/// exit.
-fn stat_of_started(host: &Host, pid: i32, tty: bool) -> Option<ProcessStat> {
-    loop {
-        let stat = process_stat(&*host.disk, pid)?;
-        if !tty || stat.session == pid || stat.state == 'Z' {
-            return Some(stat);
-        }
-        std::thread::yield_now();
-    }
-}
-
 /// A descriptor that reports the exit of a process. If there is none, nothing would notice the exit, so the process is
 /// killed.
 fn watchable(child: &mut Child, pid: Pid) -> Result<OwnedFd, String> {
@@ -188,56 +176,30 @@ fn watchable(child: &mut Child, pid: Pid) -> Result<OwnedFd, String> {
 }
 
 /// The command itself, without its sandbox.
-fn command(spec: &ContainerSpec, program: OsString, group: Option<&ControlGroup>) -> io::Result<Command> {
+fn command(spec: &ContainerSpec, program: &OsStr, group: Option<&ControlGroup>) -> io::Result<Command> {
     let arguments = &spec.command[1..];
     if group.is_none() && !spec.tty {
         let mut command = Command::new(program);
         command.arg0(&spec.command[0]).args(arguments);
         return Ok(command);
     }
-    // Checked here, because the programs that start this one would report only an exit code.
-    if program.as_bytes().starts_with(b"/") && !is_program(&program) {
+    // Checked here, because the program that joins control groups would report only an exit code.
+    if program.as_bytes().starts_with(b"/") && !is_program(program) {
         return Err(io::ErrorKind::NotFound.into());
     }
-    let needed = |name: &str, what: &str| {
-        let missing = || io::Error::other(format!("{what} needs the program {name} on the node"));
-        find_program(OsStr::new(name), OsStr::new(DEFAULT_PATH)).ok_or_else(missing)
+    let user = user_to_set(spec).map(ids_of).map(|(uid, gid)| UserChange {
+        uid,
+        gid,
+        clears_groups: groups_to_set(spec).is_empty(),
+    });
+    let mut command = match group {
+        Some(group) => group.command(program, user)?,
+        None => Command::new(program),
     };
-    let mut words = Vec::new();
+    command.args(arguments);
     if spec.tty {
-        // No code runs between fork and exec, so setsid(1) creates the session. It then executes the program.
-        words = vec![needed("setsid", "a terminal")?, "-c".into()];
+        before_exec::take_terminal(&mut command);
     }
-    match (group, user_to_set(spec)) {
-        (None, _) => {
-            words.push(program);
-            words.extend_from_slice(arguments);
-        }
-        (Some(group), None) => words.extend(group.joining(program, arguments)),
-        // Only the agent's user may join the groups, so the process changes its user afterwards.
-        (Some(group), Some(user)) => {
-            let (uid, gid) = ids_of(user);
-            let groups = if groups_to_set(spec).is_empty() {
-                "--clear-groups"
-            } else {
-                "--keep-groups"
-            };
-            let mut changing = vec![
-                format!("--reuid={uid}").into(),
-                format!("--regid={gid}").into(),
-                groups.into(),
-                "--".into(),
-                program,
-            ];
-            changing.extend_from_slice(arguments);
-            words.extend(group.joining(needed("setpriv", "runAsUser with limits")?, &changing));
-        }
-    }
-    if let Some(joiner) = group.and_then(ControlGroup::joiner).filter(|_| !spec.tty) {
-        return Ok(joiner.command(&words));
-    }
-    let mut command = Command::new(&words[0]);
-    command.args(&words[1..]);
     Ok(command)
 }
 

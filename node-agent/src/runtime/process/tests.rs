@@ -6,9 +6,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bosun_host_testing::skipped;
+
 use super::testing::{gone, id, rig, rig_of, shell, spec};
 use super::*;
 use crate::linux::proc;
+use crate::linux::user::{User, may_change_user};
 use crate::runtime::supervisor::Lifetime;
 use crate::runtime::{Limits, RunState};
 
@@ -351,6 +354,29 @@ async fn limits_hold_where_the_machine_allows_it() {
             assert!(!left.exists(), "{} is left", left.display());
         }
     }
+}
+
+#[tokio::test]
+async fn a_container_can_have_limits_a_user_and_a_terminal_together() {
+    let mut rig = rig().await;
+    if Cgroups::find(&*Host::system().disk, &rig.owner()).is_empty() || !may_change_user() {
+        return skipped("runAsUser with limits: it takes root and control groups");
+    }
+    let script = "id -u; id -G; grep -q /bosun/p.main /proc/self/cgroup && true </dev/tty && echo both";
+    let mut spec = shell("p", script);
+    spec.tty = true;
+    spec.user = Some(User {
+        uid: Some(1234),
+        gid: Some(5678),
+    });
+    spec.limits = Limits {
+        cpu_milli: Some(500),
+        memory: Some(64 << 20),
+        processes: Some(100),
+    };
+    assert_eq!(rig.run(spec).await.exit_code, 0);
+    let output = rig.output("p", false).await;
+    assert_eq!(output.lines().collect::<Vec<_>>(), ["1234", "5678", "both"]);
 }
 
 #[tokio::test]

@@ -1,13 +1,12 @@
 //! Decides whether and when a failed request is sent again.
 
 use crate::error::ApiError;
+use bosun_host::Backoff;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The pause after the first failure; it doubles up to [`PAUSE_MAX`].
-const PAUSE_FIRST: Duration = Duration::from_millis(50);
-/// The longest pause between two attempts.
-const PAUSE_MAX: Duration = Duration::from_secs(1);
+/// The pauses between attempts.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(1));
 
 /// How long a client retries when servers do not answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,7 +68,7 @@ pub(crate) enum RetrySafety {
 pub(crate) struct Attempts {
     retry_timeouts: RetryTimeouts,
     failing_since: Option<Instant>,
-    pause: Duration,
+    backoff: Backoff,
     /// Whether one of them may have been carried out, whatever happened to the later ones.
     in_doubt: bool,
 }
@@ -79,7 +78,7 @@ impl Attempts {
         Self {
             retry_timeouts,
             failing_since: None,
-            pause: PAUSE_FIRST,
+            backoff: BACKOFF,
             in_doubt: false,
         }
     }
@@ -108,7 +107,7 @@ impl Attempts {
             | ApiError::Timeout { .. }
             | ApiError::Unexpected { .. } => 0,
         };
-        let pause = self.pause.max(Duration::from_secs(advised));
+        let pause = self.backoff.next().max(Duration::from_secs(advised));
         self.in_doubt |= !error.surely_not_done();
         // A server that answered a moment ago may come back, or another one.
         let bound = if self.in_doubt {
@@ -119,7 +118,6 @@ impl Attempts {
         if !may_repeat || now.duration_since(since) + pause > bound {
             return None;
         }
-        self.pause = (self.pause * 2).min(PAUSE_MAX);
         Some(pause)
     }
 

@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bosun_core::traces::Span;
+use bosun_host::Backoff;
 use bytes::Bytes;
 use tokio::time::{sleep, timeout};
 
@@ -16,10 +17,8 @@ const BATCH_SPANS_MAX: usize = 1_000;
 const GATHER_INTERVAL: Duration = Duration::from_secs(1);
 /// How long the collector may take to answer.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// The pause after the first failure. It doubles with each further one.
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// The longest pause between two attempts.
-const RETRY_PAUSE_MAX: Duration = Duration::from_mins(1);
+/// The pauses between attempts.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_mins(1));
 /// The longest pause that a collector can ask for.
 const REQUESTED_PAUSE_MAX: Duration = Duration::from_hours(1);
 /// Each pause is longer by up to this, so that the servers do not all come at once.
@@ -50,16 +49,15 @@ impl Exporter {
 
     /// Sends all spans, until the caller drops the future.
     pub(super) async fn run(&mut self) {
-        let mut pause = RETRY_PAUSE;
+        let mut backoff = BACKOFF;
         loop {
             if self.send_waiting().await {
-                pause = RETRY_PAUSE;
+                backoff.reset();
                 self.traces.0.added.notified().await;
                 sleep(GATHER_INTERVAL).await;
             } else {
                 let jitter = self.traces.0.host.entropy.next_u64() % JITTER_MILLIS;
-                sleep(pause.max(self.requested_pause) + Duration::from_millis(jitter)).await;
-                pause = (pause * 2).min(RETRY_PAUSE_MAX);
+                sleep(backoff.next().max(self.requested_pause) + Duration::from_millis(jitter)).await;
             }
         }
     }

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bosun_host::Host;
+use bosun_host::{Backoff, Host};
 use bosun_proto::api::tails_client::TailsClient;
 use bosun_proto::api::{KeepTailsRequest, Tail};
 use bosun_proto::retained_logs::{RETAINED_LOG_BYTES_MAX, RETAINED_LOGS_MAX};
@@ -19,7 +19,7 @@ use tonic::{Code, Status};
 
 use super::pending::PendingUploads;
 use super::whole_output::{self, WholeOutputUploads};
-use super::{EndedContainer, RETRY_MAX, WAITING_MAX, done};
+use super::{BACKOFF, EndedContainer, PAUSE_MAX, RETRY_MAX, WAITING_MAX, done};
 use crate::runtime::{LogRequest, Runtime};
 use crate::session::{Sessions, next_session};
 
@@ -35,8 +35,6 @@ const READ_MAX: Duration = Duration::from_secs(10);
 const CONNECTION_IDLE_MAX: Duration = Duration::from_secs(10);
 /// How long a server may take to store a message.
 const ANSWER_MAX: Duration = Duration::from_secs(10);
-/// The first pause between attempts, which doubles each time, and the longest one.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_mins(1));
 
 /// Uploads queued containers.
 pub(super) struct LastLinesUploader<R> {
@@ -58,8 +56,7 @@ pub(super) struct LastLinesUploader<R> {
 struct Upload {
     end: EndedContainer,
     begun: Instant,
-    /// The pause before the next attempt.
-    pause: Duration,
+    backoff: Backoff,
     /// A server has its exit, but not its output.
     exit_is_stored: bool,
 }
@@ -69,7 +66,7 @@ impl Upload {
         Self {
             end,
             begun: Instant::now(),
-            pause: PAUSES.0,
+            backoff: BACKOFF,
             exit_is_stored: false,
         }
     }
@@ -188,9 +185,8 @@ impl<R: Runtime> LastLinesUploader<R> {
             );
             return done(&self.pending, &*self.runtime, &upload.end.tail);
         }
-        let pause = upload.pause;
-        upload.pause = (pause * 2).min(PAUSES.1);
-        if pause == PAUSES.1 && !std::mem::replace(&mut self.failing, true) {
+        let pause = upload.backoff.next();
+        if pause == PAUSE_MAX && !std::mem::replace(&mut self.failing, true) {
             tracing::warn!(
                 pod,
                 container,

@@ -12,7 +12,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bosun_host::Host;
+use bosun_host::{Backoff, Host};
 use bosun_proto::api::Tail;
 use bosun_proto::{Resource as _, core_v1::Pod};
 use tokio::sync::mpsc;
@@ -31,6 +31,10 @@ const WAITING_MAX: usize = 4096;
 /// How long to retry an upload. Until then the output, and everything else of its pod, stays on the disk, unless
 /// the space is needed.
 const RETRY_MAX: Duration = Duration::from_hours(24);
+/// The longest pause between two attempts of an upload.
+const PAUSE_MAX: Duration = Duration::from_mins(1);
+/// The pauses between the attempts of an upload.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), PAUSE_MAX);
 /// How long the end of a deleted pod waits for the upload of its last lines.
 const BEFORE_END_MAX: Duration = Duration::from_secs(1);
 /// How long a stopping agent waits for uploads.

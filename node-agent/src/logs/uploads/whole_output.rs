@@ -15,7 +15,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-use super::RETRY_MAX;
+use super::{BACKOFF, RETRY_MAX};
 use crate::runtime::{LogRequest, Runtime};
 use crate::session::{Sessions, next_session};
 
@@ -25,8 +25,6 @@ const AT_ONCE_MAX: usize = 4;
 const WAITING_MAX: usize = 256;
 /// How long one attempt may take.
 const ATTEMPT_MAX: Duration = Duration::from_mins(1);
-/// The first pause between attempts, which doubles each time, and the longest one.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_mins(1));
 /// How many pieces of an output may wait for the server.
 const PIECES_MAX: usize = 4;
 
@@ -88,7 +86,7 @@ impl<R: Runtime> WholeOutputUploader<R> {
     /// Retries until a server has it, or no server will accept it.
     async fn upload_with_retries(&self, tail: &Tail) -> Result<(), Status> {
         let begun = Instant::now();
-        let (mut pause, pause_max) = PAUSES;
+        let mut backoff = BACKOFF;
         loop {
             let turn = self.turns.acquire().await;
             let attempt = timeout(ATTEMPT_MAX, self.upload(tail.clone()));
@@ -106,8 +104,7 @@ impl<R: Runtime> WholeOutputUploader<R> {
                 error = status.message(),
                 "cannot upload a whole output; retrying"
             );
-            sleep(pause).await;
-            pause = (pause * 2).min(pause_max);
+            sleep(backoff.next()).await;
         }
     }
 

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use bosun_host::{Disk, Host};
+use bosun_host::{Backoff, Disk, Host};
 use tokio::sync::OwnedMutexGuard;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
@@ -13,10 +13,8 @@ use super::locks::{Locks, others_wait};
 use crate::linux::proc::all_processes;
 use crate::linux::watched_process::{belongs, hang_up};
 
-/// The first pause before looking for the process. It doubles each time.
-const PAUSE_FIRST: Duration = Duration::from_millis(5);
-/// The longest pause.
-const PAUSE_MAX: Duration = Duration::from_millis(640);
+/// The pauses before each search for the process.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(5), Duration::from_millis(640));
 /// How often to look while another command waits, which takes a bit more than a second. A process that was not found by
 /// then exited too soon, or cannot be seen.
 const LOOKS_MAX: u32 = 8;
@@ -63,10 +61,9 @@ impl StartingCommand {
 
     async fn search(self, host: Host, handle: String) -> Option<i32> {
         let before = self.before.as_ref()?;
-        let mut pause = PAUSE_FIRST;
+        let mut backoff = BACKOFF;
         for look in 1..=LOOKS_ALONE_MAX {
-            sleep(pause).await;
-            pause = (pause * 2).min(PAUSE_MAX);
+            sleep(backoff.next()).await;
             let now = begun_by_engine(&*host.disk, self.first);
             // containerd's own helpers start and exit at the same time.
             let is_command = |pid: &i32| !before.contains(pid) && belongs(&*host.disk, *pid, &handle);

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use bosun_host::Backoff;
 use tokio::time::sleep;
 
 /// The first pause before a call is repeated.
@@ -32,17 +33,17 @@ impl EngineError {
 pub(super) async fn retry_until_answered<T, F: Future<Output = Result<T, EngineError>>>(
     call: impl Fn() -> F,
 ) -> Result<T, String> {
-    let mut pause = PAUSE_FIRST;
+    let mut backoff = Backoff::new(PAUSE_FIRST, PAUSE_MAX);
     loop {
         match call().await {
             Ok(answer) => return Ok(answer),
             Err(EngineError::Refused(message)) => return Err(message),
             Err(EngineError::NoAnswer(message)) => {
+                let pause = backoff.next();
                 if pause == PAUSE_FIRST {
                     tracing::warn!(message, "the container engine does not answer; retrying");
                 }
                 sleep(pause).await;
-                pause = (pause * 2).min(PAUSE_MAX);
             }
         }
     }

@@ -7,7 +7,7 @@ use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bosun_host::Disk;
+use bosun_host::{Backoff, Disk};
 use bytes::Bytes;
 use futures::FutureExt;
 use rustix::io::Errno;
@@ -316,14 +316,14 @@ async fn end_all(
         return (status, before);
     }
     let deadline = Instant::now() + GROUP_END_MAX;
-    let mut pause = Duration::from_micros(500);
+    let mut backoff = Backoff::new(Duration::from_micros(500), Duration::from_millis(50));
     while test_kill_process_group(pid).is_ok() && Instant::now() < deadline {
+        let pause = backoff.next();
         // Orphaned members count until the machine's init reaps them, which happens late, or in a container never.
         if pause >= ZOMBIES_FROM && only_zombies(&all_processes(&*shared.host.disk), pid) {
             break;
         }
         sleep(pause).await;
-        pause = (pause * 2).min(Duration::from_millis(50));
     }
     kill_marked(&*shared.host.disk, &shared.mark_of(id)).await;
     if let Some(before) = &before {

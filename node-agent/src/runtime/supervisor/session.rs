@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use bosun_host::Backoff;
 use bosun_proto::supervisor::from_agent::Request;
 use bosun_proto::supervisor::from_supervisor::Event;
 use bosun_proto::supervisor::{
@@ -30,10 +31,8 @@ const PING_INTERVAL: Duration = Duration::from_secs(1);
 /// The longest start request, in bytes. A few times what the kernel accepts as command and environment, which
 /// reports that itself.
 const START_BYTES_MAX: usize = MESSAGE_BYTES_MAX / 2;
-/// The first pause before another attempt to connect to a supervisor.
-const PAUSE_FIRST: Duration = Duration::from_millis(100);
-/// The longest pause.
-const PAUSE_MAX: Duration = Duration::from_secs(5);
+/// The pauses between attempts to connect to a supervisor.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
 
 /// Why a session ended.
 enum SessionEnd {
@@ -77,7 +76,7 @@ pub(super) async fn run(
 }
 
 async fn connect_again(shared: &Shared) -> SupervisorConnection {
-    let mut pause = PAUSE_FIRST;
+    let mut backoff = BACKOFF;
     loop {
         let end_with_agent = shared.lifetime == Lifetime::WithAgent;
         match connect::take_over(&shared.host, &shared.directory, &shared.start, end_with_agent).await {
@@ -86,8 +85,7 @@ async fn connect_again(shared: &Shared) -> SupervisorConnection {
                 tracing::error!(%error, "cannot connect to a supervisor, so this node cannot run containers; retrying");
             }
         }
-        sleep(pause).await;
-        pause = (pause * 2).min(PAUSE_MAX);
+        sleep(backoff.next()).await;
     }
 }
 

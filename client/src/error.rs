@@ -96,7 +96,7 @@ impl ApiError {
 
     /// Whether the server is older than the kind in the request, and so has no objects of it.
     pub fn is_unknown_kind(&self) -> bool {
-        self.reason() == Some("BadRequest") && self.to_string().contains("is none of the known kinds")
+        self.has_cause("UnknownKind")
     }
 
     /// Whether the object does not exist.
@@ -121,11 +121,12 @@ impl ApiError {
 
     /// Whether a PodDisruptionBudget forbids an eviction for now. It may go through once other pods are healthy.
     pub fn is_held_by_budget(&self) -> bool {
+        self.has_cause("DisruptionBudget")
+    }
+
+    fn has_cause(&self, reason: &str) -> bool {
         match self {
-            Self::Refused(refusal) => refusal
-                .causes
-                .iter()
-                .any(|cause| cause.reason == "DisruptionBudget"),
+            Self::Refused(refusal) => refusal.causes.iter().any(|cause| cause.reason == reason),
             Self::TooOld { .. }
             | Self::Unreachable { .. }
             | Self::Timeout { .. }

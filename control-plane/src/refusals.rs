@@ -14,8 +14,8 @@ pub(crate) fn status_of(refusal: Refusal) -> Status {
         Refusal::NotFound(_) => Code::NotFound,
         Refusal::AlreadyExists(_) => Code::AlreadyExists,
         Refusal::Conflict(..) | Refusal::Managed(_) => Code::Aborted,
-        Refusal::Invalid(..) | Refusal::BadRequest(_) => Code::InvalidArgument,
-        Refusal::Forbidden(..) => Code::FailedPrecondition,
+        Refusal::Invalid(..) | Refusal::BadRequest(_) | Refusal::UnknownKind(_) => Code::InvalidArgument,
+        Refusal::Forbidden(..) | Refusal::NamespaceTerminating(_) => Code::FailedPrecondition,
         Refusal::Denied(_) => Code::PermissionDenied,
         Refusal::Blocked { .. } | Refusal::Overloaded(_) => Code::ResourceExhausted,
         Refusal::Expired(_) => Code::OutOfRange,
@@ -32,9 +32,11 @@ pub(crate) fn status_of(refusal: Refusal) -> Status {
         | Refusal::Managed(_)
         | Refusal::Invalid(..)
         | Refusal::Forbidden(..)
+        | Refusal::NamespaceTerminating(_)
         | Refusal::Denied(_)
         | Refusal::Blocked { .. }
         | Refusal::BadRequest(_)
+        | Refusal::UnknownKind(_)
         | Refusal::Expired(_)
         | Refusal::TooNew { .. }
         | Refusal::Overloaded(_)

@@ -125,6 +125,8 @@ pub enum Refusal {
     Invalid(Key, Vec<FieldError>),
     /// The request is not allowed.
     Forbidden(Key, String),
+    /// The object cannot be created, because its namespace is being deleted.
+    NamespaceTerminating(Key),
     /// No role allows it to the one who asks.
     Denied(Denial),
     /// A PodDisruptionBudget forbids the eviction for now.
@@ -138,6 +140,8 @@ pub enum Refusal {
     },
     /// The request is malformed.
     BadRequest(String),
+    /// A gRPC request names a kind that this server does not know. The client may be newer than the server.
+    UnknownKind(String),
     /// The version is too old to watch or page from.
     Expired(String),
     /// The server has not reached the requested version, and did not within the time that a read waits.
@@ -162,8 +166,8 @@ impl Refusal {
     /// The HTTP status code of this refusal in the Kubernetes API.
     pub fn code(&self) -> u16 {
         match self {
-            Self::BadRequest(_) => 400,
-            Self::Forbidden(..) | Self::Denied(_) => 403,
+            Self::BadRequest(_) | Self::UnknownKind(_) => 400,
+            Self::Forbidden(..) | Self::NamespaceTerminating(_) | Self::Denied(_) => 403,
             Self::NotFound(_) => 404,
             Self::AlreadyExists(_) | Self::Conflict(..) | Self::Managed(_) => 409,
             Self::Expired(_) => 410,
@@ -177,8 +181,8 @@ impl Refusal {
     /// The one-word reason of this refusal in the Kubernetes API.
     pub fn reason(&self) -> &'static str {
         match self {
-            Self::BadRequest(_) => "BadRequest",
-            Self::Forbidden(..) | Self::Denied(_) => "Forbidden",
+            Self::BadRequest(_) | Self::UnknownKind(_) => "BadRequest",
+            Self::Forbidden(..) | Self::NamespaceTerminating(_) | Self::Denied(_) => "Forbidden",
             Self::NotFound(_) => "NotFound",
             Self::AlreadyExists(_) => "AlreadyExists",
             Self::Conflict(..) | Self::Managed(_) => "Conflict",
@@ -203,10 +207,17 @@ impl Refusal {
             details.kind = key.kind.info().kind.into();
             details.causes = errors.iter().map(cause).collect();
         }
-        if let (Self::Forbidden(_, message), true) = (self, self.is_namespace_terminating()) {
+        if let Self::UnknownKind(message) = self {
+            details.causes.push(StatusCause {
+                reason: "UnknownKind".into(),
+                message: message.clone(),
+                field: String::new(),
+            });
+        }
+        if let Self::NamespaceTerminating(_) = self {
             details.causes.push(StatusCause {
                 reason: "NamespaceTerminating".into(),
-                message: message.clone(),
+                message: NAMESPACE_TERMINATING.into(),
                 field: "metadata.namespace".into(),
             });
         }
@@ -242,10 +253,6 @@ impl Refusal {
         }
     }
 
-    fn is_namespace_terminating(&self) -> bool {
-        matches!(self, Self::Forbidden(_, message) if message == NAMESPACE_TERMINATING)
-    }
-
     fn key(&self) -> Option<&Key> {
         match self {
             Self::NotFound(key)
@@ -253,10 +260,12 @@ impl Refusal {
             | Self::Conflict(key, _)
             | Self::Invalid(key, _)
             | Self::Forbidden(key, _)
+            | Self::NamespaceTerminating(key)
             | Self::Blocked { pod: key, .. } => Some(key),
             Self::Managed(_)
             | Self::Denied(_)
             | Self::BadRequest(_)
+            | Self::UnknownKind(_)
             | Self::Expired(_)
             | Self::TooNew { .. }
             | Self::Overloaded(_)
@@ -291,7 +300,7 @@ impl From<Rejection> for Refusal {
             Reason::NamespaceMissing => {
                 Self::NotFound(Key::new(bosun_proto::Kind::Namespace, "", &key.namespace))
             }
-            Reason::NamespaceTerminating => Self::Forbidden(key, NAMESPACE_TERMINATING.into()),
+            Reason::NamespaceTerminating => Self::NamespaceTerminating(key),
             Reason::NotBindable => Self::Conflict(
                 key,
                 "the pod has a node already, has finished, or is being deleted".into(),
@@ -312,6 +321,9 @@ impl std::fmt::Display for Refusal {
             Self::AlreadyExists(key) => write!(f, "{} already exists", named(key)),
             Self::Conflict(key, message) => write!(f, "{} cannot be changed: {message}", named(key)),
             Self::Forbidden(key, message) => write!(f, "{} is forbidden: {message}", named(key)),
+            Self::NamespaceTerminating(key) => {
+                write!(f, "{} is forbidden: {NAMESPACE_TERMINATING}", named(key))
+            }
             Self::Denied(denial) => write!(f, "{denial}"),
             Self::Invalid(key, errors) => {
                 write!(f, "{} is invalid: ", named_by(key.kind.info().kind, key))?;
@@ -332,6 +344,7 @@ impl std::fmt::Display for Refusal {
                 "Too large resource version: {asked}, current: {known}; use one that this cluster gave, or try again"
             ),
             Self::BadRequest(message)
+            | Self::UnknownKind(message)
             | Self::Expired(message)
             | Self::Overloaded(message)
             | Self::Unavailable(message)

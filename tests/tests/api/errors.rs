@@ -1,5 +1,6 @@
 //! What is refused: codes, causes with paths, and limits.
 
+use bosun_client::ApiError;
 use bosun_proto::meta_v1::Status as MetaStatus;
 use bosun_proto::{Kind, Object, api};
 use prost::Message as _;
@@ -45,6 +46,24 @@ async fn details_tell_every_cause_by_its_path() {
         causes
             .iter()
             .all(|cause| !cause.reason.is_empty() && !cause.message.is_empty())
+    );
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_client_recognises_a_kind_that_the_server_does_not_know() {
+    let server = TestServer::start().await;
+    let request = api::ListRequest {
+        kind: i32::MAX,
+        ..api::ListRequest::default()
+    };
+    let status = soon(server.objects().list(request))
+        .await
+        .expect_err("it is refused");
+    let error = ApiError::from_status(&status, &[]);
+    assert_eq!(
+        (error.reason(), error.is_unknown_kind()),
+        (Some("BadRequest"), true)
     );
     server.stop().await;
 }

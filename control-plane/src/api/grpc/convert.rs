@@ -13,7 +13,7 @@ pub(super) fn kind_of(wire: i32) -> Result<Kind, Refusal> {
                 .iter()
                 .map(|kind| api::Kind::from(*kind).as_str_name())
                 .collect();
-            Refusal::BadRequest(format!(
+            Refusal::UnknownKind(format!(
                 "kind: {wire} is none of the known kinds; use one of: {}",
                 known.join(", ")
             ))

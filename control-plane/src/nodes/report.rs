@@ -23,6 +23,9 @@ const DECISIONS_MAX: usize = 32;
 /// Events of one report that are recorded at once.
 const EVENTS_AT_ONCE_MAX: usize = 16;
 
+/// How often recording an event is tried while other writes conflict with it.
+const EVENT_ATTEMPTS_MAX: usize = 3;
+
 /// The component in Events that agents report.
 const COMPONENT: &str = "bosun-agent";
 
@@ -183,7 +186,7 @@ async fn record(replica: &Replica, node: &str, report: EventReport) {
 
 /// After repeated conflicts, the event is dropped.
 async fn record_note(replica: &Replica, node: &str, note: &Note, time: Time) {
-    for _ in 0..3 {
+    for _ in 0..EVENT_ATTEMPTS_MAX {
         let write = event::record_from_node(&replica.snapshot(), note, COMPONENT, node, time);
         match replica.propose(vec![write]).await {
             Ok(Outcome::Rejected(_)) => {}
@@ -194,4 +197,5 @@ async fn record_note(replica: &Replica, node: &str, note: &Note, time: Time) {
             }
         }
     }
+    tracing::warn!(about = %note.about, reason = note.reason, "dropped an event after repeated conflicts");
 }

@@ -86,6 +86,7 @@ impl Outbox {
             waiting.events.push_back(event);
             if waiting.events.len() > EVENTS_WAITING_MAX {
                 waiting.events.pop_front();
+                waiting.dropped_events += 1;
             }
         });
     }
@@ -127,9 +128,16 @@ impl Outbox {
         }
     }
 
-    /// Takes the content of the next report.
+    /// Takes the content of the next report, and logs how many events were dropped since the last report.
     pub(crate) fn take(&self) -> Batch {
         let mut waiting = self.waiting();
+        let count = take(&mut waiting.dropped_events);
+        if count > 0 {
+            tracing::warn!(
+                count,
+                "dropped the oldest events, because too many were waiting for a server"
+            );
+        }
         let batch = waiting.take(Instant::now());
         waiting.is_sending = !batch.is_empty();
         batch
@@ -168,6 +176,8 @@ impl Outbox {
 struct Waiting {
     pods: BTreeMap<Arc<str>, WaitingStatus>,
     events: VecDeque<EventReport>,
+    /// How many events were dropped and are not logged yet.
+    dropped_events: usize,
     /// The conditions of the node; empty if they have not changed.
     conditions: Vec<NodeCondition>,
     /// What has become of the directories of volumes, by name.
@@ -287,6 +297,8 @@ impl Waiting {
         for event in batch.events.into_iter().rev() {
             if self.events.len() < EVENTS_WAITING_MAX {
                 self.events.push_front(event);
+            } else {
+                self.dropped_events += 1;
             }
         }
         if !self.events.is_empty() || !self.conditions.is_empty() {

@@ -96,7 +96,9 @@ async fn a_report_has_a_limit_and_the_rest_follows_at_once() {
     for _ in 0..EVENTS_WAITING_MAX + 5 {
         outbox.put_event(EventReport::default());
     }
+    assert_eq!(outbox.waiting().dropped_events, 5);
     let first = outbox.take();
+    assert_eq!(outbox.waiting().dropped_events, 0);
     assert_eq!((first.pods.len(), first.events.len()), (PODS_MAX, EVENTS_MAX));
     let begun = Instant::now();
     outbox.wait_until_due(None).await;

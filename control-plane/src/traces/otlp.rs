@@ -1,38 +1,36 @@
 //! Encodes spans for a collector: the message `ExportTraceServiceRequest` of OTLP, in the binary form that every collector reads.
 //! Also reads the answer.
 //!
-//! The fields are written here by hand, because the crates of OpenTelemetry would be five more to compile, and would collect the spans in
-//! their own way. The numbers of the fields are those in the .proto files of OTLP.
+//! The messages are declared here with only the fields that Bosun uses, because the crates of OpenTelemetry would be five more to compile,
+//! and would collect the spans in their own way. The numbers of the fields are those in the .proto files of OTLP.
 
 use bosun_core::traces::{Attribute, Span, SpanKind};
 use bosun_proto::Time;
 use prost::Message;
-use prost::encoding::{WireType, encode_key, encode_varint};
 
 /// The name by which collectors know that Bosun has made the spans.
 const SCOPE: &str = "bosun";
 /// The code of a status that means an error.
-const ERROR: u64 = 2;
+const ERROR: i32 = 2;
 
 /// The body of a request with these spans. `resource` describes the server.
 pub(super) fn request(resource: &[(String, String)], spans: &[Span]) -> Vec<u8> {
-    let mut described = EncodedMessage::default();
-    for (name, value) in resource {
-        described.message(1, &attribute(name, &Attribute::Text(value.clone())));
-    }
-    let mut of_scope = EncodedMessage::default();
-    let mut scope = EncodedMessage::default();
-    scope.text(1, SCOPE);
-    of_scope.message(1, &scope);
-    for span in spans {
-        of_scope.message(2, &encoded(span));
-    }
-    let mut of_resource = EncodedMessage::default();
-    of_resource.message(1, &described);
-    of_resource.message(2, &of_scope);
-    let mut request = EncodedMessage::default();
-    request.message(1, &of_resource);
-    request.0
+    let attributes = resource
+        .iter()
+        .map(|(name, value)| key_value(name, &Attribute::Text(value.clone())));
+    let resource_spans = ResourceSpans {
+        resource: Resource {
+            attributes: attributes.collect(),
+        },
+        scope_spans: vec![ScopeSpans {
+            scope: InstrumentationScope {
+                name: SCOPE.to_owned(),
+            },
+            spans: spans.iter().map(otlp_span).collect(),
+        }],
+    };
+    let resource_spans = vec![resource_spans];
+    ExportTraceServiceRequest { resource_spans }.encode_to_vec()
 }
 
 /// How many spans the collector has rejected by the body of a successful answer, and why. Zero if the body cannot be read.
@@ -43,6 +41,127 @@ pub(super) fn rejected_spans(answer: &[u8]) -> (u64, String) {
         u64::try_from(partial.rejected_spans).unwrap_or(0),
         partial.error_message,
     )
+}
+
+fn otlp_span(span: &Span) -> OtlpSpan {
+    let attributes = span.attributes.iter().map(|(name, value)| key_value(name, value));
+    OtlpSpan {
+        trace_id: span.trace_id.to_be_bytes().into(),
+        span_id: span.id.to_be_bytes().into(),
+        parent_span_id: span.parent.map(|id| id.to_be_bytes().into()),
+        name: span.name.clone(),
+        kind: match span.kind {
+            SpanKind::Internal => 1,
+            SpanKind::Server => 2,
+        },
+        start_time_unix_nano: nanos(span.start),
+        end_time_unix_nano: nanos(span.end),
+        attributes: attributes.collect(),
+        status: span
+            .failure
+            .clone()
+            .map(|message| Status { message, code: ERROR }),
+    }
+}
+
+fn key_value(name: &str, attribute: &Attribute) -> KeyValue {
+    let mut value = AnyValue::default();
+    match attribute {
+        Attribute::Text(text) => value.string_value = Some(text.clone()),
+        Attribute::Number(number) => value.int_value = Some(*number),
+    }
+    KeyValue {
+        key: name.to_owned(),
+        value,
+    }
+}
+
+/// Nanoseconds since 1970.
+fn nanos(time: Time) -> u64 {
+    let seconds = u64::try_from(time.seconds).unwrap_or(0);
+    let fraction = u64::try_from(time.nanos).unwrap_or(0);
+    seconds.saturating_mul(1_000_000_000).saturating_add(fraction)
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct ExportTraceServiceRequest {
+    #[prost(message, repeated, tag = "1")]
+    resource_spans: Vec<ResourceSpans>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct ResourceSpans {
+    #[prost(message, required, tag = "1")]
+    resource: Resource,
+    #[prost(message, repeated, tag = "2")]
+    scope_spans: Vec<ScopeSpans>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct Resource {
+    #[prost(message, repeated, tag = "1")]
+    attributes: Vec<KeyValue>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct ScopeSpans {
+    #[prost(message, required, tag = "1")]
+    scope: InstrumentationScope,
+    #[prost(message, repeated, tag = "2")]
+    spans: Vec<OtlpSpan>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct InstrumentationScope {
+    #[prost(string, tag = "1")]
+    name: String,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct OtlpSpan {
+    #[prost(bytes = "vec", tag = "1")]
+    trace_id: Vec<u8>,
+    #[prost(bytes = "vec", tag = "2")]
+    span_id: Vec<u8>,
+    #[prost(bytes = "vec", optional, tag = "4")]
+    parent_span_id: Option<Vec<u8>>,
+    #[prost(string, tag = "5")]
+    name: String,
+    #[prost(int32, tag = "6")]
+    kind: i32,
+    #[prost(fixed64, tag = "7")]
+    start_time_unix_nano: u64,
+    #[prost(fixed64, tag = "8")]
+    end_time_unix_nano: u64,
+    #[prost(message, repeated, tag = "9")]
+    attributes: Vec<KeyValue>,
+    #[prost(message, optional, tag = "15")]
+    status: Option<Status>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct Status {
+    #[prost(string, tag = "2")]
+    message: String,
+    #[prost(int32, tag = "3")]
+    code: i32,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct KeyValue {
+    #[prost(string, tag = "1")]
+    key: String,
+    #[prost(message, required, tag = "2")]
+    value: AnyValue,
+}
+
+/// A `oneof` in OTLP: exactly one field is set.
+#[derive(Clone, PartialEq, Message)]
+struct AnyValue {
+    #[prost(string, optional, tag = "1")]
+    string_value: Option<String>,
+    #[prost(int64, optional, tag = "3")]
+    int_value: Option<i64>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -57,83 +176,6 @@ struct ExportTracePartialSuccess {
     rejected_spans: i64,
     #[prost(string, tag = "2")]
     error_message: String,
-}
-
-fn encoded(span: &Span) -> EncodedMessage {
-    let mut message = EncodedMessage::default();
-    message.bytes(1, &span.trace_id.to_be_bytes());
-    message.bytes(2, &span.id.to_be_bytes());
-    if let Some(parent) = span.parent {
-        message.bytes(4, &parent.to_be_bytes());
-    }
-    message.text(5, &span.name);
-    let kind = match span.kind {
-        SpanKind::Internal => 1,
-        SpanKind::Server => 2,
-    };
-    message.number(6, kind);
-    message.fixed(7, nanos(span.start));
-    message.fixed(8, nanos(span.end));
-    for (name, value) in &span.attributes {
-        message.message(9, &attribute(name, value));
-    }
-    if let Some(failure) = &span.failure {
-        let mut status = EncodedMessage::default();
-        status.text(2, failure);
-        status.number(3, ERROR);
-        message.message(15, &status);
-    }
-    message
-}
-
-fn attribute(name: &str, value: &Attribute) -> EncodedMessage {
-    let mut any = EncodedMessage::default();
-    match value {
-        Attribute::Text(text) => any.text(1, text),
-        Attribute::Number(number) => any.number(3, number.cast_unsigned()),
-    }
-    let mut attribute = EncodedMessage::default();
-    attribute.text(1, name);
-    attribute.message(2, &any);
-    attribute
-}
-
-/// Nanoseconds since 1970.
-fn nanos(time: Time) -> u64 {
-    let seconds = u64::try_from(time.seconds).unwrap_or(0);
-    let fraction = u64::try_from(time.nanos).unwrap_or(0);
-    seconds.saturating_mul(1_000_000_000).saturating_add(fraction)
-}
-
-/// The fields of a message that are written already.
-#[derive(Default)]
-struct EncodedMessage(Vec<u8>);
-
-impl EncodedMessage {
-    fn bytes(&mut self, field: u32, content: &[u8]) {
-        encode_key(field, WireType::LengthDelimited, &mut self.0);
-        encode_varint(content.len() as u64, &mut self.0);
-        self.0.extend_from_slice(content);
-    }
-
-    fn text(&mut self, field: u32, text: &str) {
-        self.bytes(field, text.as_bytes());
-    }
-
-    fn message(&mut self, field: u32, message: &Self) {
-        self.bytes(field, &message.0);
-    }
-
-    fn number(&mut self, field: u32, number: u64) {
-        encode_key(field, WireType::Varint, &mut self.0);
-        encode_varint(number, &mut self.0);
-    }
-
-    /// A number that always takes eight bytes.
-    fn fixed(&mut self, field: u32, number: u64) {
-        encode_key(field, WireType::SixtyFourBit, &mut self.0);
-        self.0.extend_from_slice(&number.to_le_bytes());
-    }
 }
 
 #[cfg(test)]

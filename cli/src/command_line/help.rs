@@ -83,7 +83,9 @@ fn grouped(command: &Command) -> Vec<(&'static str, Vec<&Command>)> {
 mod tests {
     use super::*;
     use crate::command_line::command;
-    use crate::verbs::manual::WIDTH;
+
+    /// The longest line in the list of commands. It leaves a margin in a terminal of 80 columns.
+    const WIDTH: usize = 72;
 
     #[test]
     fn every_command_has_a_task_and_a_short_description() {

@@ -209,6 +209,9 @@ impl Verb {
 }
 
 #[cfg(test)]
+mod reference_tests;
+
+#[cfg(test)]
 mod tests {
     use super::{Args, ClusterUse, command};
     use bosun_host::Host;

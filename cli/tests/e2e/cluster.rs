@@ -42,7 +42,7 @@ impl Cluster {
         cluster
     }
 
-    fn not_started() -> Self {
+    pub(crate) fn not_started() -> Self {
         Self {
             place: TestDirectory::new(),
             server: None,

@@ -35,6 +35,7 @@ mod pods;
 mod pressure;
 mod program;
 mod python;
+mod released_data;
 mod replica_sets;
 mod run;
 mod server;

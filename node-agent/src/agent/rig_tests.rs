@@ -348,6 +348,11 @@ async fn rig() -> Shared {
 
 /// The same, before the agent has done anything.
 fn spawn_rig() -> Shared {
+    spawn_rig_with(1)
+}
+
+/// `seed` decides the order in which the agent tries the servers.
+fn spawn_rig_with(seed: u64) -> Shared {
     let script = Arc::new(Mutex::new(Script {
         leads: true,
         term: 1,
@@ -389,7 +394,7 @@ fn spawn_rig() -> Shared {
             .serve_with_incoming(incoming);
         tokio::spawn(serving);
     }
-    let (mut host, _) = bosun_host_testing::host(1, WallTime::UNIX_EPOCH);
+    let (mut host, _) = bosun_host_testing::host(seed, WallTime::UNIX_EPOCH);
     host.network = Arc::new(network);
     host.clock = Arc::new(NodeClock(host.clock, Arc::clone(&script)));
     let runtime = Instantly {

@@ -66,7 +66,7 @@ impl Connections {
         links.find(|link| link.connection.number == number)
     }
 
-    /// The first server after this one that owes no answer to a hedged heartbeat; otherwise the very next server.
+    /// The first server after this one that owes no answer to a heartbeat; otherwise the very next server.
     pub(super) fn server_after(&self, server: &str) -> String {
         let place = self.servers.iter().position(|other| other == server);
         let ring = self
@@ -104,15 +104,12 @@ impl Connections {
         replace(&mut self.own, link)
     }
 
-    /// Goes on with the next server, and keeps the connection to this one for a later attempt.
-    pub(super) fn rotate(&mut self, now: Instant) {
-        let (own, next) = (
-            self.own.connection.server.clone(),
-            self.server_after(&self.own.connection.server),
-        );
-        if next != own {
-            let left = self.switch_to(&next, now);
-            self.others.retain(|link| link.connection.server != own);
+    /// The same, but keeps the earlier connection: for a later attempt, or to remember that its server owes an answer.
+    pub(super) fn move_to(&mut self, server: &str, now: Instant) {
+        let left = self.switch_to(server, now);
+        if left.connection.server != server {
+            self.others
+                .retain(|link| link.connection.server != left.connection.server);
             self.others.push(Link {
                 used_at: now,
                 answers: 0,

@@ -262,13 +262,12 @@ impl Protocol {
         } else {
             self.connect_timeouts.reset();
         }
+        let own = self.connections.own.connection.server.clone();
+        let next = self.connections.server_after(&own);
         if failure == Failure::Unreachable {
-            let next = self
-                .connections
-                .server_after(&self.connections.own.connection.server);
             self.connections.switch_to(&next, now);
-        } else {
-            self.connections.rotate(now);
+        } else if next != own {
+            self.connections.move_to(&next, now);
         }
         self.pause(now)
     }
@@ -372,7 +371,7 @@ impl Protocol {
                 if is_own {
                     self.note_answer_through_own_server();
                 } else if self.note_answer_through(&server, now) >= ANSWERS_FOR_LEAVING || is_over {
-                    self.connections.switch_to(&server, now);
+                    self.connections.move_to(&server, now);
                     self.note_answer_through_own_server();
                     return Some(self.end_stream(Failure::Refused, now));
                 }

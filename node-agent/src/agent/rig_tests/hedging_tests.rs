@@ -100,3 +100,22 @@ async fn an_agent_goes_by_the_latest_lease_that_the_leader_names() {
         assert!(lease.as_millis().abs_diff(expected_ms) < 10, "{lease:?}");
     }
 }
+
+/// A join through the server that hangs would cost the agent many seconds without new pods.
+#[tokio::test(start_paused = true)]
+async fn an_agent_that_is_refused_after_leaving_a_silent_server_does_not_go_back_to_it() {
+    for behind in [2, 3] {
+        for seed in 1..=4 {
+            let script = spawn_rig_with(seed);
+            until(&script, |script| script.told.len() == 2).await;
+            {
+                let mut script = script.lock().unwrap();
+                (script.others_forward, script.deaf, script.behind) = (true, Some(1), Some(behind));
+            }
+            sleep(Duration::from_secs(20)).await;
+            let script = script.lock().unwrap();
+            assert!(!script.connected[1..].contains(&1), "{:?}", script.connected);
+            assert!(script.sessions <= 3, "{}", script.sessions);
+        }
+    }
+}

@@ -6,6 +6,13 @@ use chrono::{DateTime, Utc};
 use rustix::time::{ClockId, clock_gettime};
 use tokio::time::Instant;
 
+/// The clock that counts from boot, also while the machine is suspended.
+#[cfg(target_os = "linux")]
+pub(crate) const BOOT_CLOCK: ClockId = ClockId::Boottime;
+/// macOS has no `CLOCK_BOOTTIME`. Only servers and agents need that clock, and they run only on Linux.
+#[cfg(not(target_os = "linux"))]
+pub(crate) const BOOT_CLOCK: ClockId = ClockId::Monotonic;
+
 /// A reading of the calendar clock. It may jump; use it for what people and objects see, never for measuring spans.
 pub type WallTime = DateTime<Utc>;
 
@@ -30,7 +37,7 @@ pub trait Clock: Send + Sync + 'static {
 
     /// The time since the machine was booted, also while it slept. Comparable between processes of one machine.
     fn since_boot(&self) -> Duration {
-        let time = clock_gettime(ClockId::Boottime);
+        let time = clock_gettime(BOOT_CLOCK);
         Duration::new(
             time.tv_sec.try_into().unwrap_or(0),
             time.tv_nsec.try_into().unwrap_or(0),

@@ -6,6 +6,7 @@
 
 mod accepted_socket;
 mod disk;
+#[cfg(target_os = "linux")]
 mod local_socket;
 mod network;
 mod pod_source;
@@ -22,6 +23,7 @@ pub(crate) use disk::SystemDisk;
 pub(crate) use network::SystemNetwork;
 pub(crate) use workers::SystemWorkers;
 
+use crate::clock::BOOT_CLOCK;
 use crate::{Clock, Entropy, WallTime};
 
 /// Lets this process, and those that it starts from now on, open as many files and sockets as it may at all.
@@ -45,7 +47,7 @@ impl Clock for SystemClock {
 
     fn boot_instant(&self) -> Instant {
         let reading = |clock| Duration::try_from(clock_gettime(clock)).unwrap_or_default();
-        let suspended = reading(ClockId::Boottime).saturating_sub(reading(ClockId::Monotonic));
+        let suspended = reading(BOOT_CLOCK).saturating_sub(reading(ClockId::Monotonic));
         self.instant() + suspended
     }
 }

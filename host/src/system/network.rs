@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+#[cfg(target_os = "linux")]
 use std::path::Path;
 use std::time::Duration;
 
@@ -10,9 +11,13 @@ use rustix::net::sockopt;
 use tokio::net::{TcpListener, TcpSocket, TcpStream, lookup_host};
 
 use super::accepted_socket::AcceptedSocket;
+#[cfg(target_os = "linux")]
+use super::local_socket;
 use super::socket_owner::OwnUser;
-use super::{local_socket, pod_source, raise_open_files_limit};
-use crate::{ByteStream, Connection, Encryption, Listener, LocalListener, Network, Peer};
+use super::{pod_source, raise_open_files_limit};
+#[cfg(target_os = "linux")]
+use crate::{ByteStream, LocalListener};
+use crate::{Connection, Encryption, Listener, Network, Peer};
 
 /// After this time without data on a connection, the kernel starts to send keepalive probes.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
@@ -86,10 +91,13 @@ impl Network for SystemNetwork {
         Err(last)
     }
 
+    // Only agents use local sockets. On other systems, the defaults of these two methods return `Unsupported`.
+    #[cfg(target_os = "linux")]
     async fn listen_local(&self, path: &Path) -> io::Result<Box<dyn LocalListener>> {
         local_socket::listen(path)
     }
 
+    #[cfg(target_os = "linux")]
     async fn connect_local(&self, path: &Path) -> io::Result<Box<dyn ByteStream>> {
         local_socket::connect(path).await
     }

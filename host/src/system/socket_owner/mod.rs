@@ -1,8 +1,19 @@
 //! Finds out which user of this machine has the other end of a loopback connection. The kernel knows: [`sock_diag`] asks
 //! it about one socket, and [`socket_table`] reads the list of all of them where that is not allowed.
 
+#[cfg(target_os = "linux")]
 mod sock_diag;
 mod socket_table;
+
+/// Other systems have no netlink, so the user of a socket stays unidentified there.
+#[cfg(not(target_os = "linux"))]
+mod sock_diag {
+    use super::{Socket, SocketAddr, io};
+
+    pub(super) fn find(_local: SocketAddr, _remote: SocketAddr) -> io::Result<Socket> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+}
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};

@@ -34,7 +34,7 @@ pub(crate) struct Environment {
     pub(crate) home: Option<PathBuf>,
     /// TMPDIR, else /tmp.
     pub(crate) temporary: PathBuf,
-    /// DISPLAY or WAYLAND_DISPLAY: a browser could be seen.
+    /// DISPLAY or WAYLAND_DISPLAY, or always on macOS: a browser could be seen.
     pub(crate) has_screen: bool,
     /// SUDO_UID, unless it is root: the user who has typed the command.
     pub(crate) sudo_user: Option<u32>,
@@ -88,7 +88,8 @@ impl Environment {
             editor: ["KUBE_EDITOR", "VISUAL", "EDITOR"].into_iter().find_map(filled),
             home,
             temporary: filled("TMPDIR").map_or_else(|| PathBuf::from("/tmp"), PathBuf::from),
-            has_screen: filled("DISPLAY").or_else(|| filled("WAYLAND_DISPLAY")).is_some(),
+            has_screen: cfg!(target_os = "macos")
+                || filled("DISPLAY").or_else(|| filled("WAYLAND_DISPLAY")).is_some(),
             sudo_user: filled("SUDO_UID")
                 .and_then(|number| number.parse().ok())
                 .filter(|number| *number != 0),

@@ -76,8 +76,14 @@ pub(crate) fn render(error: &anyhow::Error) -> String {
 }
 
 /// Whether an error's own message says everything, so that what is below it would only repeat.
+#[cfg(feature = "daemons")]
 fn is_complete(error: &(dyn std::error::Error + 'static)) -> bool {
     error.is::<bosun_control_plane::ServerError>() || error.is::<bosun_node_agent::AgentError>()
+}
+
+#[cfg(not(feature = "daemons"))]
+fn is_complete(_error: &(dyn std::error::Error + 'static)) -> bool {
+    false
 }
 
 /// Adds a cause, unless the sentence before contains it already.

@@ -6,13 +6,23 @@
 //! It is a library beside a `main.rs` of a few lines, because cargo compiles a library while those below it are still being
 //! compiled. A program has to wait for them.
 
+#![cfg_attr(
+    not(feature = "daemons"),
+    expect(
+        dead_code,
+        reason = "shared modules have parts that only the omitted commands use; the full build finds dead code"
+    )
+)]
+
 mod command_context;
 mod command_line;
 mod contexts;
+#[cfg(feature = "daemons")]
 mod daemons;
 mod duration;
 mod environment;
 mod failure;
+mod host_names;
 mod json_path;
 mod manifest;
 mod options;
@@ -65,6 +75,7 @@ pub fn main() -> ExitCode {
 
 fn run(mut context: CommandContext, verb: Verb) -> Result<()> {
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
+    #[cfg(feature = "daemons")]
     if let Verb::Supervisor(args) = &verb {
         verbs::supervisor::prepare(args)?;
         // There is one on every machine beside the agent, and its work is small.
@@ -128,7 +139,7 @@ async fn carry_out(context: &CommandContext, verb: Verb) -> Result<()> {
         Verb::Login(args) => verbs::login::run(context, args).await,
         Verb::Logout(args) => verbs::logout::run(context, args).await,
         Verb::Keys(args) => verbs::keys::run(context, &args).await,
-        Verb::Backup(args) => verbs::backup::run(context, &args).await,
+        Verb::Backup(args) => verbs::backup::run(context, args).await,
         Verb::Kubeconfig(args) => verbs::kubeconfig::run(context, &args).await,
         Verb::Ui(args) => verbs::ui::run(context, args).await,
         Verb::Version(args) => verbs::version::run(context, args).await,

@@ -39,7 +39,6 @@ mod traces;
 mod ui;
 
 pub use backup::Backup;
-pub use cluster::keys::is_keyring_in_use;
 pub use config::{Config, Keys, LocalUsers, RestoreFrom, ServerError};
 pub use nodes::heartbeats::{self, NodeTimeouts, TimeoutSettings};
 pub use notifications::{WebhookClient, WebhookError};

@@ -4,7 +4,7 @@ use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use bosun_host::Disk;
+use bosun_host::{Disk, OpenMode};
 use serde::{Deserialize, Serialize};
 
 use crate::data_keys::StoredDataKey;
@@ -12,6 +12,8 @@ use crate::{Authority, DataKeys, IdentityError, TokenKey};
 
 /// The newest format of the file that this version can read. Fields that older versions may ignore do not need a new one.
 const VERSION: u32 = 1;
+/// An empty file beside a server's keyring. The file stays if the keyring is lost, and shows that the server's data is encrypted.
+const MARKER_NAME: &str = "had-keyring";
 
 /// The secrets that all servers of a cluster share. Anybody who has them controls the cluster.
 #[derive(Clone, Debug)]
@@ -139,6 +141,30 @@ impl Keyring {
         content.push(b'\n');
         disk.write_secret(path, &content)
             .map_err(|error| failed(error.to_string()))
+    }
+
+    /// Whether a server has started with the keyring at `path`, which is in its data directory. The server reads the file again only
+    /// when it restarts, and never its invitations.
+    pub fn is_in_use(disk: &dyn Disk, path: &Path) -> io::Result<bool> {
+        let marker = path.with_file_name(MARKER_NAME);
+        match disk.open(&marker, OpenMode::Read) {
+            Ok(_) => Ok(true),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+            Err(error) => Err(io::Error::other(format!(
+                "{} cannot be read: {error}",
+                marker.display()
+            ))),
+        }
+    }
+
+    /// Records that a server has started with the keyring at `path`, for [`Keyring::is_in_use`].
+    pub fn mark_in_use(disk: &dyn Disk, path: &Path) -> io::Result<()> {
+        if Self::is_in_use(disk, path)? {
+            return Ok(());
+        }
+        let marker = path.with_file_name(MARKER_NAME);
+        disk.write_atomically(&marker, b"")
+            .map_err(|error| io::Error::other(format!("{} cannot be written: {error}", marker.display())))
     }
 }
 

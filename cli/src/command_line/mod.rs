@@ -176,6 +176,7 @@ impl Verb {
             Self::Keys(args) if args.is_change() => ClusterUse::Changed,
             Self::Rollout(args) if args.is_change() => ClusterUse::Changed,
             Self::Exec(_) | Self::Attach(_) | Self::PortForward(_) => ClusterUse::Streamed,
+            #[cfg(feature = "daemons")]
             Self::Backup(args) if args.needs_server() => ClusterUse::Read,
             Self::Servers(_)
             | Self::Get(_)

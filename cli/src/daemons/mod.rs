@@ -3,10 +3,9 @@
 pub(crate) mod agent_shutdown;
 pub(crate) mod archive;
 mod aws_profile;
-pub(crate) mod early_invitation;
 pub(crate) mod embedded;
-pub(crate) mod host_names;
 mod http_client;
+pub(crate) mod local_users;
 pub(crate) mod node_key;
 pub(crate) mod runtime;
 pub(crate) mod traces;

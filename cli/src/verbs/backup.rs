@@ -32,8 +32,8 @@ impl Args {
 }
 
 /// Makes or checks a backup.
-pub(crate) async fn run(context: &CommandContext, args: &Args) -> Result<()> {
-    let key_file = key_file_of(&args.file, args.key.clone());
+pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
+    let key_file = key_file_of(&args.file, args.key);
     if args.check {
         check(context, &args.file, &key_file)
     } else {

@@ -1,8 +1,8 @@
 //! Owns `bosun invite`: lets a person, a program or new nodes into the cluster.
 
+use super::early_invitation;
 use super::invite_program::{self, Program};
 use crate::command_context::CommandContext;
-use crate::daemons::early_invitation;
 use crate::duration;
 use crate::failure::UsageError;
 use crate::output::terminal::print_line;

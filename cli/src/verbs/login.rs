@@ -2,8 +2,8 @@
 
 use crate::command_context::CommandContext;
 use crate::contexts::{self, Contexts, NewContext};
-use crate::daemons::host_names::hostname;
 use crate::failure::UsageError;
+use crate::host_names::hostname;
 use crate::options::{ParsedInvitation, invitation_parser};
 use crate::output::terminal::print_line;
 use crate::raw_terminal::RawTerminal;

@@ -1,12 +1,17 @@
 //! One file per verb: its arguments and what it does. What several verbs need stands beside them (`files`) or above.
 
+#[cfg(feature = "daemons")]
 pub(crate) mod agent;
 pub(crate) mod apply;
 pub(crate) mod attach;
+#[cfg(feature = "daemons")]
 pub(crate) mod backup;
 mod change;
+#[cfg(feature = "daemons")]
 pub(crate) mod chaos;
 mod choice;
+#[cfg(not(feature = "daemons"))]
+pub(crate) mod client_only;
 pub(crate) mod completion;
 pub(crate) mod config;
 pub(crate) mod cordon;
@@ -16,6 +21,7 @@ pub(crate) mod delete;
 pub(crate) mod describe;
 pub(crate) mod diff;
 pub(crate) mod drain;
+mod early_invitation;
 pub(crate) mod edit;
 pub(crate) mod events;
 pub(crate) mod exec;
@@ -38,17 +44,28 @@ mod recovery;
 mod recreate;
 pub(crate) mod retry;
 pub(crate) mod rollout;
+#[cfg(feature = "daemons")]
 pub(crate) mod run;
 pub(crate) mod scale;
+#[cfg(feature = "daemons")]
 pub(crate) mod server;
 pub(crate) mod servers;
 pub(crate) mod shared_options;
 mod slow_deletion;
+#[cfg(feature = "daemons")]
 pub(crate) mod supervisor;
 pub(crate) mod suspend;
 pub(crate) mod top;
 pub(crate) mod ui;
+#[cfg(feature = "daemons")]
 pub(crate) mod up;
+#[cfg(feature = "daemons")]
 mod up_processes;
 pub(crate) mod version;
 pub(crate) mod wait;
+
+#[cfg(not(feature = "daemons"))]
+pub(crate) use {
+    client_only as agent, client_only as backup, client_only as chaos, client_only as run,
+    client_only as server, client_only as supervisor, client_only as up,
+};

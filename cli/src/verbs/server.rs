@@ -2,12 +2,12 @@
 
 use crate::command_context::{CommandContext, DEFAULT_SERVER};
 use crate::daemons::embedded::{check_directory, parse_listen};
-use crate::daemons::host_names::{self, parse_host_name};
+use crate::daemons::local_users::LocalUsersOption;
 use crate::daemons::traces;
 use crate::daemons::webhooks::WebhooksOption;
+use crate::host_names::{self, parse_host_name};
 use crate::signals::Stop;
 use crate::verbs::backup::key_file_of;
-use crate::verbs::shared_options::LocalUsersOption;
 use crate::version::VERSION;
 use anyhow::{Result, anyhow};
 use bosun_client::endpoint;

@@ -3,7 +3,6 @@
 use crate::command_context::CommandContext;
 use crate::manifest::{self, Manifests, Purpose};
 use anyhow::Result;
-use bosun_control_plane::LocalUsers;
 use clap::{Args as ClapArgs, ValueEnum};
 use std::path::PathBuf;
 
@@ -60,29 +59,5 @@ impl DryRun {
     /// What answers end with.
     pub(crate) fn suffix(self) -> &'static str {
         if self.on() { " (dry run)" } else { "" }
-    }
-}
-
-/// `--local-users`.
-#[derive(Clone, Copy, Debug, ClapArgs)]
-pub(crate) struct LocalUsersOption {
-    /// Who may use the cluster on this machine: its owner, that is the user who starts this and root, or all users
-    #[arg(long, value_name = "USERS", default_value = "owner")]
-    local_users: Users,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Users {
-    Owner,
-    All,
-}
-
-impl LocalUsersOption {
-    /// What was chosen, as a server's configuration says it.
-    pub(crate) fn chosen(self) -> LocalUsers {
-        match self.local_users {
-            Users::Owner => LocalUsers::Owner,
-            Users::All => LocalUsers::All,
-        }
     }
 }

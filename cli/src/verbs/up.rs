@@ -4,13 +4,13 @@
 use crate::command_context::{CommandContext, DEFAULT_SERVER};
 use crate::daemons::agent_shutdown::ShutdownLimit;
 use crate::daemons::embedded::{self, Embedded, Settings};
-use crate::daemons::host_names::{self, parse_host_name};
+use crate::daemons::local_users::LocalUsersOption;
 use crate::daemons::runtime::{self, RuntimeOption};
 use crate::daemons::traces;
 use crate::daemons::webhooks::WebhooksOption;
+use crate::host_names::{self, parse_host_name};
 use crate::output::terminal::print_line;
 use crate::signals::Stop;
-use crate::verbs::shared_options::LocalUsersOption;
 use anyhow::Result;
 use bosun_chaos::Layout;
 use bosun_node_agent::runtime::supervisor::Lifetime;

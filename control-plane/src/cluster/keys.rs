@@ -5,7 +5,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-use bosun_host::{Disk, Host, Network, OpenMode};
+use bosun_host::{Disk, Host, Network};
 use bosun_identity::{Fallback, Keyring, ServerTls};
 use bosun_proto::access_v1::Invitation;
 use bosun_proto::meta_v1::ObjectMeta;
@@ -19,8 +19,6 @@ use crate::raft::stored_servers;
 
 /// The name of the file in the data directory.
 pub(super) const FILE_NAME: &str = "keyring";
-/// An empty file beside it. It stays if the keyring is lost, and says that the data is encrypted with that.
-const MARKER_NAME: &str = "had-keyring";
 
 /// Reads the keyring in the data directory, after copying or making it if need be. `None` if the server has to do without.
 /// The others reach the server at `address`.
@@ -34,26 +32,11 @@ pub(crate) async fn load(config: &Config, host: &Host, address: &str) -> Result<
 fn load_now(host: &Host, config: &Config, address: &str) -> Result<Option<Keyring>, String> {
     let disk = &*host.disk;
     let keyring = read_or_make(host, config, address)?;
-    let marker = config.data_directory.join(MARKER_NAME);
-    if keyring.is_some() && !exists(disk, &marker)? {
-        disk.write_atomically(&marker, b"")
-            .map_err(|error| format!("{} cannot be written: {error}", marker.display()))?;
+    if keyring.is_some() {
+        let path = config.data_directory.join(FILE_NAME);
+        Keyring::mark_in_use(disk, &path).map_err(|error| error.to_string())?;
     }
     Ok(keyring)
-}
-
-/// Whether a server has started with the keyring at `path`, which is in its data directory. It reads the file again only when it
-/// restarts, and never its invitations.
-pub fn is_keyring_in_use(disk: &dyn Disk, path: &Path) -> Result<bool, String> {
-    exists(disk, &path.with_file_name(MARKER_NAME))
-}
-
-fn exists(disk: &dyn Disk, path: &Path) -> Result<bool, String> {
-    match disk.open(path, OpenMode::Read) {
-        Ok(_) => Ok(true),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
-        Err(error) => Err(format!("{} cannot be read: {error}", path.display())),
-    }
 }
 
 fn read_or_make(host: &Host, config: &Config, address: &str) -> Result<Option<Keyring>, String> {
@@ -70,7 +53,7 @@ fn read_or_make(host: &Host, config: &Config, address: &str) -> Result<Option<Ke
                 // The others could not know a keyring that this server makes.
                 return Ok(None);
             }
-            if exists(disk, &config.data_directory.join(MARKER_NAME))? {
+            if Keyring::is_in_use(disk, &path).map_err(|error| error.to_string())? {
                 return Err(lost_keyring(&path));
             }
             // Checked last, because this reads the whole log. A server without others does that once, and has a keyring then.
@@ -248,9 +231,9 @@ mod tests {
         assert!(load_now(&disk, &others).unwrap().is_none());
         let alone = config(Keys::DataDirectory, &["a:1"]);
         let digest = |config| load_now(&disk, config).unwrap().unwrap().authority.digest();
-        assert_eq!(is_keyring_in_use(&*disk, Path::new(KEYRING)), Ok(false));
+        assert!(!Keyring::is_in_use(&*disk, Path::new(KEYRING)).unwrap());
         let made = digest(&alone);
-        assert_eq!(is_keyring_in_use(&*disk, Path::new(KEYRING)), Ok(true));
+        assert!(Keyring::is_in_use(&*disk, Path::new(KEYRING)).unwrap());
         assert_eq!(digest(&alone), made);
         assert_eq!(digest(&others), made);
     }

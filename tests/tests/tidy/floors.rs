@@ -15,6 +15,7 @@ const CRATES: &[(&str, Floors)] = &[("cli/src/", CLI), ("control-plane/src/", CO
 const CLI: Floors = &[
     &[
         "duration",
+        "host_names",
         "json_path",
         "options",
         "raw_terminal",

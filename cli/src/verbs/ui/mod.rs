@@ -30,7 +30,11 @@ const VALID_FOR: &str = "12h";
 /// How long to wait for a server before the next one is asked for a link.
 const SERVER_TIMEOUT: RetryTimeout = RetryTimeout(Duration::from_secs(2));
 /// The program that opens an address in the user's browser, and how soon it fails if it cannot.
-const OPENER: &str = "xdg-open";
+const OPENER: &str = if cfg!(target_os = "macos") {
+    "open"
+} else {
+    "xdg-open"
+};
 const OPENER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The kinds that have pages.
 const KINDS: [Kind; 9] = [

@@ -1,8 +1,7 @@
 //! Owns invitations for a cluster that has no server yet. They are in the keyring with which its servers will start.
 
 use crate::command_context::CommandContext;
-use anyhow::{Error, Result, bail};
-use bosun_control_plane::is_keyring_in_use;
+use anyhow::{Result, bail};
 use bosun_core::stamp::Stamp;
 use bosun_host::{Disk, DiskLock};
 use bosun_identity::{EarlyInvitation, InvitationText, Keyring, Secret};
@@ -39,7 +38,7 @@ pub(crate) async fn add(
         );
     };
     // The invitation would let nobody in. And if root writes the file, the server's user cannot read it any more.
-    if is_keyring_in_use(disk, file).map_err(Error::msg)? {
+    if Keyring::is_in_use(disk, file)? {
         bail!(
             "{} belongs to a server that has started already: leave out --keys, and `bosun invite node` asks that server for an \
              invitation",

@@ -1,0 +1,31 @@
+//! Replaces each command that needs the code of the server or the agent, in a build without the feature `daemons`. Users
+//! get an explanation instead of "unrecognized subcommand".
+
+use crate::command_context::CommandContext;
+use crate::failure::UsageError;
+use anyhow::Result;
+use clap::Args as ClapArgs;
+use std::ffi::OsString;
+
+/// The exit code, as for every [`UsageError`].
+pub(crate) const FAILURE: u8 = 2;
+
+/// Accepts any arguments.
+#[derive(Debug, ClapArgs)]
+#[command(after_help = EXPLANATION)]
+pub(crate) struct Args {
+    #[arg(hide = true, allow_hyphen_values = true)]
+    _ignored: Vec<OsString>,
+}
+
+const EXPLANATION: &str =
+    "this command is not available, because this build of bosun is only a client; use a full build, on Linux";
+
+/// Always fails.
+#[expect(
+    clippy::unused_async,
+    reason = "the commands that this function replaces are async"
+)]
+pub(crate) async fn run(_context: &CommandContext, _args: Args) -> Result<()> {
+    Err(UsageError::new(EXPLANATION).into())
+}

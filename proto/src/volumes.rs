@@ -3,8 +3,8 @@
 use crate::Resource;
 use crate::core_v1::PersistentVolume;
 
-/// Part of `status.declaredFeatures` of a node whose agent finds the volumes of PersistentVolumeClaims for pods. Agents of older
-/// versions do not.
+/// Part of `status.declaredFeatures` of a node whose agent finds the volumes of PersistentVolumeClaims for pods. Servers of 5a823d95
+/// assign pods with claims only to such nodes.
 pub const CLAIMED_VOLUMES: &str = "bosun.dev/claimed-volumes";
 
 /// The provisioner of StorageClasses whose volumes are directories that agents create.

@@ -7,7 +7,7 @@ use bosun_core::refusal::{FieldError, Refusal};
 use bosun_core::state::Snapshot;
 use bosun_proto::core_v1::Pod;
 use bosun_proto::node::session_event::Event;
-use bosun_proto::{Key, Kind, Resource as _, Time, api, node};
+use bosun_proto::{Key, Kind, Resource as _, api, node};
 use bytes::Bytes;
 use futures::stream::BoxStream;
 use futures::{StreamExt, stream};
@@ -76,7 +76,7 @@ impl Logs {
             previous: request.previous,
             tail_lines: request.tail_lines,
             timestamps: request.timestamps,
-            since_seconds: since_seconds(&request, self.replica.now()),
+            since_seconds: request.since_seconds,
             since_time: request.since_time,
             limit_bytes: request.limit_bytes,
             run: None,
@@ -199,12 +199,6 @@ fn limits_out_of_range(request: &api::LogsRequest) -> Vec<FieldError> {
         Some(FieldError::invalid(field, message))
     });
     wrong.collect()
-}
-
-/// The age of lines for older agents, which do not know `since_time`. Rounded up, so that no line is missing.
-fn since_seconds(request: &api::LogsRequest, now: Time) -> Option<i64> {
-    let age = |since: Time| now.seconds.saturating_sub(since.seconds).saturating_add(1).max(1);
-    request.since_time.map(age).or(request.since_seconds)
 }
 
 #[cfg(test)]

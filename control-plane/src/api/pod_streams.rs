@@ -72,10 +72,6 @@ impl PodStreams {
         let snapshot = self.replica.snapshot();
         let (requested, container, node) = find(&snapshot, kind, &start)?;
         start.container = container;
-        // A client may send only `command_bytes`. An agent of an older version ignores that field, and would attach the
-        // client to the container if `command` were empty.
-        let words = start.words();
-        let start = start.with_words(words);
         let (relay_id, waiting) = self.rendezvous.wait_for_agent(&node, input);
         let open = OpenDialogue {
             relay_id,

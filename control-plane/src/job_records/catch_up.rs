@@ -11,7 +11,6 @@ use bosun_proto::api::{FindJobRecordsRequest, FindJobRecordsResponse};
 use bosun_proto::records_v1::JobRecord;
 use futures::future::join_all;
 use tokio::time::{sleep, timeout};
-use tonic::Code;
 use tonic::transport::Channel;
 
 use super::{JobRecords, LATEST_WAIT_MAX};
@@ -125,12 +124,8 @@ async fn find(other: Channel, after_version: u64, until_version: u64) -> Option<
         limit: PAGE_RECORDS_MAX,
         ..FindJobRecordsRequest::default()
     };
-    match timeout(ANSWER_TIMEOUT, client.find(request)).await {
-        Ok(Ok(answer)) => Some(answer.into_inner()),
-        // It is older, and has no records.
-        Ok(Err(status)) if status.code() == Code::Unimplemented => Some(FindJobRecordsResponse::default()),
-        Ok(Err(_)) | Err(_) => None,
-    }
+    let answer = timeout(ANSWER_TIMEOUT, client.find(request)).await;
+    Some(answer.ok()?.ok()?.into_inner())
 }
 
 /// Keeps the records of Jobs of which the files have none yet.

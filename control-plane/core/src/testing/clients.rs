@@ -40,10 +40,7 @@ impl Fixture {
                 capacity: allocatable.clone(),
                 allocatable,
                 conditions: vec![ready],
-                declared_features: vec![
-                    bosun_proto::volumes::CLAIMED_VOLUMES.into(),
-                    bosun_proto::node_loss::NODE_LOSS_POLICIES.into(),
-                ],
+                declared_features: vec![bosun_proto::node_loss::NODE_LOSS_POLICIES.into()],
                 ..NodeStatus::default()
             }),
             ..Node::default()

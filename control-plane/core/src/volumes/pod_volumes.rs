@@ -153,11 +153,6 @@ impl PodVolumes {
         if self.is_empty() {
             return Ok(Vec::new());
         }
-        if !node::finds_claimed_volumes(node) {
-            return Err(
-                "node(s) had an agent of an older version, which does not know PersistentVolumeClaims",
-            );
-        }
         if !self.bound.iter().all(|(_, volume)| is_reached_by(volume, node)) {
             return Err("node(s) didn't match PersistentVolume's node affinity");
         }

@@ -84,7 +84,6 @@ async fn a_time_reaches_the_agent_as_it_was_given() {
         panic!("not asked for output");
     };
     assert_eq!(open.since_time, Some(TIME.parse().expect("a time")));
-    assert!(open.since_seconds > Some(0), "for older agents");
     for wrong in [
         "sinceTime=yesterday",
         "sinceTime=2026-01-01T00:00:05Z&sinceSeconds=5",

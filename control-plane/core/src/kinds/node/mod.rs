@@ -11,7 +11,6 @@ use std::sync::LazyLock;
 use bosun_proto::core_v1::{Node, NodeCondition, NodeSpec, NodeStatus, Taint};
 use bosun_proto::node_loss::{DECLARED_OFF, NODE_LOSS_POLICIES, OUT_OF_SERVICE, SIGNED_OFF};
 use bosun_proto::scalars::Time;
-use bosun_proto::volumes::CLAIMED_VOLUMES;
 use bosun_proto::{POD_ISOLATION, Resource};
 
 use super::check::Check;
@@ -218,14 +217,8 @@ pub fn is_signed_off(node: &Node) -> bool {
 }
 
 /// Whether the node isolates pods: a container engine enforces their securityContext, and each pod has a network of its own.
-/// Agents of older versions do not report it, so their nodes count as others.
 pub fn isolates_pods(node: &Node) -> bool {
     declares(node, POD_ISOLATION)
-}
-
-/// Whether its agent finds the volumes of PersistentVolumeClaims. Agents of older versions do not.
-pub fn finds_claimed_volumes(node: &Node) -> bool {
-    declares(node, CLAIMED_VOLUMES)
 }
 
 fn declares(node: &Node, feature: &str) -> bool {

@@ -15,8 +15,7 @@ use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
 use super::heartbeats::Sessions;
-use super::request_queue::REQUEST_WAIT_MAX;
-use super::session_streams::SessionStreams;
+use super::session_streams::{REQUEST_WAIT_MAX, SessionStreams};
 use crate::raft::ServerId;
 use crate::replica::Replica;
 use crate::server_channel;

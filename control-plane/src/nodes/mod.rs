@@ -17,7 +17,6 @@ mod node_changes;
 mod pod_tokens;
 mod rendezvous;
 mod report;
-mod request_queue;
 mod service;
 mod session_events;
 mod session_streams;

@@ -17,7 +17,7 @@ use super::assignments;
 use super::claimed_volumes::SentVolumes;
 use super::node_changes::{NodeChanges, Subscription, Unsent};
 use super::pod_tokens::{SentTokens, has_tokens};
-use super::request_queue::Requests;
+use super::session_streams::Requests;
 use super::settings::SentSettings;
 
 /// The stream of one session.

@@ -7,16 +7,20 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::sync::mpsc;
+use bosun_proto::node::session_event::Event;
 use bosun_proto::node::SessionOrigin;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
-
-use super::request_queue::{RequestQueue, Requests};
 
 /// A server ends its streams if it has not applied what the leader had this long ago, as when its disk hangs. The heartbeats of its agents
 /// still get through, so their nodes would get pods that never start. Not shorter, because the joins of thousands of agents make a server
 /// that is only busy busier.
 const BEHIND_MAX: Duration = Duration::from_secs(10);
+/// Requests to an agent that may wait in its session.
+const REQUESTS_WAITING_MAX: usize = 64;
+/// How long the next request waits for a free place.
+pub(super) const REQUEST_WAIT_MAX: Duration = Duration::from_secs(5);
 
 /// The streams by node name. Cheap to clone.
 #[derive(Clone, Default)]
@@ -123,6 +127,32 @@ impl Drop for OpenStream {
         let stream = table.by_node.get(&self.node);
         if stream.is_some_and(|stream| stream.number == self.number) {
             table.by_node.remove(&self.node);
+        }
+    }
+}
+
+/// What the stream reads. In boxes, because a channel reserves room for 32 values, which would be 6 KB for each node.
+pub(super) type Requests = mpsc::Receiver<Box<Event>>;
+
+/// The requests that wait for the stream of one session, such as for the output of a container. The stream ends when the
+/// last clone is dropped.
+#[derive(Clone)]
+pub(super) struct RequestQueue(mpsc::Sender<Box<Event>>);
+
+impl RequestQueue {
+    pub(super) fn new() -> (Self, Requests) {
+        let (sender, requests) = mpsc::channel(REQUESTS_WAITING_MAX);
+        (Self(sender), requests)
+    }
+
+    /// Adds the request, if there is one. False if the stream has ended, or has too many requests for too long.
+    pub(super) async fn offer(&self, request: Option<Event>) -> bool {
+        match request {
+            Some(request) => {
+                let sent = self.0.send_timeout(Box::new(request), REQUEST_WAIT_MAX);
+                sent.await.is_ok()
+            }
+            None => !self.0.is_closed(),
         }
     }
 }

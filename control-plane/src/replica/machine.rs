@@ -1,13 +1,15 @@
 //! Connects core's state machine to raft, and publishes a snapshot after each change.
 
+use std::sync::Arc;
 use std::io::{self, Read};
 
+use parking_lot::{Mutex, MutexGuard};
 use bosun_core::cron::TimeZones;
 use bosun_core::state::{Machine, Outcome, Snapshot, encode_snapshot};
 use bosun_proto::log::Entry;
 use tokio::sync::watch;
 
-use super::{Comparison, HistoryMark};
+use super::Comparison;
 use crate::raft::{SnapshotEncoder, StateMachine};
 use crate::shared_value::SharedValue;
 
@@ -65,5 +67,25 @@ impl StateMachine for ReplicatedState {
         let state = Snapshot::decode(content).map_err(io::Error::other)?;
         self.machine = Machine::new(state);
         Ok(())
+    }
+}
+
+/// How far a reader of the history has come, so that the state machine keeps the rest for it.
+///
+/// The version after which the reader still needs the changes; `None` while it needs none. Clones share it.
+#[derive(Clone, Default)]
+pub(crate) struct HistoryMark(Arc<Mutex<Option<u64>>>);
+
+impl HistoryMark {
+    pub(crate) fn get(&self) -> Option<u64> {
+        *self.lock()
+    }
+
+    pub(crate) fn set(&self, version: Option<u64>) {
+        *self.lock() = version;
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Option<u64>> {
+        self.0.lock()
     }
 }

@@ -6,7 +6,6 @@
 
 mod comparison;
 mod freshness;
-mod history_mark;
 mod machine;
 mod outage;
 mod proposer;
@@ -24,8 +23,7 @@ use tokio::sync::watch;
 
 pub(crate) use comparison::{Comparison, ServerFault};
 pub(crate) use freshness::Freshness;
-pub(crate) use history_mark::HistoryMark;
-pub(crate) use machine::ReplicatedState;
+pub(crate) use machine::{HistoryMark, ReplicatedState};
 pub(crate) use outage::{LATE_TIMER, Outage, Voter};
 use proposer::Proposer;
 use reads::Reads;

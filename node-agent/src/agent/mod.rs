@@ -8,7 +8,6 @@ mod disk_checks;
 mod eviction;
 mod lease_check;
 mod requeue;
-mod server_requests;
 mod start;
 mod stopping;
 
@@ -19,7 +18,7 @@ use std::time::Duration;
 
 use bosun_host::{Host, WallTime};
 use bosun_proto::Resource as _;
-use bosun_proto::node::EventReport;
+use bosun_proto::node::{EventReport, OpenDialogue, OpenLogs};
 use bosun_proto::node_loss::STOPPING_PODS;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
@@ -32,6 +31,7 @@ pub use self::start::{run, run_supervised};
 use self::stopping::Stopping;
 use crate::agent::requeue::RequeueTimes;
 use crate::container_tasks::{ContainerTasks, TaskResult};
+use crate::logs::requests::{self, log_request};
 use crate::logs::uploads::LogUploads;
 use crate::node::pressure::Shortage;
 use crate::pod::{NodeFacts, PodRecord, lifecycle};
@@ -41,6 +41,7 @@ use crate::runtime::{Cleanup, Runtime, RuntimeEvent, StopSignal};
 use crate::session::client::FencingCounts;
 use crate::session::lease::{FencingState, Lease};
 use crate::session::{ServerMessage, Sessions};
+use crate::streams::{self, target};
 use crate::sync::{Changes, Pods};
 use crate::volumes::files::VolumeWriter;
 
@@ -304,6 +305,44 @@ impl<R: Runtime> Agent<R> {
             report_event(&self.outbox, record, note, now);
         }
         BTreeSet::from([uid])
+    }
+
+    fn open_logs(&mut self, open: OpenLogs, now: WallTime) {
+        let Some(session) = self.sessions.borrow().clone() else {
+            return;
+        };
+        let record = self.pods.records.get(open.pod_uid.as_str());
+        let request = log_request(&open, record, now);
+        bosun_host::spawn_in(
+            &mut self.request_tasks,
+            requests::serve(
+                self.host.clone(),
+                session,
+                open.relay_id,
+                request,
+                Arc::clone(&self.runtime),
+                Arc::clone(&self.log_readers),
+            ),
+        );
+    }
+
+    fn open_stream(&mut self, open: OpenDialogue) {
+        let Some(session) = self.sessions.borrow().clone() else {
+            return;
+        };
+        let target = target(&open, self.pods.records.get(open.pod_uid.as_str()));
+        bosun_host::spawn_in(
+            &mut self.request_tasks,
+            streams::serve(
+                self.host.clone(),
+                self.container_tasks.host().clone(),
+                session,
+                open.relay_id,
+                target,
+                Arc::clone(&self.runtime),
+                Arc::clone(&self.open_streams),
+            ),
+        );
     }
 }
 

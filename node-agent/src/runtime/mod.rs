@@ -27,7 +27,6 @@ mod prepare;
 pub mod process;
 mod replay;
 mod run_table;
-mod security;
 mod selection;
 mod streams;
 pub mod supervisor;
@@ -45,7 +44,8 @@ use tokio::time::Instant;
 pub use self::agent_address::API_HOST;
 pub(crate) use self::agent_address::address_for_pod;
 pub use self::container::{
-    ContainerId, ContainerSpec, Inventory, Limits, Recovery, RunState, RuntimeEvent, StopSignal, User,
+    ContainerId, ContainerSpec, Inventory, Limits, Recovery, RunState, RuntimeEvent, Seccomp, SecurityOptions,
+    StopSignal, User,
 };
 pub use self::error::RuntimeError;
 pub use self::exit::{Ended, LEASE_EXPIRED, NODE_SHUTDOWN, is_of_node};
@@ -56,7 +56,6 @@ pub use self::mount::{HostPathKind, Mount, MountSource, Propagation, Termination
 pub use self::prepare::{
     Credential, PortMapping, Preparation, PrepareError, Prepared, PullPolicy, SandboxSpec,
 };
-pub use self::security::{Seccomp, SecurityOptions};
 pub use self::selection::{RuntimeChoice, RuntimeKind, choose_runtime, remember_runtime};
 pub use self::streams::{Exec, ExecInput, ExecOutput, ExecRequest, StreamRequest, TerminalSize};
 pub use crate::linux::usage::Usage;

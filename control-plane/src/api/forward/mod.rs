@@ -10,13 +10,13 @@
 //! Without a leader, a request waits about as long as an election takes. It is only sent again if the first attempt did
 //! nothing (the leader was unreachable, or said that it no longer leads), or if repeating it does no harm.
 
-mod layer;
 mod leader_calls;
 mod replayable_body;
 mod send;
 #[cfg(test)]
 mod tests;
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -29,10 +29,10 @@ use tonic::body::Body;
 use tonic::{Code, Status};
 use tower::{Service, ServiceExt};
 
-pub(crate) use layer::Forwarding;
-use leader_calls::LeaderCall;
+use leader_calls::{LeaderCall, leader_call};
 use replayable_body::ReplayableBody;
 
+use super::interceptor::{CallerRoutes, Intercepted, Interceptor, PendingResponse};
 use super::protocol::Protocol;
 use crate::caller::CallerRequest;
 use crate::headers::{FORWARDED_BY, NOT_LED, REQUEST_ID, UNDECIDED};
@@ -224,4 +224,23 @@ fn not_leader(protocol: Protocol, leader: &Leader) -> Response<Body> {
         leader.server.address
     );
     protocol.refused(Refusal::NotLed(message))
+}
+
+/// Routes that pass requests on to the leader if only the leader can answer them.
+pub(crate) type Forwarding<S> = Intercepted<Forwarder, S>;
+
+impl Interceptor for Forwarder {
+    fn intercept<S: CallerRoutes>(
+        &self,
+        routes: &S,
+        request: CallerRequest,
+    ) -> ControlFlow<PendingResponse, CallerRequest> {
+        let Some(call) = leader_call(request.request.method(), request.request.uri().path()) else {
+            return ControlFlow::Continue(request);
+        };
+        let (forwarder, routes) = (self.clone(), routes.clone());
+        ControlFlow::Break(Box::pin(async move {
+            Ok(forwarder.answer(routes, request, call).await)
+        }))
+    }
 }

@@ -1,6 +1,5 @@
 //! The gRPC services for clients. Like [`super::rest`], they only translate.
 
-mod convert;
 mod invitations;
 mod job_records;
 mod objects;

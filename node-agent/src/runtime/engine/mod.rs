@@ -2,13 +2,11 @@
 //! output. Everything that does not depend on the engine is here; a new engine only has to implement [`Engine`].
 //!
 //! The engine is asked as little as possible while containers run. Their exits are noticed and signals are sent through
-//! the kernel ([`WatchedProcess`](crate::linux::watched_process::WatchedProcess)), so that a container can be killed
-//! even while its engine hangs or restarts.
+//! the kernel ([`WatchedProcess`]), so that a container can be killed even while its engine hangs or restarts.
 
 mod attach;
 mod bind_mounts;
 mod call;
-mod engine_contents;
 mod image_cleanup;
 mod image_pulls;
 mod interface;
@@ -20,6 +18,7 @@ mod removal;
 mod start;
 mod text;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -32,7 +31,6 @@ use tokio::time::{Instant, timeout};
 pub(super) use self::attach::join_attached;
 pub(super) use self::bind_mounts::BindMount;
 pub(super) use self::call::EngineError;
-use self::engine_contents::{EngineContainer, EngineContents};
 pub(super) use self::interface::{
     ContainerFacts, Detail, Engine, EngineInventory, FoundImage, Images, InspectedState, Sandboxes, StillRuns,
 };
@@ -48,7 +46,9 @@ use super::{
     Cleanup, ContainerId, ContainerSpec, Exec, Inventory, LogRequest, LogStream, Preparation, PrepareError,
     Prepared, Recovery, Runtime, RuntimeError, RuntimeEvent, StopSignal, StreamRequest, Usage,
 };
+use crate::linux::freezer::Freezer;
 use crate::linux::usage::measure;
+use crate::linux::watched_process::WatchedProcess;
 
 /// How many sandboxes, and how many containers, are created at the same time. More would not be faster: for each one,
 /// an engine runs several programs.
@@ -310,5 +310,41 @@ impl<E: Engine> Shared<E> {
             (container.handle.clone(), container.facts.clone())
         });
         found.ok_or_else(|| "the container does not run".to_owned())
+    }
+}
+
+/// What the runtime knows of its engine: containers, images and sandboxes, whether or not they are in use.
+#[derive(Default)]
+struct EngineContents {
+    /// Every container in the engine, including ended ones, with its handle.
+    handles: BTreeMap<ContainerId, String>,
+    /// When each image was last prepared for a container.
+    images: BTreeMap<String, Instant>,
+    /// Pods that may have a sandbox.
+    sandboxes: BTreeSet<Arc<str>>,
+    /// Pods whose sandbox has its own address. It loses the address only if another program stops it.
+    ready_sandboxes: BTreeSet<Arc<str>>,
+}
+
+/// A container that runs, or whose exit is not recorded yet.
+struct EngineContainer {
+    handle: String,
+    facts: ContainerFacts,
+    /// Its first process, if the agent can see it.
+    watched: Option<Arc<WatchedProcess>>,
+    /// Its control group, while that may be frozen.
+    freezer: Option<Freezer>,
+}
+
+impl EngineContents {
+    /// The latest run of a container that the engine still has.
+    fn last_run(&self, pod_uid: &str, container: &str) -> Option<u32> {
+        let is_wanted = |id: &&ContainerId| &*id.pod_uid == pod_uid && &*id.container == container;
+        self.handles.keys().filter(is_wanted).map(|id| id.run).max()
+    }
+
+    /// Forgets the matching containers and returns them.
+    fn take(&mut self, is_wanted: impl Fn(&ContainerId) -> bool) -> Vec<(ContainerId, String)> {
+        self.handles.extract_if(.., |id, _| is_wanted(id)).collect()
     }
 }

@@ -15,7 +15,6 @@ mod lifecycle;
 mod monitor;
 mod pause;
 mod recovery;
-mod removal;
 mod standard_streams;
 
 #[cfg(test)]
@@ -31,6 +30,7 @@ mod tests;
 #[cfg(test)]
 mod volume_tests;
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -373,5 +373,30 @@ impl Shared {
             .iter()
             .filter_map(|name| logs::run_of(name, container))
             .max()
+    }
+
+    /// Removes what is left of a pod: now, or as soon as its last container has ended.
+    fn remove(&self, pod_uid: &Arc<str>) {
+        if !self.runs.request_removal(pod_uid) {
+            return;
+        }
+        if let Some(journal) = self.runs.journal() {
+            journal.removed(pod_uid);
+        }
+        let directory = logs::pod_directory(&self.logs_root, pod_uid);
+        if let Err(error) = self.host.disk.remove_directory(&directory) {
+            tracing::warn!(path = %directory.display(), %error, "cannot remove the output of a deleted pod");
+        }
+        self.volumes.remove_in_background(&self.host, pod_uid);
+    }
+
+    /// All pods of which the runtime has anything.
+    fn known_pods(&self) -> BTreeSet<Arc<str>> {
+        let disk = &*self.host.disk;
+        let outputs = disk.list(&self.logs_root).unwrap_or_default();
+        let volumes = self.volumes.pods(disk);
+        let mut known = self.runs.recorded_pods();
+        known.extend(outputs.into_iter().chain(volumes).map(Arc::from));
+        known
     }
 }

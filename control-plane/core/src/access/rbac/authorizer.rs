@@ -1,10 +1,10 @@
 //! Decides whether somebody may do something.
 
-use bosun_proto::Kind;
+use bosun_proto::access_v1::User;
 use bosun_proto::rbac_v1::PolicyRule;
+use bosun_proto::{Kind, Resource};
 
 use super::held_roles::{held_roles, rules_of_role};
-use super::own_objects::own_rules;
 use super::{AccessRequest, AccessTarget, MASTERS, Subject, Verdict, allows, default_roles, rule};
 use crate::state::Snapshot;
 
@@ -50,4 +50,33 @@ pub fn rules_of(snapshot: &Snapshot, subject: &Subject, namespace: &str) -> Vec<
     let rules = held.iter().filter_map(|held| rules_of_role(snapshot, &held.role));
     let rules = rules.flatten().cloned();
     rules.chain(own_rules(snapshot, subject)).collect()
+}
+
+/// What everybody may do, without any role, with the objects that describe themselves.
+///
+/// People may see their User, and may see and delete their keys. So `bosun logout` works, and a lost laptop is locked out at once.
+fn own_rules(snapshot: &Snapshot, subject: &Subject) -> Vec<PolicyRule> {
+    let Some(user) = snapshot.find::<User>("", &subject.name) else {
+        return Vec::new();
+    };
+    let keys = snapshot.dependents(&user.metadata().uid);
+    let keys = keys.filter(|object| object.kind() == Kind::Credential);
+    let keys = keys.map(|key| key.metadata().name.clone()).collect();
+    let rules = [
+        own_rule(Kind::User, &["get"], vec![subject.name.clone()]),
+        own_rule(Kind::Credential, &["get", "delete"], keys),
+    ];
+    // A rule without names would be for all objects.
+    let rules = rules.into_iter().filter(|rule| !rule.resource_names.is_empty());
+    rules.collect()
+}
+
+fn own_rule(kind: Kind, verbs: &[&str], names: Vec<String>) -> PolicyRule {
+    PolicyRule {
+        verbs: verbs.iter().map(|&verb| verb.to_owned()).collect(),
+        api_groups: vec![kind.info().group.to_owned()],
+        resources: vec![kind.info().plural.to_owned()],
+        resource_names: names,
+        ..PolicyRule::default()
+    }
 }

@@ -9,7 +9,6 @@ mod denial;
 mod grant;
 mod held_roles;
 mod impersonation;
-mod own_objects;
 mod rule;
 
 use std::fmt;

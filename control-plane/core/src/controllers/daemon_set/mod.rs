@@ -6,7 +6,6 @@
 //! A key is a DaemonSet. One transaction changes the pods, the revisions and the status. It fails if the DaemonSet has
 //! changed.
 
-mod adoption;
 mod decision;
 mod node_pods;
 mod status;
@@ -15,14 +14,15 @@ mod update;
 use std::sync::Arc;
 
 use bosun_proto::apps_v1::DaemonSet;
-use bosun_proto::core_v1::Node;
+use bosun_proto::core_v1::{Node, Pod};
 use bosun_proto::scalars::Time;
+use bosun_proto::selector::LabelSelector;
 use bosun_proto::{Key, Kind, Object, Resource};
 
 use super::Controller;
 use super::ownership::{self, controller_key};
 use crate::kinds::daemon_set::spec;
-use crate::kinds::{self, node};
+use crate::kinds::{self, node, pod};
 use crate::plan::Plan;
 use crate::state::{Change, Snapshot};
 
@@ -55,7 +55,7 @@ impl Controller for DaemonSetController {
             }
             (Object::Pod(_), Some(Object::Pod(pod))) if kinds::controller_of(pod.metadata()).is_none() => {
                 let adopters = snapshot.all::<DaemonSet>(Some(&change.key.namespace));
-                let adopters = adopters.filter(|set| adoption::may_adopt(set, pod));
+                let adopters = adopters.filter(|set| may_adopt(set, pod));
                 owners.chain(adopters.map(|set| set.key())).collect()
             }
             (Object::Pod(_) | Object::ControllerRevision(_), _) => {
@@ -75,7 +75,7 @@ impl Controller for DaemonSetController {
             snapshot,
             set.metadata(),
             spec(set).selector.as_ref(),
-            |selector| adoption::plan(snapshot, set, selector),
+            |selector| plan_adoption(snapshot, set, selector),
             |selector| decision::reconcile(snapshot, set, selector, now),
         )
     }
@@ -92,4 +92,25 @@ fn node_differs(change: &Change) -> bool {
     old.metadata().labels != new.metadata().labels
         || node::spec(old).taints != node::spec(new).taints
         || offers(old) != offers(new)
+}
+
+/// The plan that adopts matching pods without a controller, and releases pods that no longer match. Empty if all of that is
+/// done.
+fn plan_adoption(snapshot: &Snapshot, set: &Arc<DaemonSet>, selector: &LabelSelector) -> Plan {
+    let metadata = set.metadata();
+    let released = snapshot
+        .controlled_by::<Pod>(&metadata.uid)
+        .filter(|pod| !selector.matches(&pod.metadata().labels))
+        .map(|pod| ownership::release_of(pod, set));
+    let adopted = snapshot
+        .uncontrolled_pods(&metadata.namespace)
+        .filter(|pod| !pod::is_terminating(pod) && selector.matches(&pod.metadata().labels))
+        .map(|pod| ownership::adoption_of(pod, set));
+    ownership::plan_changes(snapshot, set, released.chain(adopted))
+}
+
+/// Whether a DaemonSet would adopt this pod, which has no controller.
+fn may_adopt(set: &DaemonSet, pod: &Pod) -> bool {
+    let selector = ownership::selector(spec(set).selector.as_ref());
+    selector.is_some_and(|selector| selector.matches(&pod.metadata().labels))
 }

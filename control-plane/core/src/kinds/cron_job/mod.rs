@@ -1,6 +1,5 @@
 //! CronJobs: defaults, checks, columns.
 
-mod active_job;
 pub mod last_result;
 mod options;
 mod overdue;
@@ -8,12 +7,12 @@ pub mod since;
 
 use std::sync::LazyLock;
 
-use bosun_proto::Resource;
 use bosun_proto::batch_v1::{CronJob, CronJobSpec, CronJobStatus};
+use bosun_proto::core_v1::ObjectReference;
 use bosun_proto::scalars::Time;
+use bosun_proto::{Kind, Resource};
 use chrono::{DateTime, Utc};
 
-pub use active_job::{REPLACED_MESSAGE, REPLACED_REASON, active_job};
 pub use last_result::LAST_RESULT_ANNOTATION;
 pub use options::{CAUGHT_UP_MAX, CatchUp, ON_OVERLAP_ANNOTATION, Options, PING_ANNOTATION};
 pub use overdue::overdue;
@@ -44,6 +43,11 @@ const CONTROLLERS_ANNOTATIONS: [&str; 4] = [
     LAST_RESULT_ANNOTATION,
     RESUMES_ANNOTATION,
 ];
+/// The reason of the warning that `concurrencyPolicy: Replace` has stopped a run.
+pub const REPLACED_REASON: &str = "ReplacedJob";
+/// The message of that warning. It names no Job, so that one Event counts all such runs.
+pub const REPLACED_MESSAGE: &str =
+    "A run was stopped before it finished, because the next one was due and concurrencyPolicy is Replace";
 
 static NO_SPEC: LazyLock<CronJobSpec> = LazyLock::new(CronJobSpec::default);
 static NO_STATUS: LazyLock<CronJobStatus> = LazyLock::new(CronJobStatus::default);
@@ -308,6 +312,18 @@ fn check_spec(check: &mut Check, spec: &CronJobSpec) {
             }
         });
     });
+}
+
+/// The entry of `status.active` for a Job.
+pub fn active_job(namespace: &str, name: &str, uid: &str) -> ObjectReference {
+    ObjectReference {
+        kind: Kind::Job.info().kind.to_owned(),
+        api_version: Kind::Job.api_version().to_owned(),
+        namespace: namespace.to_owned(),
+        name: name.to_owned(),
+        uid: uid.to_owned(),
+        ..ObjectReference::default()
+    }
 }
 
 #[cfg(test)]

@@ -10,19 +10,16 @@ use bosun_proto::batch_v1::Job;
 use super::CronJobContext;
 use crate::admission::Propagation;
 use crate::admission::deletion;
+use crate::kinds::cron_job::{FAILED_JOBS_KEPT, SUCCESSFUL_JOBS_KEPT};
 use crate::kinds::job::{self, JobOutcome};
 
-/// Kept when the spec does not say. Source: Kubernetes' CronJob defaults.
-const SUCCESSFUL_KEPT: i32 = 3;
-/// Kept when the spec does not say. Source: Kubernetes' CronJob defaults.
-const FAILED_KEPT: i32 = 1;
 /// At most this many Jobs are deleted in one plan; the next plans delete the rest.
 const DELETED_AT_ONCE: usize = 50;
 
 pub(super) fn delete(context: &mut CronJobContext<'_>) {
     let spec = context.spec();
-    let successful = spec.successful_jobs_history_limit.unwrap_or(SUCCESSFUL_KEPT);
-    let failed = spec.failed_jobs_history_limit.unwrap_or(FAILED_KEPT);
+    let successful = spec.successful_jobs_history_limit.unwrap_or(SUCCESSFUL_JOBS_KEPT);
+    let failed = spec.failed_jobs_history_limit.unwrap_or(FAILED_JOBS_KEPT);
     prune(context, JobOutcome::Complete, successful);
     prune(context, JobOutcome::Failed, failed);
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bosun_client::AddressError;
 use bosun_client::endpoint::{Keepalive, Timeouts, channel_with};
 use bosun_host::Network;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::transport::Channel;
@@ -49,7 +49,7 @@ impl LeaderChannel {
 
     /// The channel that all calls share, except for streams that may stall. It is replaced when the address changes.
     pub(crate) fn shared(&self, address: &str) -> Result<Channel, AddressError> {
-        let mut present = self.lock();
+        let mut present = self.present.lock();
         if present.address != address {
             *present = SharedChannel {
                 address: address.to_owned(),
@@ -70,15 +70,11 @@ impl LeaderChannel {
     /// Connects again for the next request, because the leader has not answered one that was sent at this time. Does nothing if that
     /// was before the present connection: otherwise each of many unanswered requests would cost a busy leader another connection.
     pub(crate) fn give_up(&self, sent_at: Instant) {
-        let mut present = self.lock();
+        let mut present = self.present.lock();
         if present.given_up_at.is_none_or(|at| at <= sent_at) {
             present.channel = None;
             present.given_up_at = Some(Instant::now());
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, SharedChannel> {
-        self.present.lock()
     }
 }
 

@@ -13,7 +13,7 @@ use bosun_proto::api::{DataEnd, DialogueInput as StreamInput, DialogueOutput as 
 use bosun_proto::node::DialogueRelay as StreamRelay;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt, stream};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 use tonic::Status;
@@ -69,7 +69,7 @@ impl Rendezvous {
         let relay_id = access::relay_id(node, &self.host.entropy.uuid().to_string());
         let (sender, agent) = oneshot::channel();
         let waiting = WaitingClient { input, agent: sender };
-        self.lock().insert(relay_id.clone(), waiting);
+        self.open.lock().insert(relay_id.clone(), waiting);
         let waiting = WaitingForAgent {
             rendezvous: self.clone(),
             relay_id: relay_id.clone(),
@@ -84,20 +84,16 @@ impl Rendezvous {
         relay_id: &str,
         output: MessageStream<StreamRelay>,
     ) -> Option<impl Stream<Item = Result<StreamInput, Status>> + use<>> {
-        let WaitingClient { input, agent } = self.lock().remove(relay_id)?;
+        let WaitingClient { input, agent } = self.open.lock().remove(relay_id)?;
         let (client, over) = oneshot::channel();
         agent.send(AgentHalf { output, client }).ok()?;
         Some(to_agent(input, over))
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, WaitingClient>> {
-        self.open.lock()
     }
 }
 
 impl Drop for WaitingForAgent {
     fn drop(&mut self) {
-        self.rendezvous.lock().remove(&self.relay_id);
+        self.rendezvous.open.lock().remove(&self.relay_id);
     }
 }
 

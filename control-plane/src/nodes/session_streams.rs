@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::mpsc;
-use bosun_proto::node::session_event::Event;
 use bosun_proto::node::SessionOrigin;
-use parking_lot::{Mutex, MutexGuard};
+use bosun_proto::node::session_event::Event;
+use parking_lot::Mutex;
+use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 /// A server ends its streams if it has not applied what the leader had this long ago, as when its disk hangs. The heartbeats of its agents
@@ -58,7 +58,7 @@ impl SessionStreams {
         origin: SessionOrigin,
     ) -> (OpenStream, Requests) {
         let (queue, requests) = RequestQueue::new();
-        let mut table = self.lock();
+        let mut table = self.0.lock();
         table.opened += 1;
         let number = table.opened;
         let stream = SessionStream {
@@ -78,17 +78,17 @@ impl SessionStreams {
 
     /// The origin of a session, if its stream is here.
     pub(super) fn origin(&self, node: &str, session_id: &str) -> Option<SessionOrigin> {
-        Some(self.lock().find(node, session_id)?.origin.clone())
+        Some(self.0.lock().find(node, session_id)?.origin.clone())
     }
 
     /// Where requests for the agent of a session go, if its stream is here.
     pub(super) fn queue(&self, node: &str, session_id: &str) -> Option<RequestQueue> {
-        Some(self.lock().find(node, session_id)?.queue.clone())
+        Some(self.0.lock().find(node, session_id)?.queue.clone())
     }
 
     /// Ends the stream of a session that is over.
     pub(super) fn end(&self, node: &str, session_id: &str) {
-        let mut table = self.lock();
+        let mut table = self.0.lock();
         if table.find(node, session_id).is_some() {
             table.by_node.remove(node);
         }
@@ -96,7 +96,7 @@ impl SessionStreams {
 
     /// Compares the version of this server's state with that of the leader, and ends all streams if it has been behind for too long.
     pub(super) fn compare_versions(&self, own: u64, of_leader: u64, now: Instant) {
-        let mut table = self.lock();
+        let mut table = self.0.lock();
         let awaited = table.awaited.filter(|(version, _)| own < *version);
         table.awaited = awaited.or((own < of_leader).then_some((of_leader, now)));
         if awaited.is_some_and(|(_, since)| now >= since + BEHIND_MAX) && !table.by_node.is_empty() {
@@ -107,10 +107,6 @@ impl SessionStreams {
             );
             table.by_node.clear();
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, StreamTable> {
-        self.0.lock()
     }
 }
 
@@ -123,7 +119,7 @@ impl StreamTable {
 
 impl Drop for OpenStream {
     fn drop(&mut self) {
-        let mut table = self.streams.lock();
+        let mut table = self.streams.0.lock();
         let stream = table.by_node.get(&self.node);
         if stream.is_some_and(|stream| stream.number == self.number) {
             table.by_node.remove(&self.node);

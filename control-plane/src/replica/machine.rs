@@ -1,12 +1,12 @@
 //! Connects core's state machine to raft, and publishes a snapshot after each change.
 
-use std::sync::Arc;
 use std::io::{self, Read};
+use std::sync::Arc;
 
-use parking_lot::{Mutex, MutexGuard};
 use bosun_core::cron::TimeZones;
 use bosun_core::state::{Machine, Outcome, Snapshot, encode_snapshot};
 use bosun_proto::log::Entry;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::Comparison;
@@ -78,14 +78,10 @@ pub(crate) struct HistoryMark(Arc<Mutex<Option<u64>>>);
 
 impl HistoryMark {
     pub(crate) fn get(&self) -> Option<u64> {
-        *self.lock()
+        *self.0.lock()
     }
 
     pub(crate) fn set(&self, version: Option<u64>) {
-        *self.lock() = version;
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<u64>> {
-        self.0.lock()
+        *self.0.lock() = version;
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_host::Host;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use rustix::process::{Pid, WaitId, WaitIdOptions, WaitOptions, waitid, waitpid};
 use tokio::time::sleep;
 
@@ -30,7 +30,7 @@ impl AwaitedChildren {
     #[must_use]
     pub(crate) fn add(&self, child: ProcessMark) -> AwaitedChild {
         let key = (child.pid, child.start_ticks);
-        self.lock().insert(key);
+        self.0.lock().insert(key);
         AwaitedChild {
             all: self.clone(),
             key,
@@ -39,11 +39,7 @@ impl AwaitedChildren {
 
     /// Whether a child has exited and nothing will read its exit status.
     fn is_ended_orphan(&self, child: &ProcessStat) -> bool {
-        child.state == 'Z' && !self.lock().contains(&(child.pid, child.start_ticks))
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeSet<ProcessKey>> {
-        self.0.lock()
+        child.state == 'Z' && !self.0.lock().contains(&(child.pid, child.start_ticks))
     }
 }
 
@@ -55,7 +51,7 @@ pub(crate) struct AwaitedChild {
 
 impl Drop for AwaitedChild {
     fn drop(&mut self) {
-        self.all.lock().remove(&self.key);
+        self.all.0.lock().remove(&self.key);
     }
 }
 

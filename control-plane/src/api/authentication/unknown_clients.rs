@@ -10,7 +10,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -80,7 +80,7 @@ impl UnknownClients {
 
     /// Counts a connection, unless the address has too many.
     fn count(&self, address: IpAddr) -> Option<(Arc<Semaphore>, CountedConnection)> {
-        let mut counts = self.lock();
+        let mut counts = self.0.lock();
         let left = CONNECTIONS_MAX - counts.connections;
         let present = counts.addresses.get(&address);
         if present.map_or(0, |count| count.connections) >= left {
@@ -100,7 +100,7 @@ impl UnknownClients {
     }
 
     fn warn(&self, address: IpAddr) {
-        let mut counts = self.lock();
+        let mut counts = self.0.lock();
         if counts.warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
             counts.warned_at = Some(Instant::now());
             tracing::warn!(
@@ -108,10 +108,6 @@ impl UnknownClients {
                 "closing new connections from an address, because too many clients there are unknown to this cluster"
             );
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Counts> {
-        self.0.lock()
     }
 }
 
@@ -131,7 +127,7 @@ struct CountedConnection {
 
 impl Drop for CountedConnection {
     fn drop(&mut self) {
-        let mut counts = self.clients.lock();
+        let mut counts = self.clients.0.lock();
         counts.connections -= 1;
         if let Some(count) = counts.addresses.get_mut(&self.address) {
             count.connections -= 1;
@@ -152,7 +148,7 @@ pub(crate) struct UnknownClient(Arc<Mutex<Option<Served>>>);
 impl UnknownClient {
     /// Lifts the limits, because the cluster knows the client now.
     pub(super) fn lift_limits(&self) {
-        *self.lock() = None;
+        *self.0.lock() = None;
     }
 
     /// Lifts the limits if a request of the client has come from a caller whom the cluster knows.
@@ -169,7 +165,7 @@ impl UnknownClient {
     }
 
     pub(super) fn is_unknown(&self) -> bool {
-        self.lock().is_some()
+        self.0.lock().is_some()
     }
 
     /// Whether a client that has sent this many bytes may send no more.
@@ -186,10 +182,6 @@ impl UnknownClient {
             }
         }
         std::future::pending::<()>().await;
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<Served>> {
-        self.0.lock()
     }
 }
 
@@ -226,7 +218,7 @@ mod tests {
             assert_eq!(open.len() - before, expected);
         }
         drop(open);
-        assert!(clients.lock().addresses.is_empty());
+        assert!(clients.0.lock().addresses.is_empty());
         assert!(clients.count(address(2)).is_some());
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bosun_proto::raft as wire;
 use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 
 use super::rpc_messages;
 use crate::raft::messages::log_id_to_wire;
@@ -31,7 +31,7 @@ impl LogEvidence {
     /// Takes in the answer of a follower.
     pub(in crate::raft) fn note(&self, follower: ServerId, answer: &StreamAppendResult<Types>) {
         if let Ok(Some(matched)) = answer {
-            let mut acknowledged = self.lock();
+            let mut acknowledged = self.acknowledged.lock();
             acknowledged.retain(|_, known| known.leader_id >= matched.leader_id);
             let known = acknowledged.entry(follower).or_insert(*matched);
             *known = (*known).max(*matched);
@@ -45,7 +45,7 @@ impl LogEvidence {
         follower: ServerId,
         request: AppendEntriesRequest<Types>,
     ) -> wire::AppendRequest {
-        let acknowledged = self.lock().get(&follower).copied();
+        let acknowledged = self.acknowledged.lock().get(&follower).copied();
         let acknowledged = acknowledged.filter(|entry| entry.leader_id == request.vote.leader_id);
         wire::AppendRequest {
             acknowledged: acknowledged.as_ref().map(log_id_to_wire),
@@ -56,9 +56,5 @@ impl LogEvidence {
     /// For the head of a snapshot: see [`Log::leader_changes`].
     pub(in crate::raft) fn leader_changes(&self) -> Vec<LogId> {
         self.log.leader_changes()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<ServerId, LogId>> {
-        self.acknowledged.lock()
     }
 }

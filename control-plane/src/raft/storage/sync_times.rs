@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// A disk that takes this long for each fsync is called slow.
@@ -40,9 +40,9 @@ impl SyncTimes {
     /// Waits for a sync of the log, and notes how long it takes.
     pub(in crate::raft) async fn time_sync<T>(&self, sync: impl Future<Output = T>) -> T {
         let begin = Instant::now();
-        self.lock().running_since = Some(begin);
+        self.0.lock().running_since = Some(begin);
         let result = sync.await;
-        let mut times = self.lock();
+        let mut times = self.0.lock();
         times.running_since = None;
         times.latest.rotate_right(1);
         times.latest[0] = begin.elapsed();
@@ -52,9 +52,9 @@ impl SyncTimes {
     /// Waits until a vote is on the disk, and notes how long that takes.
     pub(in crate::raft) async fn time_vote<T>(&self, write: impl Future<Output = T>) -> T {
         let begin = Instant::now();
-        self.lock().votes.is_running = true;
+        self.0.lock().votes.is_running = true;
         let result = write.await;
-        let mut times = self.lock();
+        let mut times = self.0.lock();
         times.votes = VoteWrites {
             is_running: false,
             ended: Some(Instant::now()),
@@ -66,28 +66,24 @@ impl SyncTimes {
 
     /// An election has had a winner.
     pub(in crate::raft) fn note_leader(&self) {
-        self.lock().votes.without_leader = 0;
+        self.0.lock().votes.without_leader = 0;
     }
 
     pub(in crate::raft) fn votes(&self) -> VoteWrites {
-        self.lock().votes
+        self.0.lock().votes
     }
 
     /// For how long the present sync has run; zero if there is none.
     pub(in crate::raft) fn running(&self) -> Duration {
-        let since = self.lock().running_since;
+        let since = self.0.lock().running_since;
         since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
     /// How long an fsync takes at present: the shortest of the latest ones, or the one that hangs.
     pub(in crate::raft) fn usual(&self) -> Duration {
-        let shortest = self.lock().latest.into_iter().min().unwrap_or_default();
+        let shortest = self.0.lock().latest.into_iter().min().unwrap_or_default();
         let hanging = Some(self.running()).filter(|running| *running >= RUNNING_COUNTS_AFTER);
         shortest.max(hanging.unwrap_or_default())
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Times> {
-        self.0.lock()
     }
 }
 

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
 
@@ -58,7 +58,7 @@ impl AttachedClients {
 
     /// Whether output has to be passed to [`AttachedClients::tell`].
     pub(super) fn want_output(&self) -> bool {
-        let clients = self.lock();
+        let clients = self.0.lock();
         !clients.attached.is_empty() || clients.early.is_some()
     }
 
@@ -66,7 +66,7 @@ impl AttachedClients {
     pub(super) async fn tell(&self, piece: ExecOutput) {
         // Under one lock, so that a client that is being attached gets the piece exactly once.
         let clients = {
-            let mut clients = self.lock();
+            let mut clients = self.0.lock();
             match (&mut clients.early, &piece) {
                 (Some(early), ExecOutput::Stdout(data)) => early.push(Stream::Stdout, data),
                 (Some(early), ExecOutput::Stderr(data)) => early.push(Stream::Stderr, data),
@@ -88,18 +88,14 @@ impl AttachedClients {
                 }
             }
         }
-        self.lock().attached.append(&mut staying);
+        self.0.lock().attached.append(&mut staying);
     }
 
     /// Reports the exit of the container to all clients.
     pub(super) fn end(&self, exit_code: i32) {
-        for client in self.lock().attached.drain(..) {
+        for client in self.0.lock().attached.drain(..) {
             client.last.send(Ok(ExecOutput::Ended(exit_code)));
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Clients> {
-        self.0.lock()
     }
 }
 
@@ -127,7 +123,7 @@ fn connect(container: &mut ProcessContainer, stdin: bool) -> Result<Exec, String
                 .to_owned(),
         );
     }
-    let mut clients = container.clients.lock();
+    let mut clients = container.clients.0.lock();
     let attached = Exec {
         input: input.map_or_else(|| mpsc::channel(1).0, queue_of_one_client),
         output: clients.add(),

@@ -45,7 +45,7 @@ impl Figure {
             ),
             Self::NodeDeaths => (
                 "A tenth of the nodes killed, until all pods run elsewhere: ReplicaSet; Job",
-                "4 s; 11 s",
+                "4 s; 11 s (1000 nodes)",
             ),
             Self::Idle => ("Idle leader", "0.25 cores, 150 MB (5000 nodes)"),
             Self::FullLoad => ("Large Jobs, as fast as possible", "3000 pods/s (1000 nodes)"),

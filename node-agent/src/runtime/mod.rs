@@ -44,8 +44,8 @@ use tokio::time::Instant;
 pub use self::agent_address::API_HOST;
 pub(crate) use self::agent_address::address_for_pod;
 pub use self::container::{
-    ContainerId, ContainerSpec, Inventory, Limits, Recovery, RunState, RuntimeEvent, Seccomp, SecurityOptions,
-    StopSignal, User,
+    ContainerId, ContainerSpec, Inventory, Limits, Recovery, RunState, RuntimeEvent, Seccomp,
+    SecurityOptions, StopSignal, User,
 };
 pub use self::error::RuntimeError;
 pub use self::exit::{Ended, LEASE_EXPIRED, NODE_SHUTDOWN, is_of_node};

@@ -397,7 +397,6 @@ pub struct OpenLogs {
     pub tail_lines: ::core::option::Option<i64>,
     #[prost(bool, tag = "7")]
     pub timestamps: bool,
-    /// When since_time is set, this is the same time for agents that do not know since_time, in seconds before the request.
     #[prost(int64, optional, tag = "8")]
     pub since_seconds: ::core::option::Option<i64>,
     #[prost(int64, optional, tag = "9")]

@@ -22,6 +22,7 @@ mod lasting_pods;
 mod latency;
 mod load;
 mod machine;
+mod peers;
 mod process;
 mod replacement;
 mod scale;
@@ -91,6 +92,8 @@ enum What {
     Writes(writes::Settings),
     /// The Kubernetes API over HTTP/1.1: reads, tables, watches.
     KubernetesApi(kubernetes_api::Settings),
+    /// Bosun beside Nomad and Kubernetes, where they are installed: idle memory, short tasks, binding of pods.
+    Peers(peers::Settings),
     /// The core alone, without disk, network and processes: its time per pod of a Job, for few and for many pods.
     Core(core::Settings),
     /// Up to thousands of nodes: their start, Jobs large and small, CronJobs that are due together, the death of the leader and of nodes.
@@ -122,6 +125,7 @@ async fn main() -> anyhow::Result<()> {
         What::CatchUp { megabytes } => catch_up::measure(megabytes).await,
         What::Writes(settings) => writes::measure(&settings).await,
         What::KubernetesApi(settings) => kubernetes_api::measure(&settings).await,
+        What::Peers(settings) => peers::measure(&settings).await,
         What::Core(settings) => core::measure(&settings),
         What::Scale(settings) => scale::measure(&settings).await,
         What::Agents(settings) => scale::agents::run(&settings).await,

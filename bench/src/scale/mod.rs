@@ -121,7 +121,7 @@ pub(crate) async fn measure(settings: &Settings) -> anyhow::Result<()> {
 }
 
 /// Returns an error when this program is to end, by Ctrl-C or SIGTERM.
-async fn until_interrupted() -> anyhow::Result<()> {
+pub(crate) async fn until_interrupted() -> anyhow::Result<()> {
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
     tokio::select! {

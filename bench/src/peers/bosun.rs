@@ -1,0 +1,55 @@
+//! Starts Bosun for the comparison: once with a real agent, and once with agents that run nothing.
+
+use bosun_host::Host;
+
+use super::api::Api;
+use super::programs::Programs;
+use super::{Settings, jobs, print_idle_memory, print_task_times};
+use crate::process::{free_addresses, program};
+
+/// Prints the idle memory and the times of tasks, with one agent that runs processes.
+pub(super) async fn measure_tasks(programs: &mut Programs, settings: &Settings) -> anyhow::Result<()> {
+    let address = start_server(programs).await?;
+    let arguments = [
+        "agent".to_owned(),
+        "--runtime=process".to_owned(),
+        "--node-name=bench".to_owned(),
+        format!("--server={address}"),
+        format!("--data-dir={}", programs.path("agent")),
+        format!("--max-pods={}", settings.parallelism.max(settings.tasks)),
+    ];
+    programs.start("agent", program()?, &arguments)?;
+    let api = Api::plain(&address)?;
+    jobs::wait_for_nodes(&api, 1).await?;
+    print_idle_memory(programs).await?;
+    let run = async |name: &str, count| jobs::run(&api, name, count, settings.parallelism).await;
+    print_task_times(settings, run).await
+}
+
+/// Prints the time to create and bind pods.
+///
+/// A node of Bosun is ready only while its agent is connected, so the agents of `scale` stand in for the nodes. They start no processes, but
+/// they receive their pods and report them as running. Kubernetes has no kubelets here, and is spared that work.
+pub(super) async fn measure_binding(programs: &mut Programs, settings: &Settings) -> anyhow::Result<()> {
+    let address = start_server(programs).await?;
+    let arguments = [
+        "agents".to_owned(),
+        "--prefix=node-".to_owned(),
+        format!("--servers={address}"),
+        format!("--count={}", settings.nodes),
+    ];
+    programs.start("agents", std::env::current_exe()?, &arguments)?;
+    jobs::print_binding_time(&Api::plain(&address)?, settings).await
+}
+
+/// Starts a server and returns its address.
+async fn start_server(programs: &mut Programs) -> anyhow::Result<String> {
+    let address = free_addresses(&Host::system(), 1).await?.remove(0);
+    let arguments = [
+        "server".to_owned(),
+        format!("--listen={address}"),
+        format!("--data-dir={}", programs.path("server")),
+    ];
+    programs.start("server", program()?, &arguments)?;
+    Ok(address)
+}

@@ -1,0 +1,128 @@
+//! The processes and the temporary directory of one system, and their cleanup.
+
+use std::ffi::OsStr;
+use std::fs::File;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use anyhow::Context;
+use rustix::mount::{UnmountFlags, unmount};
+use rustix::process::{Pid, Signal, WaitOptions, getpid, kill_process, set_child_subreaper, waitpid};
+use tempfile::TempDir;
+
+use crate::process::Process;
+
+/// How many lines of each log an error shows.
+const LOG_LINES_MAX: usize = 5;
+
+/// The running programs of one system. Only one may exist at a time, because dropping it kills every child of this process.
+pub(super) struct Programs {
+    processes: Vec<(String, Process)>,
+    directory: TempDir,
+}
+
+impl Programs {
+    /// Runs a measurement, and then ends the programs that it has started. If the measurement fails, the error has the end of each log.
+    pub(super) async fn scope(
+        measure: impl AsyncFnOnce(&mut Self) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        // Pods of Bosun and the executors of Nomad outlive their agents. The kernel reparents them to the nearest subreaper.
+        set_child_subreaper(Some(getpid())).context("cannot become a subreaper")?;
+        let mut programs = Self {
+            processes: Vec::new(),
+            directory: tempfile::tempdir().context("cannot create a temporary directory")?,
+        };
+        let measured = measure(&mut programs).await;
+        measured.with_context(|| format!("the measurement failed{}", programs.log_tails()))
+    }
+
+    /// The path of a file in the temporary directory.
+    pub(super) fn path(&self, name: &str) -> String {
+        self.directory.path().join(name).display().to_string()
+    }
+
+    /// Writes a file into the temporary directory, and returns its path.
+    pub(super) fn write(&self, name: &str, text: &str) -> anyhow::Result<String> {
+        let path = self.path(name);
+        std::fs::write(&path, text).with_context(|| format!("cannot write {path}"))?;
+        Ok(path)
+    }
+
+    /// Starts a program, with its output in a log file.
+    pub(super) fn start(
+        &mut self,
+        name: &str,
+        program: impl AsRef<OsStr>,
+        arguments: &[String],
+    ) -> anyhow::Result<()> {
+        let log = File::create(self.path(&format!("{name}.log")))?;
+        // With setpriv(1), the kernel kills the program even if this process gets SIGKILL.
+        let mut command = Command::new("setpriv");
+        command.arg("--pdeathsig=KILL").arg(program).args(arguments);
+        // Variables such as `CONSUL_HTTP_ADDR` or `HTTPS_PROXY` could direct a program to another machine.
+        command
+            .env_clear()
+            .envs(std::env::var_os("PATH").map(|path| ("PATH", path)))
+            .envs(["HOME", "TMPDIR"].map(|variable| (variable, self.directory.path())));
+        // The agents of `scale` end when their input closes, so the input is a pipe that stays open.
+        command.stdin(Stdio::piped()).stdout(log.try_clone()?).stderr(log);
+        self.processes
+            .push((name.to_owned(), Process::spawn(&mut command)?));
+        Ok(())
+    }
+
+    /// The name of each program, with its resident memory in bytes.
+    pub(super) fn resident_bytes(&self) -> anyhow::Result<Vec<(&str, u64)>> {
+        let processes = self.processes.iter();
+        processes
+            .map(|(name, process)| Ok((name.as_str(), process.resident_bytes()?)))
+            .collect()
+    }
+
+    fn log_tails(&self) -> String {
+        let tail = |(name, _): &(String, Process)| {
+            let log = std::fs::read_to_string(self.path(&format!("{name}.log"))).unwrap_or_default();
+            let lines: Vec<_> = log.lines().collect();
+            let last = lines[lines.len().saturating_sub(LOG_LINES_MAX)..].join("\n");
+            format!("\n\nthe log of {name} ends with:\n{last}")
+        };
+        self.processes.iter().map(tail).collect()
+    }
+}
+
+impl Drop for Programs {
+    fn drop(&mut self) {
+        self.processes.clear();
+        // The children of a killed orphan become children of this process in turn.
+        while let Some(orphan) = any_child() {
+            if kill_process(orphan, Signal::KILL).is_err()
+                || waitpid(Some(orphan), WaitOptions::empty()).is_err()
+            {
+                println!("cannot end the process {orphan}; some processes may be left");
+                break;
+            }
+        }
+        unmount_below(self.directory.path());
+    }
+}
+
+/// A child of this process, if it has any. Source: `PPid` in proc_pid_status(5).
+fn any_child() -> Option<Pid> {
+    let parent = format!("\nPPid:\t{}\n", std::process::id());
+    std::fs::read_dir("/proc").ok()?.flatten().find_map(|entry| {
+        let pid = Pid::from_raw(entry.file_name().to_str()?.parse().ok()?)?;
+        let status = std::fs::read_to_string(entry.path().join("status")).ok()?;
+        status.contains(&parent).then_some(pid)
+    })
+}
+
+/// Removes the mounts below a directory. As root, Nomad mounts a tmpfs for the secrets of each task.
+fn unmount_below(directory: &Path) {
+    let mounts = std::fs::read_to_string("/proc/self/mounts").unwrap_or_default();
+    let targets = mounts.lines().rev().filter_map(|line| line.split(' ').nth(1));
+    for target in targets.filter(|target| Path::new(target).starts_with(directory)) {
+        if let Err(error) = unmount(target, UnmountFlags::DETACH) {
+            println!("cannot unmount {target}: {error}");
+        }
+    }
+}

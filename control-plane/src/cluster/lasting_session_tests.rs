@@ -1,7 +1,5 @@
 //! An agent that has its session with a server that does not lead.
 
-use bosun_core::controllers::node_lifecycle::recorded_health;
-use bosun_core::node_health::NodeHealth;
 use bosun_proto::Resource;
 use bosun_proto::api::LogsRequest;
 use bosun_proto::api::objects_client::ObjectsClient;
@@ -284,6 +282,7 @@ async fn the_next_leader_waits_for_the_long_lease_of_a_cluster_that_was_larger()
     sleep(Duration::from_secs(1)).await;
     let agent = Agent::join(&world, &world.follower(), "a", None).await.unwrap();
     assert_eq!(agent.joined.lease_ms, 14_000);
+    create_running_pod(&world).await;
     let snapshot = replica.snapshot();
     let others = snapshot
         .all::<Node>(None)
@@ -294,10 +293,11 @@ async fn the_next_leader_waits_for_the_long_lease_of_a_cluster_that_was_larger()
 
     stop_leader(&mut world).await;
     let replica = world.running[&world.leader().unwrap()].replica.clone();
-    for (seconds, expected) in [(14, NodeHealth::Unreachable), (3, NodeHealth::Lost)] {
+    for (seconds, expected) in [(14, "Running"), (3, "Failed")] {
         sleep(Duration::from_secs(seconds)).await;
-        let health = recorded_health(replica.snapshot().find::<Node>("", NODE).unwrap());
-        assert_eq!(health, expected);
+        let snapshot = replica.snapshot();
+        let pod = snapshot.find::<Pod>("written-1", "p").unwrap();
+        assert_eq!(pod.status.as_ref().unwrap().phase, expected);
     }
     let agent = Agent::join(&world, &world.follower(), "a", None).await.unwrap();
     assert_eq!(agent.joined.lease_ms, 8_000);

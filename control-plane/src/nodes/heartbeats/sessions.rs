@@ -163,18 +163,20 @@ impl Sessions {
     ) -> bool {
         let ReceivedHeartbeat { request, stream } = heartbeat;
         let ((server, origin), node) = (stream.unzip(), request.node_name);
+        // Older agents keep the lease of their join, so they have to join again for a shorter one.
+        let is_covered =
+            |origin: &SessionOrigin| request.follows_lease || origin.lease_ms <= milliseconds(lease);
         let mut table = self.lock();
         if let Some(origin) = origin.or(request.origin)
             && origin.term < term
+            && is_covered(&origin)
             && table.is_vacant(&node)
             && may_take_over(&node, &origin)
         {
             table.insert(&node, &request.session_id, SessionOrigin { term, ..origin }, now);
         }
         let session = table.by_node.get_mut(&node).filter(|session| {
-            // Older agents keep the lease of their join, so they have to join again for a shorter one.
-            let is_lease_covered = request.follows_lease || session.origin.lease_ms <= milliseconds(lease);
-            session.id == request.session_id && session.origin.term == term && is_lease_covered
+            session.id == request.session_id && session.origin.term == term && is_covered(&session.origin)
         });
         let Some(session) = session else {
             return false;

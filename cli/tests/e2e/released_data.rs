@@ -23,10 +23,10 @@ fn open(release: &str) -> Cluster {
     cluster
 }
 
-/// Controllers rightly change the status of objects, and with it their versions.
+/// Controllers rightly change the status of objects, and with it their versions. `bosun get` leaves out the managed fields.
 fn assert_has_objects_of(cluster: &Cluster, release: &str) {
     let lists = std::fs::read_to_string(format!("{RELEASED}/{release}/objects.jsonl")).expect("the lists");
-    for line in lists.lines() {
+    for line in lists.lines().filter(|line| !line.is_empty()) {
         let list: Value = serde_json::from_str(line).expect("a list");
         for stored in list["items"].as_array().expect("its items") {
             let word = |value: &Value| value.as_str().map(str::to_owned);
@@ -40,7 +40,7 @@ fn assert_has_objects_of(cluster: &Cluster, release: &str) {
             let mut stored = stored.clone();
             stored.as_object_mut().expect("an object").remove("status");
             let metadata = stored["metadata"].as_object_mut().expect("its metadata");
-            metadata.retain(|field, _| field != "resourceVersion");
+            metadata.retain(|field, _| field != "resourceVersion" && field != "managedFields");
             assert_contains(&opened, &stored, &format!("{kind}/{name}"));
         }
     }

@@ -5,6 +5,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use super::{Kubectl, has, web};
+use crate::program::spin;
 
 /// Tells the image and the labels.
 const IMAGE: &str = "get rs web -o jsonpath={.spec.template.spec.containers[0].image}{.metadata.labels}";
@@ -47,10 +48,11 @@ fn kubectl_reads() {
         &kubectl.ok("describe rs web"),
         &["1 current / 1 desired", "SuccessfulCreate"],
     );
-    has(
-        &kubectl.ok("describe pods"),
-        &["Node:", "container \"c\" runs", "PodScheduled"],
-    );
+    // An agent may send its Events after the status.
+    spin("the Event of the start", || {
+        kubectl.ok("describe pods").contains("container \"c\" runs")
+    });
+    has(&kubectl.ok("describe pods"), &["Node:", "PodScheduled"]);
     has(
         &kubectl.ok("describe node"),
         &["Capacity:", "web-", "Non-terminated Pods:          (1 in total)"],

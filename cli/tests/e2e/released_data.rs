@@ -23,7 +23,7 @@ fn open(release: &str) -> Cluster {
     cluster
 }
 
-/// Controllers rightly change the status of objects, and with it their versions. `bosun get` leaves out the managed fields.
+/// Controllers rightly change the status and version of objects, and how far a schedule has come. `bosun get` leaves out the managed fields.
 fn assert_has_objects_of(cluster: &Cluster, release: &str) {
     let lists = std::fs::read_to_string(format!("{RELEASED}/{release}/objects.jsonl")).expect("the lists");
     for line in lists.lines().filter(|line| !line.is_empty()) {
@@ -41,6 +41,9 @@ fn assert_has_objects_of(cluster: &Cluster, release: &str) {
             stored.as_object_mut().expect("an object").remove("status");
             let metadata = stored["metadata"].as_object_mut().expect("its metadata");
             metadata.retain(|field, _| field != "resourceVersion" && field != "managedFields");
+            if let Some(Value::Object(annotations)) = metadata.get_mut("annotations") {
+                annotations.remove("bosun.dev/schedule-since");
+            }
             assert_contains(&opened, &stored, &format!("{kind}/{name}"));
         }
     }

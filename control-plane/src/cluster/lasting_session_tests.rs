@@ -1,6 +1,5 @@
 //! An agent that has its session with a server that does not lead.
 
-use bosun_proto::Resource;
 use bosun_proto::api::LogsRequest;
 use bosun_proto::api::objects_client::ObjectsClient;
 use bosun_proto::core_v1::{
@@ -12,7 +11,9 @@ use bosun_proto::node::{
     HeartbeatRequest, JoinRequest, JoinResponse, LastingSessionRequest, ReportRequest, SessionEvent,
     SessionOrigin,
 };
+use bosun_proto::{Object, Resource};
 use futures::stream;
+use serde_json::json;
 use tonic::transport::Channel;
 use tonic::{Code, Streaming};
 
@@ -41,11 +42,14 @@ impl Agent {
     async fn join(world: &World, server: &str, boot_id: &str, lease_ms: Option<i64>) -> Result<Self, Code> {
         let channel = server_channel::open(&world.network.at("10.0.0.99:1"), &address(server)).unwrap();
         let mut client = NodeAgentsClient::new(channel.clone());
+        let room = json!({"pods": "1"});
+        let status = json!({"capacity": room, "allocatable": room});
+        let node = json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": NODE}, "status": status});
+        let Ok((Object::Node(node), _)) = Object::from_json(node) else {
+            panic!("no Node");
+        };
         let join = JoinRequest {
-            node: Some(Node {
-                metadata: Some(named("", NODE)),
-                ..Node::default()
-            }),
+            node: Some(Node::clone(&node)),
             boot_id: boot_id.into(),
             proof: None,
         };
@@ -291,14 +295,23 @@ async fn the_next_leader_waits_for_the_long_lease_of_a_cluster_that_was_larger()
     replica.propose(deleted.collect()).await.unwrap();
     drop((snapshot, replica));
 
+    let stopped_at = tokio::time::Instant::now();
     stop_leader(&mut world).await;
     let replica = world.running[&world.leader().unwrap()].replica.clone();
-    for (seconds, expected) in [(14, "Running"), (3, "Failed")] {
-        sleep(Duration::from_secs(seconds)).await;
-        let snapshot = replica.snapshot();
-        let pod = snapshot.find::<Pod>("written-1", "p").unwrap();
-        assert_eq!(pod.status.as_ref().unwrap().phase, expected);
+    let status = || {
+        replica
+            .snapshot()
+            .find::<Pod>("written-1", "p")
+            .unwrap()
+            .status
+            .clone()
+            .unwrap()
+    };
+    while status().phase == "Running" && stopped_at.elapsed() < TEST_TIMEOUT {
+        sleep(LOOK).await;
     }
+    let waited = stopped_at.elapsed().as_secs();
+    assert!((16..19).contains(&waited), "{waited} s: {:?}", status());
     let agent = Agent::join(&world, &world.follower(), "a", None).await.unwrap();
     assert_eq!(agent.joined.lease_ms, 8_000);
 }

@@ -8,11 +8,11 @@ pub struct AbsentKind {
     pub group: &'static str,
     /// The version within the group.
     pub version: &'static str,
-    /// The name in manifests: `Ingress`.
+    /// The name in manifests: `PodTemplate`.
     pub kind: &'static str,
-    /// The name in paths and on the command line: `ingresses`.
+    /// The name in paths and on the command line: `podtemplates`.
     pub plural: &'static str,
-    /// `ing`; empty when there is none.
+    /// `hpa`; empty when there is none.
     pub short_name: &'static str,
     /// Whether objects of the kind would live in namespaces.
     pub namespaced: bool,
@@ -36,11 +36,7 @@ macro_rules! absent_kinds {
 }
 
 const REPLICAS: &str = "use a Deployment";
-const ADDRESSES: &str = "give the container a hostPort, and connect to that port of its node";
-const PODS_REACH: &str = "give the container a hostPort; other pods reach it at that port of its node, by the address that `kubectl get \
-                          nodes -o wide` shows";
-const FIREWALL: &str = "leave it out, and restrict connections with the firewall of the nodes";
-const LIMITS: &str = "set resources in each pod";
+const ADDRESSES: &str = "leave it out; `bosun server --service-cidr` sets the range for Services";
 const SCALING: &str = "set spec.replicas, for example with kubectl scale";
 const EXTENSION: &str = "leave it out, because kinds cannot be added";
 const OWN: &str = "leave it out, because it is about the servers of Kubernetes";
@@ -53,14 +49,8 @@ const DEVICES: &str = "choose nodes with the device by a nodeSelector";
 const STORAGE: &str = "use local volumes or NFS";
 
 absent_kinds! {
-    Service "" "v1" "services" "svc" namespaced PODS_REACH;
-    Endpoints "" "v1" "endpoints" "ep" namespaced ADDRESSES;
     ReplicationController "" "v1" "replicationcontrollers" "rc" namespaced REPLICAS;
-    ResourceQuota "" "v1" "resourcequotas" "quota" namespaced LIMITS;
-    LimitRange "" "v1" "limitranges" "limits" namespaced LIMITS;
     HorizontalPodAutoscaler "autoscaling" "v2" "horizontalpodautoscalers" "hpa" namespaced SCALING;
-    Ingress "networking.k8s.io" "v1" "ingresses" "ing" namespaced ADDRESSES;
-    NetworkPolicy "networking.k8s.io" "v1" "networkpolicies" "netpol" namespaced FIREWALL;
     // kubectl lists them before it applies a document such as a RoleList.
     CustomResourceDefinition "apiextensions.k8s.io" "v1" "customresourcedefinitions" "crd" cluster EXTENSION;
     ComponentStatus "" "v1" "componentstatuses" "cs" cluster OWN;
@@ -71,10 +61,8 @@ absent_kinds! {
     ValidatingAdmissionPolicyBinding "admissionregistration.k8s.io" "v1" "validatingadmissionpolicybindings" "" cluster ADMISSION;
     APIService "apiregistration.k8s.io" "v1" "apiservices" "" cluster EXTENSION;
     CertificateSigningRequest "certificates.k8s.io" "v1" "certificatesigningrequests" "csr" cluster LOGINS;
-    EndpointSlice "discovery.k8s.io" "v1" "endpointslices" "" namespaced ADDRESSES;
     FlowSchema "flowcontrol.apiserver.k8s.io" "v1" "flowschemas" "" cluster OWN;
     PriorityLevelConfiguration "flowcontrol.apiserver.k8s.io" "v1" "prioritylevelconfigurations" "" cluster OWN;
-    IngressClass "networking.k8s.io" "v1" "ingressclasses" "" cluster ADDRESSES;
     IPAddress "networking.k8s.io" "v1" "ipaddresses" "ip" cluster ADDRESSES;
     ServiceCIDR "networking.k8s.io" "v1" "servicecidrs" "" cluster ADDRESSES;
     RuntimeClass "node.k8s.io" "v1" "runtimeclasses" "" cluster RUNTIME;
@@ -135,12 +123,12 @@ mod tests {
     #[test]
     fn words_mean_absent_kinds() {
         for (word, kind) in [
-            ("svc", Some("Service")),
-            ("Ingress", Some("Ingress")),
-            ("ingresses.networking.k8s.io", Some("Ingress")),
-            ("ingresses.v1.networking.k8s.io", Some("Ingress")),
+            ("rc", Some("ReplicationController")),
+            ("IPAddress", Some("IPAddress")),
+            ("ipaddresses.networking.k8s.io", Some("IPAddress")),
+            ("ipaddresses.v1.networking.k8s.io", Some("IPAddress")),
             ("crd", Some("CustomResourceDefinition")),
-            ("ingresses.batch", None),
+            ("ipaddresses.batch", None),
             ("pods", None),
             ("", None),
         ] {

@@ -197,7 +197,7 @@ mod tests {
             ("pods.core", None),
             ("", None),
             ("deploy", Some(Kind::Deployment)),
-            ("ing", None),
+            ("hpa", None),
         ];
         for (word, kind) in cases {
             assert_eq!(Kind::parse_word(word), kind, "{word:?}");
@@ -214,7 +214,8 @@ mod tests {
                 Kind::CronJob,
                 Kind::Deployment,
                 Kind::StatefulSet,
-                Kind::DaemonSet
+                Kind::DaemonSet,
+                Kind::Service
             ]
         );
     }
@@ -222,11 +223,10 @@ mod tests {
     #[test]
     fn no_word_means_two_kinds() {
         let words = |kind: &Kind| {
-            [
-                &[kind.info().plural, kind.info().singular][..],
-                kind.info().short_names,
-            ]
-            .concat()
+            let mut words = vec![kind.info().plural, kind.info().singular];
+            // The plural of Endpoints is also its singular.
+            words.dedup();
+            [&words, kind.info().short_names].concat()
         };
         let mut all: Vec<_> = Kind::ALL.iter().flat_map(words).collect();
         all.sort_unstable();

@@ -43,6 +43,14 @@ macro_rules! for_each_kind {
             26 PersistentVolumeClaim persistent_volume_claim core::v1 spec_and_status ["" "persistentvolumeclaims" "persistentvolumeclaim" ["pvc"] namespaced [] 5];
             27 PersistentVolume persistent_volume core::v1 spec_and_status ["" "persistentvolumes" "persistentvolume" ["pv"] cluster [] 5];
             28 StorageClass storage_class storage::v1 plain ["storage.k8s.io" "storageclasses" "storageclass" ["sc"] cluster [] 5];
+            29 Service service core::v1 spec_and_status ["" "services" "service" ["svc"] namespaced ["all"] 6];
+            30 Endpoints endpoints core::v1 plain ["" "endpoints" "endpoints" ["ep"] namespaced [] 6];
+            31 EndpointSlice endpoint_slice discovery::v1 plain ["discovery.k8s.io" "endpointslices" "endpointslice" [] namespaced [] 6];
+            32 Ingress ingress networking::v1 spec_and_status ["networking.k8s.io" "ingresses" "ingress" ["ing"] namespaced [] 6];
+            33 IngressClass ingress_class networking::v1 plain ["networking.k8s.io" "ingressclasses" "ingressclass" [] cluster [] 6];
+            34 NetworkPolicy network_policy networking::v1 plain ["networking.k8s.io" "networkpolicies" "networkpolicy" ["netpol"] namespaced [] 6];
+            35 ResourceQuota resource_quota core::v1 spec_and_status ["" "resourcequotas" "resourcequota" ["quota"] namespaced [] 6];
+            36 LimitRange limit_range core::v1 plain ["" "limitranges" "limitrange" ["limits"] namespaced [] 6];
         }
     };
 }

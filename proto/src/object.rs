@@ -384,6 +384,9 @@ fn other_changes(api_version: &str, kind: Kind) -> &'static str {
             "extensions/v1beta1" | "apps/v1beta1",
             Kind::Deployment | Kind::ReplicaSet | Kind::DaemonSet | Kind::StatefulSet,
         ) => ", and set spec.selector.matchLabels to the labels of the template if there is no selector",
+        ("extensions/v1beta1" | "networking.k8s.io/v1beta1", Kind::Ingress) => {
+            ", give each path a pathType, and write backends as service.name and service.port"
+        }
         ("policy/v1beta1", Kind::PodDisruptionBudget) => {
             ", and remove spec.selector if it is empty: there it selects all pods instead of none"
         }

@@ -2132,7 +2132,7 @@ pub struct FindJobRecordsRequest {
     /// Only the Jobs of this name. There may have been several.
     #[prost(string, tag = "3")]
     pub job: ::prost::alloc::string::String,
-    /// Only Jobs with this result: Complete, Failed or Deleted.
+    /// Only Jobs with this result: Complete, Failed, Skipped or Deleted.
     #[prost(string, tag = "4")]
     pub result: ::prost::alloc::string::String,
     /// How many records to return at most; 0 for as many as fit into an answer.
@@ -3517,7 +3517,7 @@ pub mod jobs_server {
 pub struct Object {
     #[prost(
         oneof = "object::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36"
     )]
     pub kind: ::core::option::Option<object::Kind>,
 }
@@ -3693,6 +3693,54 @@ pub mod object {
                 super::super::super::super::k8s::io::api::storage::v1::StorageClass,
             >,
         ),
+        #[prost(message, tag = "29")]
+        Service(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::core::v1::Service,
+            >,
+        ),
+        #[prost(message, tag = "30")]
+        Endpoints(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::core::v1::Endpoints,
+            >,
+        ),
+        #[prost(message, tag = "31")]
+        EndpointSlice(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::discovery::v1::EndpointSlice,
+            >,
+        ),
+        #[prost(message, tag = "32")]
+        Ingress(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::networking::v1::Ingress,
+            >,
+        ),
+        #[prost(message, tag = "33")]
+        IngressClass(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::networking::v1::IngressClass,
+            >,
+        ),
+        #[prost(message, tag = "34")]
+        NetworkPolicy(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::networking::v1::NetworkPolicy,
+            >,
+        ),
+        #[prost(message, tag = "35")]
+        ResourceQuota(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::core::v1::ResourceQuota,
+            >,
+        ),
+        #[prost(message, tag = "36")]
+        LimitRange(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::core::v1::LimitRange,
+            >,
+        ),
     }
 }
 impl ::prost::Name for Object {
@@ -3738,6 +3786,14 @@ pub enum Kind {
     PersistentVolumeClaim = 26,
     PersistentVolume = 27,
     StorageClass = 28,
+    Service = 29,
+    Endpoints = 30,
+    EndpointSlice = 31,
+    Ingress = 32,
+    IngressClass = 33,
+    NetworkPolicy = 34,
+    ResourceQuota = 35,
+    LimitRange = 36,
 }
 impl Kind {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -3775,6 +3831,14 @@ impl Kind {
             Self::PersistentVolumeClaim => "PERSISTENT_VOLUME_CLAIM",
             Self::PersistentVolume => "PERSISTENT_VOLUME",
             Self::StorageClass => "STORAGE_CLASS",
+            Self::Service => "SERVICE",
+            Self::Endpoints => "ENDPOINTS",
+            Self::EndpointSlice => "ENDPOINT_SLICE",
+            Self::Ingress => "INGRESS",
+            Self::IngressClass => "INGRESS_CLASS",
+            Self::NetworkPolicy => "NETWORK_POLICY",
+            Self::ResourceQuota => "RESOURCE_QUOTA",
+            Self::LimitRange => "LIMIT_RANGE",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -3809,6 +3873,14 @@ impl Kind {
             "PERSISTENT_VOLUME_CLAIM" => Some(Self::PersistentVolumeClaim),
             "PERSISTENT_VOLUME" => Some(Self::PersistentVolume),
             "STORAGE_CLASS" => Some(Self::StorageClass),
+            "SERVICE" => Some(Self::Service),
+            "ENDPOINTS" => Some(Self::Endpoints),
+            "ENDPOINT_SLICE" => Some(Self::EndpointSlice),
+            "INGRESS" => Some(Self::Ingress),
+            "INGRESS_CLASS" => Some(Self::IngressClass),
+            "NETWORK_POLICY" => Some(Self::NetworkPolicy),
+            "RESOURCE_QUOTA" => Some(Self::ResourceQuota),
+            "LIMIT_RANGE" => Some(Self::LimitRange),
             _ => None,
         }
     }

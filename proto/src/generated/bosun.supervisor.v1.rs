@@ -55,8 +55,8 @@ pub struct Welcome {
     pub pid: i32,
     /// How much it understands: 1 for all fields of StartContainer, 2 for what is said to commands, too, 3 for credentials of images,
     /// 4 for UsageQuery and free_images, 5 for Rights and HealthQuery, 6 for commands and variables that are not valid UTF-8,
-    /// 7 for requested_cpu_milli, 8 for uses_api and mounts_volumes, 9 for pauses, 10 for host_aliases, propagation, DiskQuery
-    /// and the groups of host processes.
+    /// 7 for requested_cpu_milli, 8 for uses_api and mounts_volumes, 9 for pauses, 10 for host_aliases, propagation, DiskQuery,
+    /// pod_cidr and the groups of host processes.
     #[prost(uint32, tag = "4")]
     pub abilities: u32,
     /// Name and version of what runs the containers, such as docker://20.10.24. Empty for processes of the node.
@@ -247,6 +247,9 @@ pub struct StartContainer {
     /// Supervisors from before this field say less than 10 as their abilities, and ignore it.
     #[prost(message, repeated, tag = "26")]
     pub host_aliases: ::prost::alloc::vec::Vec<HostAlias>,
+    /// Only for engines. Supervisors from before this field say less than 10 as their abilities.
+    #[prost(message, repeated, tag = "27")]
+    pub devices: ::prost::alloc::vec::Vec<Device>,
 }
 impl ::prost::Name for StartContainer {
     const NAME: &'static str = "StartContainer";
@@ -256,6 +259,52 @@ impl ::prost::Name for StartContainer {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/bosun.supervisor.v1.StartContainer".into()
+    }
+}
+/// A device, in each of the ways in which an engine may add it.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Device {
+    /// KIND=NAME.
+    #[prost(string, optional, tag = "1")]
+    pub cdi_name: ::core::option::Option<::prost::alloc::string::String>,
+    /// The files are not enough.
+    #[prost(bool, tag = "2")]
+    pub needs_cdi: bool,
+    /// The UUID or index of a GPU.
+    #[prost(string, optional, tag = "3")]
+    pub nvidia_id: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(message, repeated, tag = "4")]
+    pub files: ::prost::alloc::vec::Vec<DeviceFile>,
+}
+impl ::prost::Name for Device {
+    const NAME: &'static str = "Device";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.Device".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.Device".into()
+    }
+}
+/// A device file of the node in a container.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeviceFile {
+    #[prost(string, tag = "1")]
+    pub path: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub host_path: ::prost::alloc::string::String,
+    /// Some of r, w and m.
+    #[prost(string, tag = "3")]
+    pub permissions: ::prost::alloc::string::String,
+}
+impl ::prost::Name for DeviceFile {
+    const NAME: &'static str = "DeviceFile";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.DeviceFile".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.DeviceFile".into()
     }
 }
 /// A line to add to /etc/hosts.
@@ -953,6 +1002,11 @@ pub struct PrepareQuery {
     /// As in StartContainer.
     #[prost(message, repeated, tag = "14")]
     pub host_aliases: ::prost::alloc::vec::Vec<HostAlias>,
+    /// The range and the MTU of the node's bridge, if the pod belongs there. Otherwise empty.
+    #[prost(string, tag = "15")]
+    pub pod_cidr: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "16")]
+    pub mtu: u32,
 }
 impl ::prost::Name for PrepareQuery {
     const NAME: &'static str = "PrepareQuery";

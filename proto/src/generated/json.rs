@@ -686,6 +686,20 @@ Ok(())
 }
 }
 crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::CinderVolumeSource);
+impl crate::json::Message for crate::generated::k8s::io::api::core::v1::ClientIpConfig {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"timeoutSeconds" => self.timeout_seconds = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "timeoutSeconds", &self.timeout_seconds)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::ClientIpConfig);
 impl crate::json::Message for crate::generated::k8s::io::api::core::v1::ClusterTrustBundleProjection {
 fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
 match field {
@@ -1295,6 +1309,118 @@ Ok(())
 }
 }
 crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::EmptyDirVolumeSource);
+impl crate::json::Message for crate::generated::k8s::io::api::core::v1::EndpointAddress {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"ip" => self.ip = ReadJson::read(value, unknown)?,
+"targetRef" => self.target_ref = ReadJson::read(value, unknown)?,
+"hostname" => self.hostname = ReadJson::read(value, unknown)?,
+"nodeName" => self.node_name = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("ip", &self.ip)?;
+crate::json::write_entry(map, "targetRef", &self.target_ref)?;
+crate::json::write_entry(map, "hostname", &self.hostname)?;
+crate::json::write_entry(map, "nodeName", &self.node_name)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::EndpointAddress);
+impl crate::json::Message for crate::generated::k8s::io::api::core::v1::EndpointPort {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"name" => self.name = ReadJson::read(value, unknown)?,
+"port" => self.port = ReadJson::read(value, unknown)?,
+"protocol" => self.protocol = ReadJson::read(value, unknown)?,
+"appProtocol" => self.app_protocol = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "name", &self.name)?;
+map.serialize_entry("port", &self.port)?;
+crate::json::write_entry(map, "protocol", &self.protocol)?;
+crate::json::write_entry(map, "appProtocol", &self.app_protocol)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::EndpointPort);
+impl crate::json::Message for crate::generated::k8s::io::api::core::v1::EndpointSubset {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"addresses" => self.addresses = ReadJson::read(value, unknown)?,
+"notReadyAddresses" => self.not_ready_addresses = ReadJson::read(value, unknown)?,
+"ports" => self.ports = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "addresses", &self.addresses)?;
+crate::json::write_entry(map, "notReadyAddresses", &self.not_ready_addresses)?;
+crate::json::write_entry(map, "ports", &self.ports)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::EndpointSubset);
+impl crate::json::Message for crate::generated::k8s::io::api::core::v1::Endpoints {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"subsets" => self.subsets = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+crate::json::write_entry(map, "subsets", &self.subsets)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::Endpoints);
+impl crate::times::Times for crate::generated::k8s::io::api::core::v1::Endpoints {
+fn drop_zero_times(&mut self) {
+self.metadata.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.metadata.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.metadata.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::core::v1::EndpointsList {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"items" => self.items = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+map.serialize_entry("items", &self.items)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::EndpointsList);
+impl crate::times::Times for crate::generated::k8s::io::api::core::v1::EndpointsList {
+fn drop_zero_times(&mut self) {
+self.items.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.items.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.items.cut_times();
+}
+}
 impl crate::json::Message for crate::generated::k8s::io::api::core::v1::EnvFromSource {
 fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
 match field {
@@ -2058,6 +2184,98 @@ Ok(())
 }
 }
 crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::LifecycleHandler);
+impl crate::json::Message for crate::generated::k8s::io::api::core::v1::LimitRange {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"spec" => self.spec = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+crate::json::write_entry(map, "spec", &self.spec)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::LimitRange);
+impl crate::times::Times for crate::generated::k8s::io::api::core::v1::LimitRange {
+fn drop_zero_times(&mut self) {
+self.metadata.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.metadata.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.metadata.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::core::v1::LimitRangeItem {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"type" => self.r#type = ReadJson::read(value, unknown)?,
+"max" => self.max = ReadJson::read(value, unknown)?,
+"min" => self.min = ReadJson::read(value, unknown)?,
+"default" => self.default = ReadJson::read(value, unknown)?,
+"defaultRequest" => self.default_request = ReadJson::read(value, unknown)?,
+"maxLimitRequestRatio" => self.max_limit_request_ratio = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("type", &self.r#type)?;
+crate::json::write_entry(map, "max", &self.max)?;
+crate::json::write_entry(map, "min", &self.min)?;
+crate::json::write_entry(map, "default", &self.default)?;
+crate::json::write_entry(map, "defaultRequest", &self.default_request)?;
+crate::json::write_entry(map, "maxLimitRequestRatio", &self.max_limit_request_ratio)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::LimitRangeItem);
+impl crate::json::Message for crate::generated::k8s::io::api::core::v1::LimitRangeList {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"items" => self.items = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+map.serialize_entry("items", &self.items)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::LimitRangeList);
+impl crate::times::Times for crate::generated::k8s::io::api::core::v1::LimitRangeList {
+fn drop_zero_times(&mut self) {
+self.items.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.items.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.items.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::core::v1::LimitRangeSpec {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"limits" => self.limits = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("limits", &self.limits)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::LimitRangeSpec);
 impl crate::json::Message for crate::generated::k8s::io::api::core::v1::LinuxContainerUser {
 fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
 match field {
@@ -2076,6 +2294,40 @@ Ok(())
 }
 }
 crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::LinuxContainerUser);
+impl crate::json::Message for crate::generated::k8s::io::api::core::v1::LoadBalancerIngress {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"ip" => self.ip = ReadJson::read(value, unknown)?,
+"hostname" => self.hostname = ReadJson::read(value, unknown)?,
+"ipMode" => self.ip_mode = ReadJson::read(value, unknown)?,
+"ports" => self.ports = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "ip", &self.ip)?;
+crate::json::write_entry(map, "hostname", &self.hostname)?;
+crate::json::write_entry(map, "ipMode", &self.ip_mode)?;
+crate::json::write_entry(map, "ports", &self.ports)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::LoadBalancerIngress);
+impl crate::json::Message for crate::generated::k8s::io::api::core::v1::LoadBalancerStatus {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"ingress" => self.ingress = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "ingress", &self.ingress)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::LoadBalancerStatus);
 impl crate::json::Message for crate::generated::k8s::io::api::core::v1::LocalObjectReference {
 fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
 match field {
@@ -3852,6 +4104,24 @@ fn cut_times(&mut self) {
 crate::times::cut(&mut self.last_transition_time);
 }
 }
+impl crate::json::Message for crate::generated::k8s::io::api::core::v1::PortStatus {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"port" => self.port = ReadJson::read(value, unknown)?,
+"protocol" => self.protocol = ReadJson::read(value, unknown)?,
+"error" => self.error = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("port", &self.port)?;
+map.serialize_entry("protocol", &self.protocol)?;
+crate::json::write_entry(map, "error", &self.error)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::PortStatus);
 impl crate::json::Message for crate::generated::k8s::io::api::core::v1::PortworxVolumeSource {
 fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
 match field {
@@ -4081,6 +4351,96 @@ Ok(())
 }
 }
 crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::ResourceHealth);
+impl crate::json::Message for crate::generated::k8s::io::api::core::v1::ResourceQuota {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"spec" => self.spec = ReadJson::read(value, unknown)?,
+"status" => self.status = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+crate::json::write_entry(map, "spec", &self.spec)?;
+crate::json::write_entry(map, "status", &self.status)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::ResourceQuota);
+impl crate::times::Times for crate::generated::k8s::io::api::core::v1::ResourceQuota {
+fn drop_zero_times(&mut self) {
+self.metadata.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.metadata.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.metadata.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::core::v1::ResourceQuotaList {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"items" => self.items = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+map.serialize_entry("items", &self.items)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::ResourceQuotaList);
+impl crate::times::Times for crate::generated::k8s::io::api::core::v1::ResourceQuotaList {
+fn drop_zero_times(&mut self) {
+self.items.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.items.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.items.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::core::v1::ResourceQuotaSpec {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"hard" => self.hard = ReadJson::read(value, unknown)?,
+"scopes" => self.scopes = ReadJson::read(value, unknown)?,
+"scopeSelector" => self.scope_selector = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "hard", &self.hard)?;
+crate::json::write_entry(map, "scopes", &self.scopes)?;
+crate::json::write_entry(map, "scopeSelector", &self.scope_selector)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::ResourceQuotaSpec);
+impl crate::json::Message for crate::generated::k8s::io::api::core::v1::ResourceQuotaStatus {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"hard" => self.hard = ReadJson::read(value, unknown)?,
+"used" => self.used = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "hard", &self.hard)?;
+crate::json::write_entry(map, "used", &self.used)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::ResourceQuotaStatus);
 impl crate::json::Message for crate::generated::k8s::io::api::core::v1::ResourceRequirements {
 fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
 match field {
@@ -4199,6 +4559,38 @@ Ok(())
 }
 }
 crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::ScaleIoVolumeSource);
+impl crate::json::Message for crate::generated::k8s::io::api::core::v1::ScopeSelector {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"matchExpressions" => self.match_expressions = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "matchExpressions", &self.match_expressions)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::ScopeSelector);
+impl crate::json::Message for crate::generated::k8s::io::api::core::v1::ScopedResourceSelectorRequirement {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"scopeName" => self.scope_name = ReadJson::read(value, unknown)?,
+"operator" => self.operator = ReadJson::read(value, unknown)?,
+"values" => self.values = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("scopeName", &self.scope_name)?;
+map.serialize_entry("operator", &self.operator)?;
+crate::json::write_entry(map, "values", &self.values)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::ScopedResourceSelectorRequirement);
 impl crate::json::Message for crate::generated::k8s::io::api::core::v1::SeccompProfile {
 fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
 match field {
@@ -4398,6 +4790,38 @@ Ok(())
 }
 }
 crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::SecurityContext);
+impl crate::json::Message for crate::generated::k8s::io::api::core::v1::Service {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"spec" => self.spec = ReadJson::read(value, unknown)?,
+"status" => self.status = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+crate::json::write_entry(map, "spec", &self.spec)?;
+crate::json::write_entry(map, "status", &self.status)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::Service);
+impl crate::times::Times for crate::generated::k8s::io::api::core::v1::Service {
+fn drop_zero_times(&mut self) {
+self.metadata.drop_zero_times();
+self.status.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.metadata.has_finer_times()
+|| self.status.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.metadata.cut_times();
+self.status.cut_times();
+}
+}
 impl crate::json::Message for crate::generated::k8s::io::api::core::v1::ServiceAccount {
 fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
 match field {
@@ -4449,6 +4873,150 @@ Ok(())
 }
 }
 crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::ServiceAccountTokenProjection);
+impl crate::json::Message for crate::generated::k8s::io::api::core::v1::ServiceList {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"items" => self.items = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+map.serialize_entry("items", &self.items)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::ServiceList);
+impl crate::times::Times for crate::generated::k8s::io::api::core::v1::ServiceList {
+fn drop_zero_times(&mut self) {
+self.items.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.items.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.items.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::core::v1::ServicePort {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"name" => self.name = ReadJson::read(value, unknown)?,
+"protocol" => self.protocol = ReadJson::read(value, unknown)?,
+"port" => self.port = ReadJson::read(value, unknown)?,
+"targetPort" => self.target_port = ReadJson::read(value, unknown)?,
+"nodePort" => self.node_port = ReadJson::read(value, unknown)?,
+"appProtocol" => self.app_protocol = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "name", &self.name)?;
+crate::json::write_entry(map, "protocol", &self.protocol)?;
+map.serialize_entry("port", &self.port)?;
+crate::json::write_entry(map, "targetPort", &self.target_port)?;
+crate::json::write_entry(map, "nodePort", &self.node_port)?;
+crate::json::write_entry(map, "appProtocol", &self.app_protocol)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::ServicePort);
+impl crate::json::Message for crate::generated::k8s::io::api::core::v1::ServiceSpec {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"ports" => self.ports = ReadJson::read(value, unknown)?,
+"selector" => self.selector = ReadJson::read(value, unknown)?,
+"clusterIP" => self.cluster_ip = ReadJson::read(value, unknown)?,
+"type" => self.r#type = ReadJson::read(value, unknown)?,
+"externalIPs" => self.external_ips = ReadJson::read(value, unknown)?,
+"sessionAffinity" => self.session_affinity = ReadJson::read(value, unknown)?,
+"loadBalancerIP" => self.load_balancer_ip = ReadJson::read(value, unknown)?,
+"loadBalancerSourceRanges" => self.load_balancer_source_ranges = ReadJson::read(value, unknown)?,
+"externalName" => self.external_name = ReadJson::read(value, unknown)?,
+"externalTrafficPolicy" => self.external_traffic_policy = ReadJson::read(value, unknown)?,
+"healthCheckNodePort" => self.health_check_node_port = ReadJson::read(value, unknown)?,
+"publishNotReadyAddresses" => self.publish_not_ready_addresses = ReadJson::read(value, unknown)?,
+"sessionAffinityConfig" => self.session_affinity_config = ReadJson::read(value, unknown)?,
+"ipFamilyPolicy" => self.ip_family_policy = ReadJson::read(value, unknown)?,
+"clusterIPs" => self.cluster_ips = ReadJson::read(value, unknown)?,
+"ipFamilies" => self.ip_families = ReadJson::read(value, unknown)?,
+"allocateLoadBalancerNodePorts" => self.allocate_load_balancer_node_ports = ReadJson::read(value, unknown)?,
+"loadBalancerClass" => self.load_balancer_class = ReadJson::read(value, unknown)?,
+"internalTrafficPolicy" => self.internal_traffic_policy = ReadJson::read(value, unknown)?,
+"trafficDistribution" => self.traffic_distribution = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "ports", &self.ports)?;
+crate::json::write_entry(map, "selector", &self.selector)?;
+crate::json::write_entry(map, "clusterIP", &self.cluster_ip)?;
+crate::json::write_entry(map, "type", &self.r#type)?;
+crate::json::write_entry(map, "externalIPs", &self.external_ips)?;
+crate::json::write_entry(map, "sessionAffinity", &self.session_affinity)?;
+crate::json::write_entry(map, "loadBalancerIP", &self.load_balancer_ip)?;
+crate::json::write_entry(map, "loadBalancerSourceRanges", &self.load_balancer_source_ranges)?;
+crate::json::write_entry(map, "externalName", &self.external_name)?;
+crate::json::write_entry(map, "externalTrafficPolicy", &self.external_traffic_policy)?;
+crate::json::write_entry(map, "healthCheckNodePort", &self.health_check_node_port)?;
+crate::json::write_entry(map, "publishNotReadyAddresses", &self.publish_not_ready_addresses)?;
+crate::json::write_entry(map, "sessionAffinityConfig", &self.session_affinity_config)?;
+crate::json::write_entry(map, "ipFamilyPolicy", &self.ip_family_policy)?;
+crate::json::write_entry(map, "clusterIPs", &self.cluster_ips)?;
+crate::json::write_entry(map, "ipFamilies", &self.ip_families)?;
+crate::json::write_entry(map, "allocateLoadBalancerNodePorts", &self.allocate_load_balancer_node_ports)?;
+crate::json::write_entry(map, "loadBalancerClass", &self.load_balancer_class)?;
+crate::json::write_entry(map, "internalTrafficPolicy", &self.internal_traffic_policy)?;
+crate::json::write_entry(map, "trafficDistribution", &self.traffic_distribution)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::ServiceSpec);
+impl crate::json::Message for crate::generated::k8s::io::api::core::v1::ServiceStatus {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"loadBalancer" => self.load_balancer = ReadJson::read(value, unknown)?,
+"conditions" => self.conditions = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "loadBalancer", &self.load_balancer)?;
+crate::json::write_entry(map, "conditions", &self.conditions)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::ServiceStatus);
+impl crate::times::Times for crate::generated::k8s::io::api::core::v1::ServiceStatus {
+fn drop_zero_times(&mut self) {
+self.conditions.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.conditions.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.conditions.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::core::v1::SessionAffinityConfig {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"clientIP" => self.client_ip = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "clientIP", &self.client_ip)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::SessionAffinityConfig);
 impl crate::json::Message for crate::generated::k8s::io::api::core::v1::SleepAction {
 fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
 match field {
@@ -6853,6 +7421,689 @@ crate::times::cut(&mut self.acquire_time);
 crate::times::cut(&mut self.renew_time);
 }
 }
+impl crate::json::Message for crate::generated::k8s::io::api::discovery::v1::Endpoint {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"addresses" => self.addresses = ReadJson::read(value, unknown)?,
+"conditions" => self.conditions = ReadJson::read(value, unknown)?,
+"hostname" => self.hostname = ReadJson::read(value, unknown)?,
+"targetRef" => self.target_ref = ReadJson::read(value, unknown)?,
+"deprecatedTopology" => self.deprecated_topology = ReadJson::read(value, unknown)?,
+"nodeName" => self.node_name = ReadJson::read(value, unknown)?,
+"zone" => self.zone = ReadJson::read(value, unknown)?,
+"hints" => self.hints = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("addresses", &self.addresses)?;
+crate::json::write_entry(map, "conditions", &self.conditions)?;
+crate::json::write_entry(map, "hostname", &self.hostname)?;
+crate::json::write_entry(map, "targetRef", &self.target_ref)?;
+crate::json::write_entry(map, "deprecatedTopology", &self.deprecated_topology)?;
+crate::json::write_entry(map, "nodeName", &self.node_name)?;
+crate::json::write_entry(map, "zone", &self.zone)?;
+crate::json::write_entry(map, "hints", &self.hints)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::discovery::v1::Endpoint);
+impl crate::json::Message for crate::generated::k8s::io::api::discovery::v1::EndpointConditions {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"ready" => self.ready = ReadJson::read(value, unknown)?,
+"serving" => self.serving = ReadJson::read(value, unknown)?,
+"terminating" => self.terminating = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "ready", &self.ready)?;
+crate::json::write_entry(map, "serving", &self.serving)?;
+crate::json::write_entry(map, "terminating", &self.terminating)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::discovery::v1::EndpointConditions);
+impl crate::json::Message for crate::generated::k8s::io::api::discovery::v1::EndpointHints {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"forZones" => self.for_zones = ReadJson::read(value, unknown)?,
+"forNodes" => self.for_nodes = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "forZones", &self.for_zones)?;
+crate::json::write_entry(map, "forNodes", &self.for_nodes)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::discovery::v1::EndpointHints);
+impl crate::json::Message for crate::generated::k8s::io::api::discovery::v1::EndpointPort {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"name" => self.name = ReadJson::read(value, unknown)?,
+"protocol" => self.protocol = ReadJson::read(value, unknown)?,
+"port" => self.port = ReadJson::read(value, unknown)?,
+"appProtocol" => self.app_protocol = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "name", &self.name)?;
+crate::json::write_entry(map, "protocol", &self.protocol)?;
+crate::json::write_entry(map, "port", &self.port)?;
+crate::json::write_entry(map, "appProtocol", &self.app_protocol)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::discovery::v1::EndpointPort);
+impl crate::json::Message for crate::generated::k8s::io::api::discovery::v1::EndpointSlice {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"endpoints" => self.endpoints = ReadJson::read(value, unknown)?,
+"ports" => self.ports = ReadJson::read(value, unknown)?,
+"addressType" => self.address_type = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+map.serialize_entry("endpoints", &self.endpoints)?;
+map.serialize_entry("ports", &self.ports)?;
+map.serialize_entry("addressType", &self.address_type)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::discovery::v1::EndpointSlice);
+impl crate::times::Times for crate::generated::k8s::io::api::discovery::v1::EndpointSlice {
+fn drop_zero_times(&mut self) {
+self.metadata.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.metadata.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.metadata.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::discovery::v1::EndpointSliceList {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"items" => self.items = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+map.serialize_entry("items", &self.items)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::discovery::v1::EndpointSliceList);
+impl crate::times::Times for crate::generated::k8s::io::api::discovery::v1::EndpointSliceList {
+fn drop_zero_times(&mut self) {
+self.items.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.items.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.items.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::discovery::v1::ForNode {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"name" => self.name = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("name", &self.name)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::discovery::v1::ForNode);
+impl crate::json::Message for crate::generated::k8s::io::api::discovery::v1::ForZone {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"name" => self.name = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("name", &self.name)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::discovery::v1::ForZone);
+impl crate::json::Message for crate::generated::k8s::io::api::networking::v1::HttpIngressPath {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"path" => self.path = ReadJson::read(value, unknown)?,
+"backend" => self.backend = ReadJson::read(value, unknown)?,
+"pathType" => self.path_type = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "path", &self.path)?;
+crate::json::write_entry(map, "backend", &self.backend)?;
+crate::json::write_entry(map, "pathType", &self.path_type)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::networking::v1::HttpIngressPath);
+impl crate::json::Message for crate::generated::k8s::io::api::networking::v1::HttpIngressRuleValue {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"paths" => self.paths = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("paths", &self.paths)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::networking::v1::HttpIngressRuleValue);
+impl crate::json::Message for crate::generated::k8s::io::api::networking::v1::IpBlock {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"cidr" => self.cidr = ReadJson::read(value, unknown)?,
+"except" => self.except = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("cidr", &self.cidr)?;
+crate::json::write_entry(map, "except", &self.except)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::networking::v1::IpBlock);
+impl crate::json::Message for crate::generated::k8s::io::api::networking::v1::Ingress {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"spec" => self.spec = ReadJson::read(value, unknown)?,
+"status" => self.status = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+crate::json::write_entry(map, "spec", &self.spec)?;
+crate::json::write_entry(map, "status", &self.status)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::networking::v1::Ingress);
+impl crate::times::Times for crate::generated::k8s::io::api::networking::v1::Ingress {
+fn drop_zero_times(&mut self) {
+self.metadata.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.metadata.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.metadata.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::networking::v1::IngressBackend {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"resource" => self.resource = ReadJson::read(value, unknown)?,
+"service" => self.service = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "resource", &self.resource)?;
+crate::json::write_entry(map, "service", &self.service)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::networking::v1::IngressBackend);
+impl crate::json::Message for crate::generated::k8s::io::api::networking::v1::IngressClass {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"spec" => self.spec = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+crate::json::write_entry(map, "spec", &self.spec)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::networking::v1::IngressClass);
+impl crate::times::Times for crate::generated::k8s::io::api::networking::v1::IngressClass {
+fn drop_zero_times(&mut self) {
+self.metadata.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.metadata.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.metadata.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::networking::v1::IngressClassList {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"items" => self.items = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+map.serialize_entry("items", &self.items)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::networking::v1::IngressClassList);
+impl crate::times::Times for crate::generated::k8s::io::api::networking::v1::IngressClassList {
+fn drop_zero_times(&mut self) {
+self.items.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.items.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.items.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::networking::v1::IngressClassParametersReference {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"apiGroup" => self.api_group = ReadJson::read(value, unknown)?,
+"kind" => self.kind = ReadJson::read(value, unknown)?,
+"name" => self.name = ReadJson::read(value, unknown)?,
+"scope" => self.scope = ReadJson::read(value, unknown)?,
+"namespace" => self.namespace = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "apiGroup", &self.api_group)?;
+map.serialize_entry("kind", &self.kind)?;
+map.serialize_entry("name", &self.name)?;
+crate::json::write_entry(map, "scope", &self.scope)?;
+crate::json::write_entry(map, "namespace", &self.namespace)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::networking::v1::IngressClassParametersReference);
+impl crate::json::Message for crate::generated::k8s::io::api::networking::v1::IngressClassSpec {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"controller" => self.controller = ReadJson::read(value, unknown)?,
+"parameters" => self.parameters = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "controller", &self.controller)?;
+crate::json::write_entry(map, "parameters", &self.parameters)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::networking::v1::IngressClassSpec);
+impl crate::json::Message for crate::generated::k8s::io::api::networking::v1::IngressList {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"items" => self.items = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+map.serialize_entry("items", &self.items)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::networking::v1::IngressList);
+impl crate::times::Times for crate::generated::k8s::io::api::networking::v1::IngressList {
+fn drop_zero_times(&mut self) {
+self.items.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.items.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.items.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::networking::v1::IngressLoadBalancerIngress {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"ip" => self.ip = ReadJson::read(value, unknown)?,
+"hostname" => self.hostname = ReadJson::read(value, unknown)?,
+"ports" => self.ports = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "ip", &self.ip)?;
+crate::json::write_entry(map, "hostname", &self.hostname)?;
+crate::json::write_entry(map, "ports", &self.ports)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::networking::v1::IngressLoadBalancerIngress);
+impl crate::json::Message for crate::generated::k8s::io::api::networking::v1::IngressLoadBalancerStatus {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"ingress" => self.ingress = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "ingress", &self.ingress)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::networking::v1::IngressLoadBalancerStatus);
+impl crate::json::Message for crate::generated::k8s::io::api::networking::v1::IngressPortStatus {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"port" => self.port = ReadJson::read(value, unknown)?,
+"protocol" => self.protocol = ReadJson::read(value, unknown)?,
+"error" => self.error = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("port", &self.port)?;
+map.serialize_entry("protocol", &self.protocol)?;
+crate::json::write_entry(map, "error", &self.error)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::networking::v1::IngressPortStatus);
+impl crate::json::Message for crate::generated::k8s::io::api::networking::v1::IngressRule {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"host" => self.host = ReadJson::read(value, unknown)?,
+_ => return crate::json::read_inline(&mut self.ingress_rule_value, field, value, unknown),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "host", &self.host)?;
+if let Some(inline) = &self.ingress_rule_value { inline.write_fields(map)?; }
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::networking::v1::IngressRule);
+impl crate::json::Message for crate::generated::k8s::io::api::networking::v1::IngressRuleValue {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"http" => self.http = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "http", &self.http)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::networking::v1::IngressRuleValue);
+impl crate::json::Message for crate::generated::k8s::io::api::networking::v1::IngressServiceBackend {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"name" => self.name = ReadJson::read(value, unknown)?,
+"port" => self.port = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("name", &self.name)?;
+crate::json::write_entry(map, "port", &self.port)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::networking::v1::IngressServiceBackend);
+impl crate::json::Message for crate::generated::k8s::io::api::networking::v1::IngressSpec {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"defaultBackend" => self.default_backend = ReadJson::read(value, unknown)?,
+"tls" => self.tls = ReadJson::read(value, unknown)?,
+"rules" => self.rules = ReadJson::read(value, unknown)?,
+"ingressClassName" => self.ingress_class_name = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "defaultBackend", &self.default_backend)?;
+crate::json::write_entry(map, "tls", &self.tls)?;
+crate::json::write_entry(map, "rules", &self.rules)?;
+crate::json::write_entry(map, "ingressClassName", &self.ingress_class_name)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::networking::v1::IngressSpec);
+impl crate::json::Message for crate::generated::k8s::io::api::networking::v1::IngressStatus {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"loadBalancer" => self.load_balancer = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "loadBalancer", &self.load_balancer)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::networking::v1::IngressStatus);
+impl crate::json::Message for crate::generated::k8s::io::api::networking::v1::IngressTls {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"hosts" => self.hosts = ReadJson::read(value, unknown)?,
+"secretName" => self.secret_name = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "hosts", &self.hosts)?;
+crate::json::write_entry(map, "secretName", &self.secret_name)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::networking::v1::IngressTls);
+impl crate::json::Message for crate::generated::k8s::io::api::networking::v1::NetworkPolicy {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"spec" => self.spec = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+crate::json::write_entry(map, "spec", &self.spec)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::networking::v1::NetworkPolicy);
+impl crate::times::Times for crate::generated::k8s::io::api::networking::v1::NetworkPolicy {
+fn drop_zero_times(&mut self) {
+self.metadata.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.metadata.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.metadata.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::networking::v1::NetworkPolicyEgressRule {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"ports" => self.ports = ReadJson::read(value, unknown)?,
+"to" => self.to = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "ports", &self.ports)?;
+crate::json::write_entry(map, "to", &self.to)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::networking::v1::NetworkPolicyEgressRule);
+impl crate::json::Message for crate::generated::k8s::io::api::networking::v1::NetworkPolicyIngressRule {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"ports" => self.ports = ReadJson::read(value, unknown)?,
+"from" => self.from = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "ports", &self.ports)?;
+crate::json::write_entry(map, "from", &self.from)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::networking::v1::NetworkPolicyIngressRule);
+impl crate::json::Message for crate::generated::k8s::io::api::networking::v1::NetworkPolicyList {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"items" => self.items = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+map.serialize_entry("items", &self.items)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::networking::v1::NetworkPolicyList);
+impl crate::times::Times for crate::generated::k8s::io::api::networking::v1::NetworkPolicyList {
+fn drop_zero_times(&mut self) {
+self.items.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.items.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.items.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::networking::v1::NetworkPolicyPeer {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"podSelector" => self.pod_selector = ReadJson::read(value, unknown)?,
+"namespaceSelector" => self.namespace_selector = ReadJson::read(value, unknown)?,
+"ipBlock" => self.ip_block = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "podSelector", &self.pod_selector)?;
+crate::json::write_entry(map, "namespaceSelector", &self.namespace_selector)?;
+crate::json::write_entry(map, "ipBlock", &self.ip_block)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::networking::v1::NetworkPolicyPeer);
+impl crate::json::Message for crate::generated::k8s::io::api::networking::v1::NetworkPolicyPort {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"protocol" => self.protocol = ReadJson::read(value, unknown)?,
+"port" => self.port = ReadJson::read(value, unknown)?,
+"endPort" => self.end_port = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "protocol", &self.protocol)?;
+crate::json::write_entry(map, "port", &self.port)?;
+crate::json::write_entry(map, "endPort", &self.end_port)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::networking::v1::NetworkPolicyPort);
+impl crate::json::Message for crate::generated::k8s::io::api::networking::v1::NetworkPolicySpec {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"podSelector" => self.pod_selector = ReadJson::read(value, unknown)?,
+"ingress" => self.ingress = ReadJson::read(value, unknown)?,
+"egress" => self.egress = ReadJson::read(value, unknown)?,
+"policyTypes" => self.policy_types = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "podSelector", &self.pod_selector)?;
+crate::json::write_entry(map, "ingress", &self.ingress)?;
+crate::json::write_entry(map, "egress", &self.egress)?;
+crate::json::write_entry(map, "policyTypes", &self.policy_types)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::networking::v1::NetworkPolicySpec);
+impl crate::json::Message for crate::generated::k8s::io::api::networking::v1::ServiceBackendPort {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"name" => self.name = ReadJson::read(value, unknown)?,
+"number" => self.number = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "name", &self.name)?;
+crate::json::write_entry(map, "number", &self.number)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::networking::v1::ServiceBackendPort);
 impl crate::json::Message for crate::generated::k8s::io::api::notifications::v1::Notification {
 fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
 match field {

@@ -332,6 +332,22 @@ impl ::prost::Name for CinderVolumeSource {
         "/k8s.io.api.core.v1.CinderVolumeSource".into()
     }
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ClientIpConfig {
+    /// For how long a client keeps its backend after its last connection: 1 to 86400. The default is 10800.
+    #[prost(int32, optional, tag = "1")]
+    pub timeout_seconds: ::core::option::Option<i32>,
+}
+impl ::prost::Name for ClientIpConfig {
+    const NAME: &'static str = "ClientIPConfig";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ClientIPConfig".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ClientIPConfig".into()
+    }
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ClusterTrustBundleProjection {
     #[prost(string, optional, tag = "1")]
@@ -1001,6 +1017,119 @@ impl ::prost::Name for EmptyDirVolumeSource {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/k8s.io.api.core.v1.EmptyDirVolumeSource".into()
+    }
+}
+/// One backend in Endpoints.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EndpointAddress {
+    /// Its IP address.
+    #[prost(string, tag = "1")]
+    pub ip: ::prost::alloc::string::String,
+    /// The pod that has the address.
+    #[prost(message, optional, tag = "2")]
+    pub target_ref: ::core::option::Option<ObjectReference>,
+    /// Its name in DNS, below the name of a headless Service.
+    #[prost(string, tag = "3")]
+    pub hostname: ::prost::alloc::string::String,
+    /// The node that it runs on.
+    #[prost(string, optional, tag = "4")]
+    pub node_name: ::core::option::Option<::prost::alloc::string::String>,
+}
+impl ::prost::Name for EndpointAddress {
+    const NAME: &'static str = "EndpointAddress";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.EndpointAddress".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.EndpointAddress".into()
+    }
+}
+/// A port on which backends listen.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EndpointPort {
+    /// The name of the Service's port that leads here.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(int32, tag = "2")]
+    pub port: i32,
+    /// TCP, UDP or SCTP. The default is TCP.
+    #[prost(string, tag = "3")]
+    pub protocol: ::prost::alloc::string::String,
+    /// What is spoken on the port, as a hint for proxies.
+    #[prost(string, optional, tag = "4")]
+    pub app_protocol: ::core::option::Option<::prost::alloc::string::String>,
+}
+impl ::prost::Name for EndpointPort {
+    const NAME: &'static str = "EndpointPort";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.EndpointPort".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.EndpointPort".into()
+    }
+}
+/// Backends that have the same ports.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EndpointSubset {
+    /// The backends that get connections.
+    #[prost(message, repeated, tag = "1")]
+    pub addresses: ::prost::alloc::vec::Vec<EndpointAddress>,
+    /// The backends that are not ready.
+    #[prost(message, repeated, tag = "2")]
+    pub not_ready_addresses: ::prost::alloc::vec::Vec<EndpointAddress>,
+    #[prost(message, repeated, tag = "3")]
+    pub ports: ::prost::alloc::vec::Vec<EndpointPort>,
+}
+impl ::prost::Name for EndpointSubset {
+    const NAME: &'static str = "EndpointSubset";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.EndpointSubset".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.EndpointSubset".into()
+    }
+}
+/// The backends of the Service of the same name, in the form that is older than EndpointSlice.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Endpoints {
+    #[prost(message, optional, tag = "1")]
+    pub metadata: ::core::option::Option<
+        super::super::super::apimachinery::pkg::apis::meta::v1::ObjectMeta,
+    >,
+    /// The backends, grouped by their ports.
+    #[prost(message, repeated, tag = "2")]
+    pub subsets: ::prost::alloc::vec::Vec<EndpointSubset>,
+}
+impl ::prost::Name for Endpoints {
+    const NAME: &'static str = "Endpoints";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.Endpoints".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.Endpoints".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EndpointsList {
+    #[prost(message, optional, tag = "1")]
+    pub metadata: ::core::option::Option<
+        super::super::super::apimachinery::pkg::apis::meta::v1::ListMeta,
+    >,
+    #[prost(message, repeated, tag = "2")]
+    pub items: ::prost::alloc::vec::Vec<Endpoints>,
+}
+impl ::prost::Name for EndpointsList {
+    const NAME: &'static str = "EndpointsList";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.EndpointsList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.EndpointsList".into()
     }
 }
 /// Variables from all entries of a ConfigMap or Secret.
@@ -1821,6 +1950,110 @@ impl ::prost::Name for LifecycleHandler {
         "/k8s.io.api.core.v1.LifecycleHandler".into()
     }
 }
+/// Gives the containers of a namespace default resources, and bounds the size of each container, pod and claim.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LimitRange {
+    #[prost(message, optional, tag = "1")]
+    pub metadata: ::core::option::Option<
+        super::super::super::apimachinery::pkg::apis::meta::v1::ObjectMeta,
+    >,
+    /// The defaults and bounds.
+    #[prost(message, optional, tag = "2")]
+    pub spec: ::core::option::Option<LimitRangeSpec>,
+}
+impl ::prost::Name for LimitRange {
+    const NAME: &'static str = "LimitRange";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.LimitRange".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.LimitRange".into()
+    }
+}
+/// Defaults and bounds for one type of object, by resource.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LimitRangeItem {
+    /// Container, Pod or PersistentVolumeClaim.
+    #[prost(string, tag = "1")]
+    pub r#type: ::prost::alloc::string::String,
+    /// The highest limit. For a claim, the highest request.
+    #[prost(btree_map = "string, message", tag = "2")]
+    pub max: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        super::super::super::apimachinery::pkg::api::resource::Quantity,
+    >,
+    /// The lowest request.
+    #[prost(btree_map = "string, message", tag = "3")]
+    pub min: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        super::super::super::apimachinery::pkg::api::resource::Quantity,
+    >,
+    /// The limit of a container that sets none. max when left out.
+    #[prost(btree_map = "string, message", tag = "4")]
+    pub default: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        super::super::super::apimachinery::pkg::api::resource::Quantity,
+    >,
+    /// The request of a container that sets neither a request nor a limit. default, or else min, when left out.
+    #[prost(btree_map = "string, message", tag = "5")]
+    pub default_request: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        super::super::super::apimachinery::pkg::api::resource::Quantity,
+    >,
+    /// How many times its request a limit may be.
+    #[prost(btree_map = "string, message", tag = "6")]
+    pub max_limit_request_ratio: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        super::super::super::apimachinery::pkg::api::resource::Quantity,
+    >,
+}
+impl ::prost::Name for LimitRangeItem {
+    const NAME: &'static str = "LimitRangeItem";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.LimitRangeItem".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.LimitRangeItem".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LimitRangeList {
+    #[prost(message, optional, tag = "1")]
+    pub metadata: ::core::option::Option<
+        super::super::super::apimachinery::pkg::apis::meta::v1::ListMeta,
+    >,
+    #[prost(message, repeated, tag = "2")]
+    pub items: ::prost::alloc::vec::Vec<LimitRange>,
+}
+impl ::prost::Name for LimitRangeList {
+    const NAME: &'static str = "LimitRangeList";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.LimitRangeList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.LimitRangeList".into()
+    }
+}
+/// The defaults and bounds of a LimitRange.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LimitRangeSpec {
+    /// At most one item for each type.
+    #[prost(message, repeated, tag = "1")]
+    pub limits: ::prost::alloc::vec::Vec<LimitRangeItem>,
+}
+impl ::prost::Name for LimitRangeSpec {
+    const NAME: &'static str = "LimitRangeSpec";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.LimitRangeSpec".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.LimitRangeSpec".into()
+    }
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LinuxContainerUser {
     #[prost(int64, tag = "1")]
@@ -1838,6 +2071,46 @@ impl ::prost::Name for LinuxContainerUser {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/k8s.io.api.core.v1.LinuxContainerUser".into()
+    }
+}
+/// An address at which clients outside the cluster reach a Service.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LoadBalancerIngress {
+    #[prost(string, tag = "1")]
+    pub ip: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub hostname: ::prost::alloc::string::String,
+    /// VIP if packets arrive at a node with this address as their destination; otherwise Proxy.
+    #[prost(string, optional, tag = "3")]
+    pub ip_mode: ::core::option::Option<::prost::alloc::string::String>,
+    /// The ports at this address.
+    #[prost(message, repeated, tag = "4")]
+    pub ports: ::prost::alloc::vec::Vec<PortStatus>,
+}
+impl ::prost::Name for LoadBalancerIngress {
+    const NAME: &'static str = "LoadBalancerIngress";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.LoadBalancerIngress".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.LoadBalancerIngress".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LoadBalancerStatus {
+    /// Where clients outside the cluster reach the Service. Empty while the Service is pending.
+    #[prost(message, repeated, tag = "1")]
+    pub ingress: ::prost::alloc::vec::Vec<LoadBalancerIngress>,
+}
+impl ::prost::Name for LoadBalancerStatus {
+    const NAME: &'static str = "LoadBalancerStatus";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.LoadBalancerStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.LoadBalancerStatus".into()
     }
 }
 /// An object in the same namespace.
@@ -3669,6 +3942,26 @@ impl ::prost::Name for PodVolumeHealth {
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PortStatus {
+    #[prost(int32, tag = "1")]
+    pub port: i32,
+    #[prost(string, tag = "2")]
+    pub protocol: ::prost::alloc::string::String,
+    /// Why the port does not work.
+    #[prost(string, optional, tag = "3")]
+    pub error: ::core::option::Option<::prost::alloc::string::String>,
+}
+impl ::prost::Name for PortStatus {
+    const NAME: &'static str = "PortStatus";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.PortStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.PortStatus".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PortworxVolumeSource {
     #[prost(string, tag = "1")]
     pub volume_id: ::prost::alloc::string::String,
@@ -3929,6 +4222,102 @@ impl ::prost::Name for ResourceHealth {
         "/k8s.io.api.core.v1.ResourceHealth".into()
     }
 }
+/// Limits what the objects of a namespace may use together.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ResourceQuota {
+    #[prost(message, optional, tag = "1")]
+    pub metadata: ::core::option::Option<
+        super::super::super::apimachinery::pkg::apis::meta::v1::ObjectMeta,
+    >,
+    /// The limits, and which objects count.
+    #[prost(message, optional, tag = "2")]
+    pub spec: ::core::option::Option<ResourceQuotaSpec>,
+    /// How much is in use.
+    #[prost(message, optional, tag = "3")]
+    pub status: ::core::option::Option<ResourceQuotaStatus>,
+}
+impl ::prost::Name for ResourceQuota {
+    const NAME: &'static str = "ResourceQuota";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ResourceQuota".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ResourceQuota".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ResourceQuotaList {
+    #[prost(message, optional, tag = "1")]
+    pub metadata: ::core::option::Option<
+        super::super::super::apimachinery::pkg::apis::meta::v1::ListMeta,
+    >,
+    #[prost(message, repeated, tag = "2")]
+    pub items: ::prost::alloc::vec::Vec<ResourceQuota>,
+}
+impl ::prost::Name for ResourceQuotaList {
+    const NAME: &'static str = "ResourceQuotaList";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ResourceQuotaList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ResourceQuotaList".into()
+    }
+}
+/// The limits of a quota, and which objects count.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ResourceQuotaSpec {
+    /// The highest sums, by names such as pods, requests.cpu, limits.memory, requests.storage and count/jobs.batch.
+    #[prost(btree_map = "string, message", tag = "1")]
+    pub hard: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        super::super::super::apimachinery::pkg::api::resource::Quantity,
+    >,
+    /// Only objects in all of these scopes count: Terminating, NotTerminating, BestEffort, NotBestEffort, PriorityClass,
+    /// CrossNamespacePodAffinity, VolumeAttributesClass. Cannot be changed.
+    #[prost(string, repeated, tag = "2")]
+    pub scopes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// More scopes, which can name classes.
+    #[prost(message, optional, tag = "3")]
+    pub scope_selector: ::core::option::Option<ScopeSelector>,
+}
+impl ::prost::Name for ResourceQuotaSpec {
+    const NAME: &'static str = "ResourceQuotaSpec";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ResourceQuotaSpec".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ResourceQuotaSpec".into()
+    }
+}
+/// How much of a quota is in use.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ResourceQuotaStatus {
+    /// A copy of spec.hard.
+    #[prost(btree_map = "string, message", tag = "1")]
+    pub hard: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        super::super::super::apimachinery::pkg::api::resource::Quantity,
+    >,
+    /// The sums over the objects that count.
+    #[prost(btree_map = "string, message", tag = "2")]
+    pub used: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        super::super::super::apimachinery::pkg::api::resource::Quantity,
+    >,
+}
+impl ::prost::Name for ResourceQuotaStatus {
+    const NAME: &'static str = "ResourceQuotaStatus";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ResourceQuotaStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ResourceQuotaStatus".into()
+    }
+}
 /// How much of the node a container needs and may use.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ResourceRequirements {
@@ -4060,6 +4449,46 @@ impl ::prost::Name for ScaleIoVolumeSource {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/k8s.io.api.core.v1.ScaleIOVolumeSource".into()
+    }
+}
+/// Chooses the objects that count against a quota.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ScopeSelector {
+    /// Conditions that must all hold.
+    #[prost(message, repeated, tag = "1")]
+    pub match_expressions: ::prost::alloc::vec::Vec<ScopedResourceSelectorRequirement>,
+}
+impl ::prost::Name for ScopeSelector {
+    const NAME: &'static str = "ScopeSelector";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ScopeSelector".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ScopeSelector".into()
+    }
+}
+/// A condition on one scope.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ScopedResourceSelectorRequirement {
+    /// A scope, as in spec.scopes.
+    #[prost(string, tag = "1")]
+    pub scope_name: ::prost::alloc::string::String,
+    /// Exists. For PriorityClass and VolumeAttributesClass also In, NotIn or DoesNotExist.
+    #[prost(string, tag = "2")]
+    pub operator: ::prost::alloc::string::String,
+    /// The names of classes, for In and NotIn.
+    #[prost(string, repeated, tag = "3")]
+    pub values: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for ScopedResourceSelectorRequirement {
+    const NAME: &'static str = "ScopedResourceSelectorRequirement";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ScopedResourceSelectorRequirement".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ScopedResourceSelectorRequirement".into()
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -4285,6 +4714,30 @@ impl ::prost::Name for SecurityContext {
         "/k8s.io.api.core.v1.SecurityContext".into()
     }
 }
+/// A name and an address that stay the same while the pods behind them come and go.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Service {
+    #[prost(message, optional, tag = "1")]
+    pub metadata: ::core::option::Option<
+        super::super::super::apimachinery::pkg::apis::meta::v1::ObjectMeta,
+    >,
+    /// Which pods, which ports, and who can reach them.
+    #[prost(message, optional, tag = "2")]
+    pub spec: ::core::option::Option<ServiceSpec>,
+    /// Where a LoadBalancer can be reached.
+    #[prost(message, optional, tag = "3")]
+    pub status: ::core::option::Option<ServiceStatus>,
+}
+impl ::prost::Name for Service {
+    const NAME: &'static str = "Service";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.Service".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.Service".into()
+    }
+}
 /// A name under which the containers of pods use the cluster.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ServiceAccount {
@@ -4331,6 +4784,175 @@ impl ::prost::Name for ServiceAccountTokenProjection {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/k8s.io.api.core.v1.ServiceAccountTokenProjection".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ServiceList {
+    #[prost(message, optional, tag = "1")]
+    pub metadata: ::core::option::Option<
+        super::super::super::apimachinery::pkg::apis::meta::v1::ListMeta,
+    >,
+    #[prost(message, repeated, tag = "2")]
+    pub items: ::prost::alloc::vec::Vec<Service>,
+}
+impl ::prost::Name for ServiceList {
+    const NAME: &'static str = "ServiceList";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ServiceList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ServiceList".into()
+    }
+}
+/// A port of a Service, and where it leads.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ServicePort {
+    /// Required if the Service has several ports.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// TCP, UDP or SCTP. The default is TCP.
+    #[prost(string, tag = "2")]
+    pub protocol: ::prost::alloc::string::String,
+    /// The port that clients connect to.
+    #[prost(int32, tag = "3")]
+    pub port: i32,
+    /// The port of the pods: a number, or the name of a container's port. The default is port.
+    #[prost(message, optional, tag = "4")]
+    pub target_port: ::core::option::Option<
+        super::super::super::apimachinery::pkg::util::intstr::IntOrString,
+    >,
+    /// For NodePort and LoadBalancer: the port on every node, from 30000 to 32767. The default is a free one.
+    #[prost(int32, tag = "5")]
+    pub node_port: i32,
+    /// What is spoken on the port, as a hint for proxies.
+    #[prost(string, optional, tag = "6")]
+    pub app_protocol: ::core::option::Option<::prost::alloc::string::String>,
+}
+impl ::prost::Name for ServicePort {
+    const NAME: &'static str = "ServicePort";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ServicePort".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ServicePort".into()
+    }
+}
+/// The pods and ports of a Service.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ServiceSpec {
+    /// The ports that clients connect to.
+    #[prost(message, repeated, tag = "1")]
+    pub ports: ::prost::alloc::vec::Vec<ServicePort>,
+    /// The labels of the pods. Without a selector, you write the EndpointSlices or Endpoints yourself.
+    #[prost(btree_map = "string, string", tag = "2")]
+    pub selector: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// The address inside the cluster. The default is a free one. With None, the Service is headless: its name resolves to the pods.
+    #[prost(string, tag = "3")]
+    pub cluster_ip: ::prost::alloc::string::String,
+    /// ClusterIP (the default), NodePort, LoadBalancer or ExternalName.
+    #[prost(string, tag = "4")]
+    pub r#type: ::prost::alloc::string::String,
+    /// Stored, but without effect.
+    #[prost(string, repeated, tag = "5")]
+    pub external_ips: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// ClientIP sends the connections of a client to the same backend. The default is None.
+    #[prost(string, tag = "7")]
+    pub session_affinity: ::prost::alloc::string::String,
+    /// The address to ask of the controller of a loadBalancerClass.
+    #[prost(string, tag = "8")]
+    pub load_balancer_ip: ::prost::alloc::string::String,
+    /// The clients that may use a LoadBalancer, as CIDRs. The default is all.
+    #[prost(string, repeated, tag = "9")]
+    pub load_balancer_source_ranges: ::prost::alloc::vec::Vec<
+        ::prost::alloc::string::String,
+    >,
+    /// For ExternalName: the DNS name for which the name of the Service is an alias.
+    #[prost(string, tag = "10")]
+    pub external_name: ::prost::alloc::string::String,
+    /// Local sends clients from outside only to backends on the node that they connect to. The default is Cluster.
+    #[prost(string, tag = "11")]
+    pub external_traffic_policy: ::prost::alloc::string::String,
+    /// Reserved for a LoadBalancer whose externalTrafficPolicy is Local. Nodes do not answer on it.
+    #[prost(int32, tag = "12")]
+    pub health_check_node_port: i32,
+    /// Counts pods as backends even while they are not ready.
+    #[prost(bool, tag = "13")]
+    pub publish_not_ready_addresses: bool,
+    /// For how long session affinity lasts.
+    #[prost(message, optional, tag = "14")]
+    pub session_affinity_config: ::core::option::Option<SessionAffinityConfig>,
+    /// SingleStack (the default) or PreferDualStack. Both give one IPv4 address.
+    #[prost(string, optional, tag = "17")]
+    pub ip_family_policy: ::core::option::Option<::prost::alloc::string::String>,
+    /// A list that holds clusterIP.
+    #[prost(string, repeated, tag = "18")]
+    pub cluster_ips: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The families of clusterIPs: IPv4.
+    #[prost(string, repeated, tag = "19")]
+    pub ip_families: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Whether the ports of a LoadBalancer also get node ports. The default is true.
+    #[prost(bool, optional, tag = "20")]
+    pub allocate_load_balancer_node_ports: ::core::option::Option<bool>,
+    /// Leaves a LoadBalancer to the controller of this class. Without a class, the nodes listen on its ports.
+    #[prost(string, optional, tag = "21")]
+    pub load_balancer_class: ::core::option::Option<::prost::alloc::string::String>,
+    /// Local sends clients in the cluster only to backends on their own node. The default is Cluster.
+    #[prost(string, optional, tag = "22")]
+    pub internal_traffic_policy: ::core::option::Option<::prost::alloc::string::String>,
+    /// Stored, but without effect.
+    #[prost(string, optional, tag = "23")]
+    pub traffic_distribution: ::core::option::Option<::prost::alloc::string::String>,
+}
+impl ::prost::Name for ServiceSpec {
+    const NAME: &'static str = "ServiceSpec";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ServiceSpec".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ServiceSpec".into()
+    }
+}
+/// What controllers report about a Service.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ServiceStatus {
+    /// Where a LoadBalancer can be reached.
+    #[prost(message, optional, tag = "1")]
+    pub load_balancer: ::core::option::Option<LoadBalancerStatus>,
+    /// Such as why a LoadBalancer is pending.
+    #[prost(message, repeated, tag = "2")]
+    pub conditions: ::prost::alloc::vec::Vec<
+        super::super::super::apimachinery::pkg::apis::meta::v1::Condition,
+    >,
+}
+impl ::prost::Name for ServiceStatus {
+    const NAME: &'static str = "ServiceStatus";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ServiceStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ServiceStatus".into()
+    }
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SessionAffinityConfig {
+    #[prost(message, optional, tag = "1")]
+    pub client_ip: ::core::option::Option<ClientIpConfig>,
+}
+impl ::prost::Name for SessionAffinityConfig {
+    const NAME: &'static str = "SessionAffinityConfig";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.SessionAffinityConfig".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.SessionAffinityConfig".into()
     }
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -2,7 +2,8 @@
 /// A Job that has ended. Servers keep the record when the Job is deleted.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct JobRecord {
-    /// Name, namespace, uid and creation time of the Job. The resourceVersion is that of the change with which it ended.
+    /// Name, namespace, uid and creation time of the Job. The resourceVersion is that of the change with which it ended. A step of
+    /// a pipeline also has the label bosun.dev/pipeline-run and the annotation bosun.dev/pipeline-steps.
     #[prost(message, optional, tag = "1")]
     pub metadata: ::core::option::Option<
         super::super::super::apimachinery::pkg::apis::meta::v1::ObjectMeta,
@@ -23,7 +24,7 @@ pub struct JobRecord {
     pub end_time: ::core::option::Option<
         super::super::super::apimachinery::pkg::apis::meta::v1::Time,
     >,
-    /// Complete, Failed, or Deleted if the Job was deleted while it ran.
+    /// Complete, Failed, or Deleted if the Job was deleted while it ran. A step of a pipeline may also be Skipped.
     #[prost(string, tag = "6")]
     pub result: ::prost::alloc::string::String,
     /// Why it failed, in one word.

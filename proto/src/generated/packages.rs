@@ -83,9 +83,19 @@ pub mod k8s {
                     include!("k8s.io.api.core.v1.rs");
                 }
             }
+            pub mod discovery {
+                pub mod v1 {
+                    include!("k8s.io.api.discovery.v1.rs");
+                }
+            }
             pub mod events {
                 pub mod v1 {
                     include!("k8s.io.api.events.v1.rs");
+                }
+            }
+            pub mod networking {
+                pub mod v1 {
+                    include!("k8s.io.api.networking.v1.rs");
                 }
             }
             pub mod notifications {

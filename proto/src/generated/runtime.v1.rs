@@ -567,6 +567,8 @@ pub struct ContainerConfig {
     pub envs: ::prost::alloc::vec::Vec<KeyValue>,
     #[prost(message, repeated, tag = "7")]
     pub mounts: ::prost::alloc::vec::Vec<Mount>,
+    #[prost(message, repeated, tag = "8")]
+    pub devices: ::prost::alloc::vec::Vec<Device>,
     #[prost(btree_map = "string, string", tag = "9")]
     pub labels: ::prost::alloc::collections::BTreeMap<
         ::prost::alloc::string::String,
@@ -583,6 +585,9 @@ pub struct ContainerConfig {
     pub tty: bool,
     #[prost(message, optional, tag = "15")]
     pub linux: ::core::option::Option<LinuxContainerConfig>,
+    /// Ignored by a containerd without CDI.
+    #[prost(message, repeated, tag = "17")]
+    pub cdi_devices: ::prost::alloc::vec::Vec<CdiDevice>,
 }
 impl ::prost::Name for ContainerConfig {
     const NAME: &'static str = "ContainerConfig";
@@ -592,6 +597,41 @@ impl ::prost::Name for ContainerConfig {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/runtime.v1.ContainerConfig".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Device {
+    #[prost(string, tag = "1")]
+    pub container_path: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub host_path: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub permissions: ::prost::alloc::string::String,
+}
+impl ::prost::Name for Device {
+    const NAME: &'static str = "Device";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.Device".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.Device".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CdiDevice {
+    /// KIND=NAME.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+impl ::prost::Name for CdiDevice {
+    const NAME: &'static str = "CdiDevice";
+    const PACKAGE: &'static str = "runtime.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "runtime.v1.CdiDevice".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/runtime.v1.CdiDevice".into()
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -68,6 +68,14 @@ impl Amount {
         }
     }
 
+    /// An amount in units of 10^-9, at most 2^63 - 1 in size, shown with decimal suffixes.
+    pub fn from_nanos(nanos: i128) -> Self {
+        Self {
+            nanos: nanos.clamp(-NANOS_MAX, NANOS_MAX),
+            form: Form::Decimal,
+        }
+    }
+
     /// A whole amount, shown with decimal suffixes.
     pub fn from_value(value: i64) -> Self {
         Self {

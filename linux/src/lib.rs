@@ -6,7 +6,9 @@
 pub mod before_exec;
 pub mod programs;
 mod readable;
+mod tun;
 mod unshare;
 
 pub use self::readable::Readable;
+pub use self::tun::open_tun;
 pub use self::unshare::unshare;

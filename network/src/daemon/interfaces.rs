@@ -1,0 +1,319 @@
+//! The bridge, the routes into the tunnel, and what the machine has of its own. Each function changes only what differs.
+
+use std::collections::BTreeSet;
+use std::net::{IpAddr, Ipv4Addr};
+use std::os::unix::net::UnixDatagram;
+use std::path::Path;
+use std::process::Command;
+use std::{fs, io};
+
+use anyhow::{Context, Result, bail, ensure};
+use bosun_proto::network::{Ipv4Net, Ranges, gateway, overlap};
+use netlink_packet_core::{NLM_F_CREATE, NLM_F_DUMP};
+use netlink_packet_route::address::{AddressAttribute, AddressMessage};
+use netlink_packet_route::link::{
+    InfoBridge, InfoBridgePort, InfoData, InfoKind, InfoPortData, InfoPortKind, LinkAttribute, LinkFlags,
+    LinkInfo, LinkMessage,
+};
+use netlink_packet_route::route::{
+    RouteAddress, RouteAttribute, RouteHeader, RouteMessage, RouteProtocol, RouteScope, RouteType,
+};
+use netlink_packet_route::{AddressFamily, RouteNetlinkMessage as Message};
+use rustix::io::Errno;
+use rustix::net::netdevice::index_to_name;
+
+use super::name_server::upstream_servers;
+use crate::{BRIDGE, TUNNEL};
+
+/// Shorter prefixes stand for the default route, as the two halves that a VPN adds.
+const LAN_PREFIX_MIN: u8 = 8;
+/// All nodes need the same MTU, and a path between two of them seldom carries more than Ethernet.
+const UPLINK_MTU_MAX: u32 = 1500;
+
+/// How the names of interfaces begin that lead to this machine's containers, for Docker and the usual CNI plugins.
+const INNER_INTERFACES: [&str; 8] = ["bosun", "docker", "br-", "cni", "veth", "cali", "lxc", "cilium"];
+
+/// The interfaces that lead to other machines.
+pub(super) struct Uplinks {
+    pub(super) indexes: BTreeSet<u32>,
+    pub(super) mtu: u32,
+}
+
+/// Fails if a range of the cluster would hide a route of the machine, a name server, or one of `servers`.
+pub(super) fn check_overlap(ranges: Ranges, servers: &[IpAddr]) -> Result<()> {
+    let own = [find(BRIDGE)?, find(TUNNEL)?].map(|link| link.map(|link| link.header.index));
+    let mut reached = Vec::new();
+    for (destination, interface, _) in routes()? {
+        if destination.prefix_len() >= LAN_PREFIX_MIN && (interface.is_none() || !own.contains(&interface)) {
+            reached.push(("route to", destination));
+        }
+    }
+    for (what, addresses) in [("name server", &*upstream_servers()), ("server", servers)] {
+        for address in addresses {
+            if let IpAddr::V4(address) = *address {
+                reached.push((what, address.into()));
+            }
+        }
+    }
+    for (option, range) in [("--pod-cidr", ranges.pods), ("--service-cidr", ranges.services)] {
+        if let Some((what, found)) = reached.iter().find(|(_, found)| overlap(*found, range)) {
+            bail!(
+                "the cluster's range {range} overlaps this machine's {what} {found}; give the servers another {option}"
+            );
+        }
+    }
+    Ok(())
+}
+
+/// The MTU is that of the interface with the node's `address`.
+pub(super) fn uplinks(address: IpAddr) -> Result<Uplinks> {
+    let mut uplinks = Uplinks {
+        indexes: BTreeSet::new(),
+        mtu: UPLINK_MTU_MAX,
+    };
+    let any_socket = UnixDatagram::unbound()?;
+    for (destination, interface, _) in routes()? {
+        let Some((index, Ok(name))) = interface.map(|index| (index, index_to_name(&any_socket, index)))
+        else {
+            continue;
+        };
+        let has_address = address == destination.addr();
+        let is_outer = !INNER_INTERFACES.iter().any(|inner| name.starts_with(inner));
+        if name != "lo" && (is_outer || has_address || destination.prefix_len() < LAN_PREFIX_MIN) {
+            uplinks.indexes.insert(index);
+        }
+        if has_address && let Some(mtu) = find(&name)?.as_ref().and_then(mtu_of) {
+            uplinks.mtu = uplinks.mtu.min(mtu);
+        }
+    }
+    Ok(uplinks)
+}
+
+/// Creates the bridge with the node's address, and lets the machine forward packets.
+pub(super) fn set_up_bridge(pod_cidr: Ipv4Net, mtu: u32) -> Result<()> {
+    if find(BRIDGE)?.is_none() {
+        let mut link = named(BRIDGE, [LinkInfo::Kind(InfoKind::Bridge)]);
+        // Otherwise the bridge takes the MAC address of a pod, and changes it when that pod ends.
+        link.attributes.push(LinkAttribute::Address(
+            [&[0x02, 0xb0][..], &gateway(pod_cidr).octets()].concat(),
+        ));
+        send(Message::NewLink(link), NLM_F_CREATE)
+            .context("cannot create a bridge; load the kernel module bridge")?;
+    }
+    let index = bring_up(BRIDGE, mtu)?;
+    let mut wanted = AddressMessage::default();
+    wanted.header.family = AddressFamily::Inet;
+    let (local, mut exists) = (AddressAttribute::Local(gateway(pod_cidr).into()), false);
+    for found in send(Message::GetAddress(wanted.clone()), NLM_F_DUMP)? {
+        if let Message::NewAddress(found) = found
+            && found.header.index == index
+        {
+            if found.attributes.contains(&local) {
+                exists = true;
+            } else {
+                send(Message::DelAddress(found), 0).context("cannot remove an old address of the bridge")?;
+            }
+        }
+    }
+    if !exists {
+        (wanted.header.index, wanted.header.prefix_len) = (index, pod_cidr.prefix_len());
+        wanted.attributes = vec![local, AddressAttribute::Broadcast(pod_cidr.broadcast())];
+        send(Message::NewAddress(wanted), NLM_F_CREATE).context("cannot give the bridge its address")?;
+    }
+    let forwarding = "/proc/sys/net/ipv4/ip_forward";
+    if fs::read_to_string(forwarding)?.trim() != "1" {
+        fs::write(forwarding, "1")
+            .context("cannot turn forwarding on; set the sysctl net.ipv4.ip_forward=1")?;
+    }
+    Ok(())
+}
+
+/// Sends packets between pods of this node through nftables. Other bridges stay as they are.
+pub(super) fn filter_bridge() -> Result<()> {
+    let load = || {
+        Command::new("modprobe")
+            .arg("br_netfilter")
+            .status()
+            .is_ok_and(|status| status.success())
+    };
+    ensure!(
+        Path::new("/proc/sys/net/bridge").exists() || load(),
+        "the kernel does not filter packets on bridges; load the module br_netfilter"
+    );
+    let options = vec![
+        InfoBridge::NfCallIpTables(true),
+        InfoBridge::NfCallIp6Tables(true),
+    ];
+    let is_set = |link: LinkMessage| {
+        info_of(&link).any(
+            |info| matches!(info, LinkInfo::Data(InfoData::Bridge(found)) if found.contains(&options[0])),
+        )
+    };
+    if !find(BRIDGE)?.is_some_and(is_set) {
+        let link = named(
+            BRIDGE,
+            [
+                LinkInfo::Kind(InfoKind::Bridge),
+                LinkInfo::Data(InfoData::Bridge(options)),
+            ],
+        );
+        send(Message::NewLink(link), 0).context("cannot turn on the filters of the bridge")?;
+    }
+    Ok(())
+}
+
+/// Lets the bridge send a packet back to the pod from which it came, so that a pod reaches itself through its Service.
+pub(super) fn allow_hairpins() -> Result<()> {
+    let bridge = LinkAttribute::Controller(find(BRIDGE)?.context("the bridge is missing")?.header.index);
+    let hairpin = InfoBridgePort::HairpinMode(true);
+    let has_hairpin = |info: &LinkInfo| matches!(info, LinkInfo::PortData(InfoPortData::BridgePort(found)) if found.contains(&hairpin));
+    let mut ports = LinkMessage::default();
+    ports.attributes.push(bridge.clone());
+    for found in send(Message::GetLink(ports), NLM_F_DUMP).context("cannot list the ports of the bridge")? {
+        if let Message::NewLink(port) = found
+            && port.attributes.contains(&bridge)
+            && !info_of(&port).any(has_hairpin)
+        {
+            let mut change = LinkMessage::default();
+            change.header.index = port.header.index;
+            let option = LinkInfo::PortData(InfoPortData::BridgePort(vec![hairpin.clone()]));
+            change.attributes.push(LinkAttribute::LinkInfo(vec![
+                LinkInfo::PortKind(InfoPortKind::Bridge),
+                option,
+            ]));
+            // An error means that the pod has just ended.
+            drop(send(Message::NewLink(change), 0));
+        }
+    }
+    Ok(())
+}
+
+/// Creates the tunnel with the kernel's WireGuard, unless a tunnel exists. Returns whether the tunnel is the kernel's.
+pub(super) fn create_kernel_tunnel() -> Result<bool> {
+    let kind = LinkInfo::Kind(InfoKind::Wireguard);
+    if let Some(link) = find(TUNNEL)? {
+        return Ok(info_of(&link).any(|info| *info == kind));
+    }
+    match send(Message::NewLink(named(TUNNEL, [kind])), NLM_F_CREATE) {
+        Err(error) if Errno::from_io_error(&error) == Some(Errno::OPNOTSUPP) => Ok(false),
+        created => created
+            .map(|_| true)
+            .context("cannot create the WireGuard interface"),
+    }
+}
+
+/// Routes both ranges into the tunnel. The route for Services only gives host processes their source address.
+pub(super) fn route_into_tunnel(ranges: Ranges, pod_cidr: Ipv4Net, mtu: u32) -> Result<()> {
+    let index = bring_up(TUNNEL, mtu)?;
+    let mut missing = BTreeSet::from([ranges.pods, ranges.services]);
+    for (destination, interface, route) in routes()? {
+        if interface == Some(index) && !missing.remove(&destination) {
+            send(Message::DelRoute(route), 0)
+                .with_context(|| format!("cannot remove the route to {destination}"))?;
+        }
+    }
+    for range in missing {
+        let mut route = RouteMessage::default();
+        route.header = RouteHeader {
+            address_family: AddressFamily::Inet,
+            destination_prefix_length: range.prefix_len(),
+            table: RouteHeader::RT_TABLE_MAIN,
+            protocol: RouteProtocol::Static,
+            scope: RouteScope::Link,
+            kind: RouteType::Unicast,
+            ..RouteHeader::default()
+        };
+        route.attributes = vec![
+            RouteAttribute::Destination(RouteAddress::Inet(range.network())),
+            RouteAttribute::PrefSource(RouteAddress::Inet(gateway(pod_cidr))),
+            RouteAttribute::Oif(index),
+        ];
+        send(Message::NewRoute(route), NLM_F_CREATE)
+            .with_context(|| format!("cannot add the route to {range}"))?;
+    }
+    Ok(())
+}
+
+/// Removes an interface with its addresses and routes, if it exists.
+pub(super) fn remove(name: &str) -> Result<()> {
+    if find(name)?.is_some() {
+        send(Message::DelLink(named(name, [])), 0)
+            .with_context(|| format!("cannot remove the interface {name}"))?;
+    }
+    Ok(())
+}
+
+pub(super) fn find(name: &str) -> Result<Option<LinkMessage>> {
+    match send(Message::GetLink(named(name, [])), 0).map(|mut found| found.pop()) {
+        Ok(Some(Message::NewLink(link))) => Ok(Some(link)),
+        Err(error) if Errno::from_io_error(&error) != Some(Errno::NODEV) => {
+            Err(error).context("cannot inspect an interface")
+        }
+        Ok(_) | Err(_) => Ok(None),
+    }
+}
+
+/// Returns the index of the interface.
+fn bring_up(name: &str, mtu: u32) -> Result<u32> {
+    let found = find(name)?.with_context(|| format!("another program has removed the interface {name}"))?;
+    if !found.header.flags.contains(LinkFlags::Up) || mtu_of(&found) != Some(mtu) {
+        let mut link = named(name, []);
+        (link.header.flags, link.header.change_mask) = (LinkFlags::Up, LinkFlags::Up);
+        link.attributes.push(LinkAttribute::Mtu(mtu));
+        send(Message::SetLink(link), 0)
+            .with_context(|| format!("cannot bring up {name} with the MTU {mtu}"))?;
+    }
+    Ok(found.header.index)
+}
+
+/// The IPv4 routes of all tables, each with its destination and the index of its interface.
+fn routes() -> Result<Vec<(Ipv4Net, Option<u32>, RouteMessage)>> {
+    let mut all = RouteMessage::default();
+    all.header.address_family = AddressFamily::Inet;
+    let mut routes = Vec::new();
+    for found in send(Message::GetRoute(all), NLM_F_DUMP).context("cannot list the routes")? {
+        let Message::NewRoute(route) = found else {
+            continue;
+        };
+        let (mut address, mut interface) = (Ipv4Addr::UNSPECIFIED, None);
+        for attribute in &route.attributes {
+            match attribute {
+                RouteAttribute::Destination(RouteAddress::Inet(found)) => address = *found,
+                RouteAttribute::Oif(index) => interface = Some(*index),
+                _ => {}
+            }
+        }
+        routes.push((
+            Ipv4Net::new(address, route.header.destination_prefix_length)?,
+            interface,
+            route,
+        ));
+    }
+    Ok(routes)
+}
+
+fn named<const N: usize>(name: &str, info: [LinkInfo; N]) -> LinkMessage {
+    let mut link = LinkMessage::default();
+    link.attributes.push(LinkAttribute::IfName(name.to_owned()));
+    link.attributes
+        .extend((N > 0).then(|| LinkAttribute::LinkInfo(info.into())));
+    link
+}
+
+fn info_of(link: &LinkMessage) -> impl Iterator<Item = &LinkInfo> {
+    link.attributes.iter().flat_map(|attribute| match attribute {
+        LinkAttribute::LinkInfo(info) => info.as_slice(),
+        _ => &[],
+    })
+}
+
+pub(super) fn mtu_of(link: &LinkMessage) -> Option<u32> {
+    link.attributes.iter().find_map(|attribute| match attribute {
+        LinkAttribute::Mtu(mtu) => Some(*mtu),
+        _ => None,
+    })
+}
+
+fn send(message: Message, flags: u16) -> io::Result<Vec<Message>> {
+    super::netlink::request(None, message, flags)
+}

@@ -1,0 +1,197 @@
+//! Where connections to a Service go, and the part of the table that sends them there.
+
+use std::collections::BTreeSet;
+use std::net::{Ipv4Addr, SocketAddrV4};
+
+use bosun_proto::network::{Ipv4Net, protocol_name};
+use bosun_proto::node::{NetworkBackend, NetworkService, NetworkWarning};
+
+use super::{Item, Part, SERVICE_MARK};
+use crate::endpoints::{choose, is_api, port_number, warning};
+
+/// The most ports times backends of a Service. More would keep the node from following all other Services.
+const TARGETS_MAX: usize = 20_000;
+
+/// What decides on this node, besides the Service itself.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct LocalFacts {
+    pub(crate) node: String,
+    /// The address of its host processes.
+    pub(crate) gateway: u32,
+    /// Where the agent forwards to the API.
+    pub(crate) api: Option<SocketAddrV4>,
+    /// The namespaces and names of paused pods. The servers cannot withdraw them while they are away.
+    pub(crate) paused: BTreeSet<(String, String)>,
+    /// The protocols and numbers of node ports on which a program of the machine listens.
+    pub(crate) taken_ports: BTreeSet<(u32, u16)>,
+}
+
+/// An address and port at which clients find a Service.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Frontend {
+    /// `None` stands for all addresses of the node.
+    pub(crate) address: Option<Ipv4Addr>,
+    pub(crate) protocol: u32,
+    pub(crate) port: u16,
+    pub(crate) backends: BTreeSet<SocketAddrV4>,
+    /// The clients that may connect; `None` for all.
+    pub(crate) sources: Option<Vec<Ipv4Net>>,
+}
+
+/// The frontends of a Service, and a warning for each one that the node cannot have.
+pub(crate) fn frontends(
+    service: &NetworkService,
+    facts: &LocalFacts,
+) -> (Vec<Frontend>, Vec<NetworkWarning>) {
+    let (mut frontends, mut warnings) = (Vec::new(), Vec::new());
+    let Some(cluster_ip) = service.cluster_ip else {
+        return (frontends, warnings);
+    };
+    let sources = source_ranges(service);
+    if service
+        .backends
+        .iter()
+        .any(|backend| backend.node_local && backend.node == facts.node)
+    {
+        let message = "some backends are older than the network of pods, so other nodes cannot reach them; recreate these pods";
+        warnings.push(warning(service, message.to_owned()));
+    }
+    let ports_max = (TARGETS_MAX / service.backends.len().max(1)).max(1);
+    if service.ports.len() > ports_max {
+        warnings.push(warning(
+            service,
+            format!("with this many backends, only the first {ports_max} ports work; split the Service"),
+        ));
+    }
+    for (index, port) in service.ports.iter().enumerate().take(ports_max) {
+        let protocol = port.protocol;
+        let balanced = if port.load_balancer { port.port } else { 0 };
+        for (address, number, only_local, sources) in [
+            (Some(cluster_ip.into()), port.port, service.internal_local, None),
+            (None, port.node_port, service.external_local, None),
+            (None, balanced, service.external_local, sources.clone()),
+        ] {
+            let Some(port) = port_number(number) else {
+                continue;
+            };
+            // The program may be a backend that is a host process.
+            let is_own = service
+                .backends
+                .iter()
+                .any(|backend| backend.address == facts.gateway && backend.ports.get(index) == Some(&number));
+            if address.is_none() && !is_own && facts.taken_ports.contains(&(protocol, port)) {
+                let protocol = protocol_name(protocol);
+                let message = format!(
+                    "another program listens on port {port}/{protocol}; stop that program, or choose another port"
+                );
+                warnings.push(warning(service, message));
+                continue;
+            }
+            let usable = |backend: &NetworkBackend| {
+                can_answer(service, backend, facts) && (!only_local || backend.node == facts.node)
+            };
+            let backends = if is_api(service) {
+                facts.api.into_iter().collect()
+            } else {
+                choose(service, index, usable)
+                    .into_iter()
+                    .map(|(_, target)| target)
+                    .collect()
+            };
+            frontends.push(Frontend {
+                address,
+                protocol,
+                port,
+                backends,
+                sources,
+            });
+        }
+    }
+    (frontends, warnings)
+}
+
+fn source_ranges(service: &NetworkService) -> Option<Vec<Ipv4Net>> {
+    let ranges = service
+        .source_ranges
+        .iter()
+        .flat_map(|range| range.trim().parse());
+    (!service.source_ranges.is_empty()).then(|| Ipv4Net::aggregate(&ranges.collect()))
+}
+
+fn can_answer(service: &NetworkService, backend: &NetworkBackend, facts: &LocalFacts) -> bool {
+    let is_reachable = if backend.node == facts.node {
+        !facts
+            .paused
+            .contains(&(service.namespace.clone(), backend.pod.clone()))
+    } else {
+        !backend.node_local
+    };
+    is_reachable && !Ipv4Addr::from(backend.address).is_loopback()
+}
+
+/// The part of the table for the frontends of one Service. The base refuses connections to a cluster IP without backends.
+pub(crate) fn part(frontends: &[Frontend], affinity_seconds: u32) -> Part {
+    let mut part = Part::new();
+    for frontend in frontends.iter().filter(|frontend| !frontend.backends.is_empty()) {
+        let Frontend {
+            address,
+            protocol,
+            port,
+            ..
+        } = frontend;
+        let (map, key) = match address {
+            Some(address) => ("cluster-ips", format!("{address} . {protocol} . {port}")),
+            None => ("node-ports", format!("{protocol} . {port}")),
+        };
+        let chain = if address.is_some() && affinity_seconds == 0 {
+            add_to_shared_chain(&mut part, &key, frontend)
+        } else {
+            add_own_chain(&mut part, &key, frontend, affinity_seconds)
+        };
+        part.insert(Item::element(map, key), format!(": goto {chain}"));
+    }
+    part
+}
+
+/// All cluster IPs with the same number of backends share a chain and a map. A change takes time for each chain of the table,
+/// but hardly any for its elements.
+fn add_to_shared_chain(part: &mut Part, key: &str, frontend: &Frontend) -> String {
+    let count = frontend.backends.len();
+    let name = format!("one-of-{count}");
+    let lookup = format!("ip daddr . meta l4proto . th dport . numgen random mod {count}");
+    part.insert(
+        Item::Map(name.clone()),
+        format!("typeof {lookup} : ip daddr . th dport"),
+    );
+    let rule = format!("meta l4proto {{ tcp, udp, sctp }} dnat ip to {lookup} map @{name}");
+    part.insert(Item::Chain(name.clone()), rule);
+    for (number, backend) in frontend.backends.iter().enumerate() {
+        let element = Item::element(&name, format!("{key} . {number}"));
+        part.insert(element, format!(": {} . {}", backend.ip(), backend.port()));
+    }
+    name
+}
+
+fn add_own_chain(part: &mut Part, key: &str, frontend: &Frontend, affinity_seconds: u32) -> String {
+    let name = format!("service-{}", key.replace(" . ", "-"));
+    let mut rules = vec![format!("ct mark set ct mark | {SERVICE_MARK}")];
+    if let Some(sources) = &frontend.sources {
+        let others = sources.iter().map(|range| format!("ip saddr != {range} "));
+        rules.push(others.chain(["drop".to_owned()]).collect());
+    }
+    let mut choices = Vec::new();
+    for (number, backend) in frontend.backends.iter().enumerate() {
+        let mut action = format!("meta l4proto {} dnat ip to {backend}", frontend.protocol);
+        if affinity_seconds > 0 {
+            let clients = format!("{name}-{}-{}-{affinity_seconds}", backend.ip(), backend.port());
+            let declaration = format!("type ipv4_addr; flags dynamic,timeout; timeout {affinity_seconds}s");
+            action = format!("update @{clients} {{ ip saddr }} {action}");
+            rules.push(format!("ip saddr @{clients} {action}"));
+            part.insert(Item::Set(clients), declaration);
+        }
+        let left = frontend.backends.len() - number;
+        choices.push(format!("numgen random mod {left} 0 {action}"));
+    }
+    part.insert(Item::Chain(name.clone()), [rules, choices].concat().join("\n"));
+    name
+}

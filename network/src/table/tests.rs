@@ -1,0 +1,222 @@
+//! What the table should have. `cli/tests/network/` sends packets through it.
+
+use bosun_proto::network::{TCP, record_key};
+use bosun_proto::networking_v1::NetworkPolicy;
+use bosun_proto::node::network_record::Value;
+use bosun_proto::node::{NetworkBackend, NetworkNamespace, NetworkPod, NetworkPort, NetworkService};
+use bosun_proto::{Kind, Object, Resource};
+use serde_json::json;
+
+use super::services::{LocalFacts, frontends};
+use super::*;
+use crate::testing::{address, backend, put, service, view};
+
+fn part(service: &NetworkService) -> (String, Part) {
+    let (frontends, _) = frontends(service, &LocalFacts::default());
+    (
+        service.name.clone(),
+        services::part(&frontends, service.affinity_seconds),
+    )
+}
+
+#[test]
+fn a_change_touches_only_its_service_and_shared_chains_go_with_their_last_user() {
+    let mut table = Table::default();
+    let first = |pod| part(&service("a", "10.96.0.2", [backend(pod, 81)]));
+    table.update(vec![
+        first("10.192.0.2"),
+        part(&service("b", "10.96.0.3", [backend("10.192.0.3", 81)])),
+    ]);
+    assert_eq!(table.update(vec![first("10.192.0.2")]), "");
+    assert_eq!(
+        table.update(vec![first("10.192.0.9")]),
+        "delete element inet bosun one-of-1 { 10.96.0.2 . 6 . 80 . 0 }\n\
+         add element inet bosun one-of-1 { 10.96.0.2 . 6 . 80 . 0 : 10.192.0.9 . 81 }\n"
+    );
+    assert!(
+        !table
+            .update(vec![("a".to_owned(), Part::new())])
+            .contains("chain")
+    );
+    let last = table.update(vec![("b".to_owned(), Part::new())]);
+    assert!(
+        last.ends_with("delete chain inet bosun one-of-1\ndelete map inet bosun one-of-1\n"),
+        "{last}"
+    );
+    assert_eq!(table, Table::default());
+}
+
+#[test]
+fn a_node_chooses_only_backends_that_can_answer() {
+    type Change = fn(&mut NetworkService, &mut LocalFacts);
+    let cases: [(Change, &str); 9] = [
+        (
+            |service, facts| (service.ports[0].node_port, facts.taken_ports) = (2, [(TCP, 2)].into()),
+            "[[1, 2]] 1",
+        ),
+        (|_, _| {}, "[[1, 2], [1, 2]] 0"),
+        (|service, _| service.backends[0].ready = false, "[[2], [2]] 0"),
+        (
+            |service, _| {
+                service
+                    .backends
+                    .iter_mut()
+                    .for_each(|backend| backend.ready = false);
+            },
+            "[[1, 2], [1, 2]] 0",
+        ),
+        (
+            |service, _| {
+                service
+                    .backends
+                    .iter_mut()
+                    .for_each(|backend| backend.node_local = true);
+            },
+            "[[1], [1]] 1",
+        ),
+        (|service, _| service.internal_local = true, "[[1], [1, 2]] 0"),
+        (|service, _| service.external_local = true, "[[1, 2], [1]] 0"),
+        (
+            |_, facts| facts.paused = [("default".to_owned(), "p".to_owned())].into(),
+            "[[2], [2]] 0",
+        ),
+        (|_, facts| facts.taken_ports = [(TCP, 30080)].into(), "[[1, 2]] 1"),
+    ];
+    for (change, expected) in cases {
+        let local = NetworkBackend {
+            node: "n".to_owned(),
+            pod: "p".to_owned(),
+            ..backend("10.192.0.2", 1)
+        };
+        let mut service = service(
+            "a",
+            "10.96.0.2",
+            [local, backend("10.192.1.2", 2), backend("127.0.0.1", 3)],
+        );
+        service.ports[0].node_port = 30080;
+        let mut facts = LocalFacts {
+            node: "n".to_owned(),
+            ..LocalFacts::default()
+        };
+        change(&mut service, &mut facts);
+        let (frontends, warnings) = frontends(&service, &facts);
+        let ports = frontends.iter().map(|frontend| {
+            frontend
+                .backends
+                .iter()
+                .map(std::net::SocketAddrV4::port)
+                .collect()
+        });
+        assert_eq!(
+            format!("{:?} {}", ports.collect::<Vec<Vec<_>>>(), warnings.len()),
+            expected
+        );
+    }
+}
+
+/// The rules and set members that one policy gives to the local pod, which has the label `app: db`.
+fn policy_rules(spec: serde_json::Value) -> String {
+    let mut view = view([]);
+    let labels = |value: &str| [("app".to_owned(), value.to_owned())].into();
+    let pod = |namespace: &str, app, ip| NetworkPod {
+        namespace: namespace.to_owned(),
+        labels: labels(app),
+        address: address(ip),
+        ports: vec![NetworkPort {
+            name: app.to_owned(),
+            protocol: TCP,
+            port: 99,
+            ..NetworkPort::default()
+        }],
+        ..NetworkPod::default()
+    };
+    view.set_local_pod("uid", Some(pod("a", "db", "10.192.0.2")));
+    // The servers still list an earlier pod with the address of the local one.
+    for (name, ip) in [("a", "10.192.1.2"), ("b", "10.192.1.3"), ("a", "10.192.0.2")] {
+        put(
+            &mut view,
+            record_key(Kind::Pod, name, ip),
+            Value::Pod(pod(name, "web", ip)),
+        );
+        let namespace = NetworkNamespace {
+            name: name.to_owned(),
+            labels: labels(name),
+        };
+        put(
+            &mut view,
+            record_key(Kind::Namespace, "", name),
+            Value::Namespace(namespace),
+        );
+    }
+    let policy = json!({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"namespace": "a"}, "spec": spec});
+    let policy =
+        NetworkPolicy::clone(NetworkPolicy::from_object(&Object::from_json(policy).unwrap().0).unwrap());
+    put(
+        &mut view,
+        record_key(Kind::NetworkPolicy, "a", "p"),
+        Value::Policy(policy),
+    );
+    let (part, _) = policies::part(&view, "10.192.0.0/24".parse().unwrap());
+    let words = part.iter().flat_map(|(item, content)| match item {
+        Item::Chain(_) => content.split_whitespace().collect(),
+        Item::Element { key, .. } if content.is_empty() => vec![key.as_str()],
+        _ => Vec::new(),
+    });
+    words.collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn policies_allow_what_they_name_and_their_text_stays_out_of_rules() {
+    let app = |value| json!({"matchLabels": {"app": value}});
+    for (rule, expected) in [
+        (json!({}), "return drop"),
+        (json!({"ports": vec![json!({}); 1001]}), "drop"),
+        (
+            json!({"from": [{"podSelector": app("web")}]}),
+            "ip saddr @peers-0 return drop 10.192.1.2",
+        ),
+        (
+            json!({"from": [{"namespaceSelector": app("b")}]}),
+            "ip saddr @peers-0 return drop 10.192.1.3",
+        ),
+        (
+            json!({"from": [{"namespaceSelector": app("b"), "podSelector": app("db")}]}),
+            "ip saddr @peers-0 return drop",
+        ),
+        (
+            json!({"from": [{"ipBlock": {"cidr": "1.2.3.4/8", "except": ["1.1.0.0/16"]}}]}),
+            "ip saddr == 1.0.0.0/8 ip saddr != 1.1.0.0/16 return drop",
+        ),
+        (json!({"from": [{"ipBlock": {"cidr": "::/0"}}]}), "drop"),
+        (
+            json!({"from": [{"ipBlock": {"cidr": "1.0.0.0/8", "except": ["1.1.0.0/16; flush ruleset"]}}]}),
+            "drop",
+        ),
+        (
+            json!({"ports": [{"protocol": "UDP", "port": 1, "endPort": 9}]}),
+            "meta l4proto 17 th dport >= 1 th dport <= 9 return drop",
+        ),
+        (
+            json!({"ports": [{"port": "db"}]}),
+            "meta l4proto 6 ip daddr . th dport { 10.192.0.2 . 99 } return drop",
+        ),
+        (json!({"ports": [{"port": "web"}]}), "drop"),
+    ] {
+        assert_eq!(
+            policy_rules(json!({"policyTypes": ["Ingress"], "ingress": [rule]})),
+            expected
+        );
+    }
+    assert_eq!(
+        policy_rules(json!({"policyTypes": ["Ingress", "Egress"]})),
+        "drop drop"
+    );
+    assert_eq!(
+        policy_rules(json!({"policyTypes": ["Ingress"], "podSelector": app("web")})),
+        ""
+    );
+    assert_eq!(
+        policy_rules(json!({"policyTypes": ["Egress"], "egress": [{"ports": [{"port": "web"}]}]})),
+        "meta l4proto 6 ip daddr . th dport { 10.192.1.2 . 99, 10.192.1.3 . 99 } return drop"
+    );
+}

@@ -1,0 +1,212 @@
+//! The DNS records of the cluster. Source: Kubernetes' specification of DNS-based service discovery, schema 1.0.1.
+
+use std::collections::BTreeSet;
+use std::net::Ipv4Addr;
+
+use bosun_proto::Kind;
+use bosun_proto::network::{CLUSTER_DOMAIN, protocol_name, record_key};
+use bosun_proto::node::{NetworkBackend, NetworkService};
+use hickory_proto::rr::rdata::{CNAME, PTR, SRV, TXT};
+use hickory_proto::rr::{Name, RData};
+
+use crate::View;
+use crate::endpoints::{hostname, port_number, port_of};
+
+/// What the cluster knows of a name.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Lookup {
+    /// The name exists, with these records of all types.
+    Found(Vec<RData>),
+    /// The name would be the cluster's, and does not exist.
+    Missing,
+    /// The node's own name servers have to answer.
+    Foreign,
+}
+
+pub(crate) fn lookup(view: &View, name: &Name) -> Lookup {
+    let labels: Vec<String> = name
+        .iter()
+        .map(|label| String::from_utf8_lossy(label).to_ascii_lowercase())
+        .collect();
+    let labels: Vec<&str> = labels.iter().map(String::as_str).collect();
+    if let [fourth, third, second, first, "in-addr", "arpa"] = labels[..]
+        && let Ok(address) = [first, second, third, fourth].join(".").parse()
+    {
+        return reverse(view, address);
+    }
+    let domain: Vec<&str> = CLUSTER_DOMAIN.split('.').collect();
+    match labels.strip_suffix(&domain[..]) {
+        Some(labels) => in_cluster(view, labels).map_or(Lookup::Missing, Lookup::Found),
+        None => Lookup::Foreign,
+    }
+}
+
+fn in_cluster(view: &View, labels: &[&str]) -> Option<Vec<RData>> {
+    match labels {
+        [] | ["svc" | "pod"] => Some(Vec::new()),
+        ["dns-version"] => Some(vec![RData::TXT(TXT::try_new([*b"1.0.1"].into_iter()).ok()?)]),
+        [address, _, "pod"] => Some(vec![RData::A(
+            address.replace('-', ".").parse::<Ipv4Addr>().ok()?.into(),
+        )]),
+        [namespace, "svc"] => view.services_in(namespace).next().map(|_| Vec::new()),
+        [below @ .., name, namespace, "svc"] => {
+            let service = view.service(&record_key(Kind::Service, namespace, name))?;
+            Some(of_service(service, below)).filter(|records| !records.is_empty())
+        }
+        _ => None,
+    }
+}
+
+/// The records of the name that has these labels before that of the Service.
+fn of_service(service: &NetworkService, labels: &[&str]) -> Vec<RData> {
+    let addresses = |addresses: BTreeSet<u32>| {
+        addresses
+            .into_iter()
+            .map(|address| RData::A(Ipv4Addr::from(address).into()))
+    };
+    match labels {
+        [] if !service.external_name.is_empty() => {
+            Vec::from_iter(absolute(&service.external_name).map(|name| RData::CNAME(CNAME(name))))
+        }
+        [] => {
+            let of_backends = || ready(service).map(|backend| backend.address).collect();
+            let found = service
+                .cluster_ip
+                .map_or_else(of_backends, |address| BTreeSet::from([address]));
+            // Beyond the specification. Members of StatefulSets find each other by these SRV records.
+            let ports = (0..service.ports.len()).flat_map(|index| locations(service, index));
+            addresses(found).chain(ports).collect()
+        }
+        [label] => {
+            let named = ready(service).filter(|backend| hostname(backend) == *label);
+            addresses(named.map(|backend| backend.address).collect()).collect()
+        }
+        [name, protocol] => {
+            let index = service.ports.iter().position(|port| {
+                let has_protocol =
+                    protocol.eq_ignore_ascii_case(&format!("_{}", protocol_name(port.protocol)));
+                has_protocol && !port.name.is_empty() && name.strip_prefix('_') == Some(&port.name)
+            });
+            index.map(|index| locations(service, index)).unwrap_or_default()
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// The SRV records of the port with this index.
+fn locations(service: &NetworkService, index: usize) -> Vec<RData> {
+    let record =
+        |port: Option<u16>, backend| Some(RData::SRV(SRV::new(0, 1, port?, name_of(service, backend)?)));
+    match service.cluster_ip {
+        Some(_) => Vec::from_iter(record(port_number(service.ports[index].port), None)),
+        None => ready(service)
+            .filter_map(|backend| record(port_of(backend, index), Some(backend)))
+            .collect(),
+    }
+}
+
+/// Only for the cluster's ranges, so that a user who may write Endpoints cannot rename other machines.
+fn reverse(view: &View, address: Ipv4Addr) -> Lookup {
+    if !view
+        .ranges()
+        .is_some_and(|ranges| ranges.pods.contains(&address) || ranges.services.contains(&address))
+    {
+        return Lookup::Foreign;
+    }
+    let mut names = Vec::new();
+    for service in view.services() {
+        if service.cluster_ip == Some(address.to_bits()) {
+            names.extend(name_of(service, None));
+        } else if service.cluster_ip.is_none() {
+            let backends = ready(service).filter(|backend| backend.address == address.to_bits());
+            names.extend(backends.filter_map(|backend| name_of(service, Some(backend))));
+        }
+    }
+    if names.is_empty() {
+        return Lookup::Missing;
+    }
+    Lookup::Found(names.into_iter().map(|name| RData::PTR(PTR(name))).collect())
+}
+
+fn ready(service: &NetworkService) -> impl Iterator<Item = &NetworkBackend> {
+    service.backends.iter().filter(|backend| backend.ready)
+}
+
+fn name_of(service: &NetworkService, backend: Option<&NetworkBackend>) -> Option<Name> {
+    let label = backend.map(|backend| hostname(backend) + ".").unwrap_or_default();
+    absolute(&format!(
+        "{label}{}.{}.svc.{CLUSTER_DOMAIN}",
+        service.name, service.namespace
+    ))
+}
+
+/// `None` if the text is no domain name.
+pub(crate) fn absolute(name: &str) -> Option<Name> {
+    Name::from_ascii(format!("{}.", name.trim_end_matches('.'))).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{backend, service, view};
+
+    #[test]
+    fn names_follow_the_specification() {
+        let member = NetworkBackend {
+            hostname: "db-0".to_owned(),
+            ..backend("10.192.1.2", 5432)
+        };
+        let leaving = NetworkBackend {
+            ready: false,
+            ..backend("10.192.1.4", 5432)
+        };
+        let view = view([
+            service("web", "10.96.0.20", []),
+            service(
+                "db",
+                "None",
+                [member, backend("10.192.1.3", 5432), leaving.clone()],
+            ),
+            service("empty", "None", [leaving]),
+            NetworkService {
+                external_name: "example.com".to_owned(),
+                ..service("far", "None", [])
+            },
+        ]);
+        for (name, expected) in [
+            ("WEB.@", "10.96.0.20, 0 1 80 web.@."),
+            ("_http._tcp.web.@", "0 1 80 web.@."),
+            ("_http._udp.web.@", "Missing"),
+            (
+                "db.@",
+                "10.192.1.2, 10.192.1.3, 0 1 5432 db-0.db.@., 0 1 5432 10-192-1-3.db.@.",
+            ),
+            ("db-0.db.@", "10.192.1.2"),
+            ("10-192-1-3.db.@", "10.192.1.3"),
+            ("10-192-1-4.db.@", "Missing"),
+            ("empty.@", "Missing"),
+            ("far.@", "example.com."),
+            ("example.com.@", "Missing"),
+            ("@", ""),
+            ("web.svc.cluster.local", "Missing"),
+            ("1-2-3-4.any.pod.cluster.local", "1.2.3.4"),
+            ("dns-version.cluster.local", "1.0.1"),
+            ("20.0.96.10.in-addr.arpa", "web.@."),
+            ("2.1.192.10.in-addr.arpa", "db-0.db.@."),
+            ("9.1.192.10.in-addr.arpa", "Missing"),
+            ("1.2.0.192.in-addr.arpa", "Foreign"),
+            ("mycluster.local", "Foreign"),
+        ] {
+            let whole = |text: &str| text.replace('@', "default.svc.cluster.local");
+            let found = match lookup(&view, &absolute(&whole(name)).unwrap()) {
+                Lookup::Found(records) => records
+                    .iter()
+                    .map(RData::to_string)
+                    .collect::<Vec<_>>()
+                    .join(", "),
+                other => format!("{other:?}"),
+            };
+            assert_eq!(found, whole(expected), "{name}");
+        }
+    }
+}

@@ -74,8 +74,8 @@ impl<'a> AntiAffinity<'a> {
         stored.or_else(|| Some(self.stored.len() + of_batch()?))
     }
 
-    /// Notes that the batch has assigned `pod` to a node, with the terms it may have.
-    pub(super) fn note(&mut self, node_infos: &[NodeInfo<'a>], pod: &Pod, node: &'a Node) {
+    /// Notes that the batch has assigned `pod` to a node, with the terms it may have. A `more` of -1 takes that back.
+    pub(super) fn note(&mut self, node_infos: &[NodeInfo<'a>], pod: &Pod, node: &'a Node, more: i64) {
         for term in terms::required_anti_affinity(pod::spec(pod)) {
             let term = PodTerm::of_affinity(term, pod);
             if let Some(number) = self.stored.iter().position(|(stored, _)| ***stored == term) {
@@ -84,12 +84,12 @@ impl<'a> AntiAffinity<'a> {
                     .counted
                     .entry(number)
                     .or_insert_with(|| count(node_infos, term, nodes));
-                domains.add(node, 1);
+                domains.add(node, more);
             } else if let Some(known) = self.new.iter_mut().find(|known| known.term == term) {
-                known.add(node, 1);
+                known.add(node, more);
             } else {
                 let mut domains = Domains::new(term);
-                domains.add(node, 1);
+                domains.add(node, more);
                 self.new.push(domains);
             }
         }

@@ -1,67 +1,85 @@
-//! Which pods a batch handles, and in which order.
+//! Which pods a batch handles. [`super::fair_queue`] puts them in order.
 
-use std::cmp::{Ordering, Reverse};
-use std::iter::Peekable;
+use std::cmp::Reverse;
 use std::sync::Arc;
-use std::vec;
 
 use bosun_proto::core_v1::Pod;
 use bosun_proto::{Key, Kind, Resource};
 
+use super::fair_queue::{FairQueue, Lookahead};
+use super::priority::Priority;
 use crate::kinds::pod;
-use crate::state::Snapshot;
+use crate::state::{Backlog, Snapshot};
+
+/// A batch for new pods also tries the other waiting pods, so that the new ones do not overtake them unnoticed. It gives that up after
+/// about this many pods without a node, so that a new pod costs little however many wait.
+const MISSES_MAX: usize = 1_000;
 
 /// A pod that needs a node.
+#[derive(Clone, Copy)]
 pub(super) struct Candidate<'a> {
     /// The position in the batch of the key that stands for the pod: its own or, for example, a node's.
     pub(super) asked_by: usize,
     pub(super) pod: &'a Arc<Pod>,
+    pub(super) priority: Priority,
 }
 
-/// The pods that some keys stand for, by priority, then age, then name; before them the pods that were created with a
-/// node name.
-pub(super) struct Candidates<'a> {
-    /// Those that were looked up and sorted.
-    named: Peekable<vec::IntoIter<Candidate<'a>>>,
-    /// All pods that need a node, if the key of a node stands for them. Read only as far as the batch gets.
-    all: Peekable<Box<dyn Iterator<Item = Candidate<'a>> + 'a>>,
+impl<'a> Candidate<'a> {
+    /// The order within a namespace: by priority, then age, then name.
+    pub(super) fn rank(&self) -> impl Ord + use<'a> {
+        let pod: &'a Pod = self.pod;
+        let metadata = pod.metadata();
+        (
+            Reverse(self.priority),
+            metadata.creation_timestamp,
+            &metadata.namespace,
+            &metadata.name,
+        )
+    }
 }
 
-impl<'a> Candidates<'a> {
-    pub(super) fn new(snapshot: &'a Snapshot, keys: &[Key]) -> Self {
-        let node = first(keys, Kind::Node);
-        let all = node.into_iter().flat_map(|asked_by| {
-            let waiting = snapshot.unassigned_pods().filter(|pod| pod::needs_node(pod));
-            waiting.map(move |pod| Candidate { asked_by, pod })
-        });
-        let all: Box<dyn Iterator<Item = Candidate<'a>>> = Box::new(all);
-        Self {
-            named: named(snapshot, keys).into_iter().peekable(),
-            all: all.peekable(),
+/// The pods that some keys stand for: those that were created with a node name, and the others. `None` if there is no such pod.
+pub(super) fn of<'a>(snapshot: &'a Snapshot, keys: &[Key]) -> Option<(Vec<Candidate<'a>>, FairQueue<'a>)> {
+    let named = named(snapshot, keys);
+    let backlogs = snapshot.backlogs();
+    let waiting: usize = backlogs.values().map(Backlog::count_needing_node).sum();
+    let (asked_by, misses_max) = match first(keys, Kind::Node) {
+        Some(node) if waiting > 0 => (node, usize::MAX),
+        // Only one namespace waits, and none of its pods has lacked room.
+        _ if backlogs.len() <= 1 && waiting == snapshot.count_untried_pods() => (named.first()?.asked_by, 0),
+        _ => (
+            named.first()?.asked_by,
+            MISSES_MAX.div_ceil(backlogs.len().max(1)),
+        ),
+    };
+    let (preassigned, named) = named
+        .into_iter()
+        .partition(|named| pod::awaits_node_admission(named.pod));
+    Some((
+        preassigned,
+        FairQueue::new(snapshot, named, Lookahead { asked_by, misses_max }),
+    ))
+}
+
+/// Makes candidates of pods with the positions of their keys.
+pub(super) fn with_priorities<'a>(
+    snapshot: &'a Snapshot,
+    pods: impl Iterator<Item = (usize, &'a Arc<Pod>)>,
+) -> impl Iterator<Item = Candidate<'a>> {
+    // A priority takes look-ups, and neighbours mostly have the same.
+    let mut last = (None, Priority::default());
+    pods.map(move |(asked_by, pod)| {
+        let spec = pod::spec(pod);
+        let given = Some((spec.priority, spec.priority_class_name.is_empty()));
+        if last.0 != given {
+            last = (given, Priority::of(snapshot, spec));
         }
-    }
-
-    /// The positions of the keys that stand for the remaining pods.
-    pub(super) fn keys_left(self) -> impl Iterator<Item = usize> {
-        let left = self.named.chain(self.all.take(1));
-        left.map(|candidate| candidate.asked_by)
-    }
-}
-
-impl<'a> Iterator for Candidates<'a> {
-    type Item = Candidate<'a>;
-
-    fn next(&mut self) -> Option<Candidate<'a>> {
-        let (Some(named), Some(other)) = (self.named.peek(), self.all.peek()) else {
-            return self.named.next().or_else(|| self.all.next());
-        };
-        match rank(named.pod).cmp(&rank(other.pod)) {
-            Ordering::Less => self.named.next(),
-            Ordering::Greater => self.all.next(),
-            // The pod's own key counts.
-            Ordering::Equal => self.all.next().and(self.named.next()),
+        Candidate {
+            asked_by,
+            pod,
+            priority: last.1,
         }
-    }
+    })
 }
 
 /// The position of the first key of a kind. Such a key stands for all waiting pods, so one of each kind is enough.
@@ -71,10 +89,10 @@ fn first(keys: &[Key], kind: Kind) -> Option<usize> {
 
 /// The sorted candidates, without those that only the key of a node stands for because they need one.
 fn named<'a>(snapshot: &'a Snapshot, keys: &[Key]) -> Vec<Candidate<'a>> {
-    let mut candidates: Vec<Candidate<'a>> = Vec::with_capacity(keys.len());
+    let mut pods = Vec::with_capacity(keys.len());
     let mut add = |asked_by: usize, pod: &'a Arc<Pod>| {
         if pod::needs_node(pod) || pod::awaits_node_admission(pod) {
-            candidates.push(Candidate { asked_by, pod });
+            pods.push((asked_by, pod));
         }
     };
     for (asked_by, key) in keys.iter().enumerate() {
@@ -99,22 +117,9 @@ fn named<'a>(snapshot: &'a Snapshot, keys: &[Key]) -> Vec<Candidate<'a>> {
                 .for_each(|pod| add(volume, pod));
         }
     }
+    let mut candidates: Vec<_> = with_priorities(snapshot, pods.into_iter()).collect();
     // A stable sort: of several keys for one pod, the pod's own comes first and counts.
-    candidates.sort_by(|a, b| rank(a.pod).cmp(&rank(b.pod)));
+    candidates.sort_by_key(Candidate::rank);
     candidates.dedup_by(|later, earlier| Arc::ptr_eq(later.pod, earlier.pod));
     candidates
-}
-
-/// The same order as that of [`Snapshot::unassigned_pods`].
-fn rank(pod: &Pod) -> impl Ord {
-    let priority = pod::spec(pod).priority.unwrap_or(0);
-    let metadata = pod.metadata();
-    (
-        // These come first, because the others only get the room that they leave.
-        !pod::awaits_node_admission(pod),
-        Reverse(priority),
-        metadata.creation_timestamp,
-        &metadata.namespace,
-        &metadata.name,
-    )
 }

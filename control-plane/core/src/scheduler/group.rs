@@ -23,8 +23,23 @@ pub(super) struct Group<'a> {
     pub(super) topology_counts: Option<TopologyCounts<'a>>,
     /// Why no node is suitable, and how many pods the batch had assigned when this was found.
     pub(super) unschedulable: Option<(String, usize)>,
-    /// Preemption would help on no node. Stays true for the rest of the batch.
+    /// Preemption would help on no node.
     pub(super) preemption_is_futile: bool,
+    /// No reserved node has a gap for pods that end at this time or later.
+    pub(super) no_gap_from: Option<i64>,
+    /// The last gang of such pods that has found no room.
+    pub(super) gang_miss: Option<GangMiss>,
+    /// How many pods and gangs were noted for a reservation, by namespace and number of pods.
+    pub(super) blocked: BTreeMap<(&'a str, usize), usize>,
+    /// No node will have room for such a pod when others end.
+    pub(super) reservation_is_futile: bool,
+}
+
+/// Why there is no room for so many pods at once or more, if they end at this time or later.
+pub(super) struct GangMiss {
+    pub(super) pods: usize,
+    pub(super) end: i64,
+    pub(super) lack: String,
 }
 
 /// A node that may be suitable.
@@ -93,7 +108,18 @@ impl<'a> Group<'a> {
             topology_counts,
             unschedulable: None,
             preemption_is_futile: false,
+            no_gap_from: None,
+            gang_miss: None,
+            blocked: BTreeMap::new(),
+            reservation_is_futile: false,
         }
+    }
+
+    /// Forgets that single pods have found no room, because the batch has released some.
+    pub(super) fn forget_findings(&mut self) {
+        self.unschedulable = None;
+        self.preemption_is_futile = false;
+        self.no_gap_from = None;
     }
 
     /// Whether other pods can rule a node out, by this group's affinity and spread rules or by their anti-affinity.

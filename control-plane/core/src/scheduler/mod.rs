@@ -16,6 +16,8 @@ mod batch;
 mod budgets;
 mod candidates;
 mod domains;
+mod dominant_share;
+mod fair_queue;
 mod filters;
 mod group;
 mod node_info;
@@ -25,6 +27,8 @@ mod portions;
 mod preassigned;
 mod preemption;
 mod preemption_preview;
+mod priority;
+mod queue_report;
 mod scores;
 mod siblings;
 mod topology_counts;
@@ -37,56 +41,70 @@ use bosun_proto::{Key, Resource};
 
 use crate::kinds::pod;
 use crate::plan::Plan;
-use crate::state::{Snapshot, Write};
+use crate::state::Snapshot;
 
 pub(crate) use filters::{PROCESS_PORT_TAKEN, selects};
+pub use queue_report::{NamespaceShare, QueueEntry, QueueReport};
 pub use triggers::{keys, touched_by};
 
 /// The source of its Events, and the `schedulerName` of the pods that it handles. Source: Kubernetes.
 pub const NAME: &str = pod::DEFAULT_SCHEDULER;
 
-/// A batch ends after this many plans that write something; the next batch handles the remaining pods.
+/// A batch ends after this many plans that give or reserve nodes; the next batch handles the remaining pods. As many
+/// again may only say why pods wait. These count apart, so that pods without a chance do not keep others from their turn.
 pub const BATCH_PLANS_MAX: usize = 1_000;
 
 /// Finds a node for each of `keys`, or says why there is none.
 ///
-/// The result has each of the given keys at least once and no other. A pod's key has one plan: a bind, a changed
-/// condition, or nothing. Any other key has a plan for each waiting pod that something is written about. Each plan is a
-/// transaction of its own.
+/// The result has each of the given keys at least once and no other. There is a plan for each pod that something is written about: a
+/// bind or a changed condition. The binds of a gang share one plan. A pod without a key of its own has its plan under another key. Each
+/// plan is a transaction of its own.
 ///
-/// Pods are tried by priority, then by age. A pod that is gone, has a node, has finished, is being deleted, has scheduling
+/// Pods are tried in the order of `fair_queue`. A pod that is gone, has a node, has finished, is being deleted, has scheduling
 /// gates or another scheduler's name gets an empty plan.
 pub fn schedule(snapshot: &Snapshot, keys: &[Key], now: Time) -> Vec<(Key, Plan)> {
-    let mut candidates = candidates::Candidates::new(snapshot, keys);
     // Reading all nodes costs time, so it is left out when no key stands for a pod that needs one.
-    let mut batch = None;
-    let mut plans: Vec<(Key, Plan)> = Vec::with_capacity(keys.len());
-    let mut is_answered = vec![false; keys.len()];
-    // When to handle each key again.
-    let mut requeue_at = vec![None; keys.len()];
-    while plans.len() < BATCH_PLANS_MAX
-        && let Some(candidate) = candidates.next()
+    let Some((preassigned, mut queue)) = candidates::of(snapshot, keys) else {
+        return keys.iter().map(|key| (key.clone(), Plan::default())).collect();
+    };
+    let mut batch = batch::Batch::new(snapshot, now);
+    // These come first, because the others only get the room that they leave.
+    let mut preassigned = preassigned.into_iter();
+    while !batch.is_full()
+        && let Some(candidate) = preassigned.next()
     {
-        let batch = batch.get_or_insert_with(|| batch::Batch::new(snapshot, now));
-        let plan = batch.place(candidate.pod);
-        if !plan.is_empty() {
-            is_answered[candidate.asked_by] = true;
-            plans.push((keys[candidate.asked_by].clone(), plan));
-        } else if let Some(at) = plan.requeue_at {
-            let earliest = &mut requeue_at[candidate.asked_by];
-            *earliest = Some(earliest.map_or(at, |earlier: Time| earlier.min(at)));
+        batch.admit(candidate.asked_by, candidate.pod);
+    }
+    let admitted = batch.decisions.len();
+    while !batch.is_full()
+        && let Some(candidate) = queue.next()
+    {
+        match batch.place(candidate.asked_by, candidate.pod) {
+            0 => queue.miss(),
+            pods => (0..pods).for_each(|_| queue.charge(candidate.pod)),
         }
     }
-    for number in candidates.keys_left() {
-        requeue_at[number] = Some(now);
+    for number in preassigned.map(|left| left.asked_by).chain(queue.keys_left()) {
+        batch.requeue(number, now);
+    }
+    // Applying is cheaper if the writes of an entry change the same branches of the state.
+    batch.decisions[admitted..].sort_by_key(|decision| &decision.pod.metadata().namespace);
+    let mut plans: Vec<(Key, Plan)> = Vec::with_capacity(keys.len());
+    let mut is_answered = vec![false; keys.len()];
+    for decision in batch.decisions {
+        is_answered[decision.asked_by] = true;
+        plans.push((keys[decision.asked_by].clone(), decision.plan));
     }
     for (number, key) in keys.iter().enumerate() {
-        if requeue_at[number].is_some() || !is_answered[number] {
-            let plan = Plan {
-                requeue_at: requeue_at[number],
-                ..Plan::default()
-            };
-            plans.push((key.clone(), plan));
+        let requeue_at = batch.requeue_at.get(&number).copied();
+        if requeue_at.is_some() || !is_answered[number] {
+            plans.push((
+                key.clone(),
+                Plan {
+                    requeue_at,
+                    ..Plan::default()
+                },
+            ));
         }
     }
     plans
@@ -94,17 +112,22 @@ pub fn schedule(snapshot: &Snapshot, keys: &[Key], now: Time) -> Vec<(Key, Plan)
 
 /// Whether the scheduler would bind this waiting pod now. Its condition PodScheduled tells only what the last attempt has found.
 pub(crate) fn has_node_for(snapshot: &Snapshot, pod: &Pod, now: Time) -> bool {
-    let plans = schedule(snapshot, &[pod.key()], now);
-    let mut writes = plans.iter().flat_map(|(_, plan)| &plan.writes);
-    writes.any(|write| matches!(write, Write::Bind { .. }))
+    let waiting = snapshot
+        .find_key::<Pod>(&pod.key())
+        .filter(|pod| pod::needs_node(pod));
+    waiting.is_some_and(|pod| batch::Batch::new(snapshot, now).place(0, pod) > 0)
 }
 
+#[cfg(test)]
+mod gang_tests;
 #[cfg(test)]
 mod portions_tests;
 #[cfg(test)]
 mod preassigned_tests;
 #[cfg(test)]
 mod preemption_tests;
+#[cfg(test)]
+mod queue_tests;
 #[cfg(test)]
 mod scheduler_tests;
 #[cfg(test)]

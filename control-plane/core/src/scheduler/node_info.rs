@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 use std::cell::OnceCell;
-use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use bosun_proto::core_v1::{Node, Pod};
 use bosun_proto::{Kind, Name, Resource};
@@ -10,6 +10,7 @@ use bosun_proto::{Kind, Name, Resource};
 use super::pod_requirements::{HostPort, PodRequirements, host_ports};
 use super::preassigned;
 use super::preemption::{self, RunningPod};
+use super::priority::Priority;
 use crate::kinds::pod;
 use crate::state::{NO_AMOUNTS, ResourceAmounts, Snapshot};
 
@@ -40,7 +41,8 @@ pub(super) struct NodeInfo<'a> {
 
 struct Reserved<'a> {
     uid: &'a str,
-    priority: i32,
+    namespace: &'a str,
+    priority: Priority,
     requests: ResourceAmounts,
 }
 
@@ -59,11 +61,18 @@ impl<'a> NodeInfo<'a> {
         self.used_now.get_or_insert_with(|| Box::new(before.clone()))
     }
 
-    /// What is not available to a pod of this priority: the requests of other pods, and reservations for pods that
-    /// are at least as important.
-    pub(super) fn unavailable_to(&self, priority: i32) -> Cow<'_, ResourceAmounts> {
+    /// What is not available to a pod: the requests of other pods, and reservations for pods that
+    /// are at least as important. A local priority counts only within its namespace.
+    pub(super) fn unavailable_to(&self, requirements: &PodRequirements<'_>) -> Cow<'_, ResourceAmounts> {
         let mut held = Cow::Borrowed(self.used());
-        for reserved in self.reserved.iter().filter(|it| it.priority >= priority) {
+        let is_binding = |it: &&Reserved<'_>| {
+            if requirements.preempts_in == Some(it.namespace) {
+                it.priority >= requirements.priority
+            } else {
+                it.priority.cluster >= requirements.priority.cluster
+            }
+        };
+        for reserved in self.reserved.iter().filter(is_binding) {
             held.to_mut().add(&reserved.requests);
         }
         held
@@ -80,13 +89,16 @@ impl<'a> NodeInfo<'a> {
     /// Its unfinished pods except for those that the batch has assigned, the most important first.
     pub(super) fn running_pods(&self) -> &[RunningPod<'a>] {
         self.running_pods.get_or_init(|| {
-            let mut held: Vec<RunningPod<'a>> = self.unfinished().map(RunningPod::new).collect();
+            let mut held: Vec<RunningPod<'a>> = self
+                .unfinished()
+                .map(|pod| RunningPod::new(self.snapshot, pod))
+                .collect();
             held.sort_by_key(RunningPod::rank);
             held
         })
     }
 
-    fn unfinished(&self) -> impl Iterator<Item = &'a std::sync::Arc<Pod>> + use<'a> {
+    fn unfinished(&self) -> impl Iterator<Item = &'a Arc<Pod>> + use<'a> {
         let pods = self.snapshot.pods_on(self.name());
         pods.filter(|pod| !pod::is_finished(pod))
     }
@@ -101,6 +113,20 @@ impl<'a> NodeInfo<'a> {
                 let ports = requirements.host_ports.iter();
                 taken.extend(ports.filter(|port| port.is_on(self.node)));
             }
+        }
+    }
+
+    /// Undoes the last [`Self::take`].
+    pub(super) fn give_back(&mut self, requirements: &PodRequirements<'a>) {
+        self.changes += 1;
+        self.used_mut().subtract(&requirements.requests);
+        let ports = requirements
+            .host_ports
+            .iter()
+            .filter(|port| port.is_on(self.node))
+            .count();
+        if let Some(taken) = self.host_ports.get_mut() {
+            taken.truncate(taken.len() - ports);
         }
     }
 
@@ -122,16 +148,30 @@ impl<'a> NodeInfo<'a> {
         }
     }
 
-    /// Reserves room for a pod that will be assigned here once `victims` have terminated.
-    pub(super) fn reserve(&mut self, pod: &'a Pod, victims: &BTreeSet<&str>) {
+    /// Reserves room for a pod that will be assigned here once others have ended.
+    pub(super) fn reserve(&mut self, pod: &'a Pod) {
         self.changes += 1;
         self.reserved.push(Reserved {
             uid: &pod.metadata().uid,
-            priority: pod::spec(pod).priority.unwrap_or(0),
+            namespace: &pod.metadata().namespace,
+            priority: Priority::of(self.snapshot, pod::spec(pod)),
             requests: ResourceAmounts::of_pod(pod::spec(pod)),
         });
+    }
+
+    /// What is reserved for all pods together.
+    pub(super) fn reserved(&self) -> ResourceAmounts {
+        let mut sum = ResourceAmounts::default();
+        for reserved in &self.reserved {
+            sum.add(&reserved.requests);
+        }
+        sum
+    }
+
+    /// Counts the victims of a preemption as terminating. A second call takes that back.
+    pub(super) fn toggle_ending(&mut self, victims: &[&Arc<Pod>]) {
         for held in self.running_pods.get_mut().into_iter().flatten() {
-            held.is_ending |= victims.contains(held.pod.metadata().uid.as_str());
+            held.is_ending ^= victims.iter().any(|victim| Arc::ptr_eq(victim, held.pod));
         }
     }
 
@@ -182,7 +222,7 @@ pub(super) fn all(snapshot: &Snapshot) -> Vec<NodeInfo<'_>> {
     }
     for pod in snapshot.nominated_pods() {
         if let Some(node_index) = preemption::nominated(pod).and_then(|node| find(&node_infos, node)) {
-            node_infos[node_index].reserve(pod, &BTreeSet::new());
+            node_infos[node_index].reserve(pod);
         }
     }
     node_infos

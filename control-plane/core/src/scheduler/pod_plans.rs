@@ -102,7 +102,7 @@ pub(super) fn preempt(plan: &mut Plan, pod: &Pod, node: &str, victims: &[&Arc<Po
         let write = disrupt(victim, reason::PREEMPTION, &message, None, now);
         plan.writes.extend(write);
         let text = format!("Ends on node {node}: {message}");
-        plan.note(&victim.key(), &victim.metadata().uid, "Preempted", text);
+        plan.warn(&victim.key(), &victim.metadata().uid, "Preempted", text);
     }
 }
 

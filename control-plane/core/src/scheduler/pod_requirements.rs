@@ -6,6 +6,7 @@ use bosun_proto::Resource;
 use bosun_proto::apps_v1::DaemonSet;
 use bosun_proto::core_v1::{Node, NodeAffinity, Pod, Toleration};
 
+use super::priority::Priority;
 use super::topology_rules::TopologyRules;
 use crate::admission::pod_security;
 use crate::kinds::{node, pod};
@@ -32,7 +33,9 @@ pub(super) struct PodRequirements<'a> {
     /// Taints that it tolerates.
     pub(super) tolerations: &'a [Toleration],
     /// Its priority; higher is more important.
-    pub(super) priority: i32,
+    pub(super) priority: Priority,
+    /// Its namespace, if its local priority may let it preempt pods there. Otherwise pods of all namespaces can share requirements.
+    pub(super) preempts_in: Option<&'a str>,
     /// Whether it may preempt pods of lower priority.
     pub(super) may_preempt: bool,
     /// Its affinity, anti-affinity and spread rules; `None` for nearly all pods.
@@ -51,6 +54,7 @@ impl<'a> PodRequirements<'a> {
         taken: &TakenBytes,
     ) -> Self {
         let spec = pod::spec(pod);
+        let priority = Priority::of(snapshot, spec);
         Self {
             requests: ResourceAmounts::of_pod(spec),
             host_ports: host_ports(pod).collect(),
@@ -63,7 +67,10 @@ impl<'a> PodRequirements<'a> {
             lacks_image: pod::lacks_image(spec),
             is_daemon: snapshot.controller::<DaemonSet>(pod.metadata()).is_some(),
             tolerations: &spec.tolerations,
-            priority: spec.priority.unwrap_or(0),
+            priority,
+            preempts_in: priority
+                .may_preempt_locally(snapshot, &pod.metadata().namespace)
+                .then_some(pod.metadata().namespace.as_str()),
             may_preempt: spec.preemption_policy.as_deref() != Some("Never"),
             topology_rules: TopologyRules::of(pod),
             kept_away_by,

@@ -6,6 +6,7 @@ use bosun_proto::{Key, Kind};
 
 use super::*;
 use crate::controllers::CONTROLLERS;
+use crate::state::Write;
 use crate::testing::Fixture;
 
 const NODES: usize = 120;

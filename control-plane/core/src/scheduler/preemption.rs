@@ -15,9 +15,10 @@ use super::budgets::Budgets;
 use super::node_info::NodeInfo;
 use super::pod_requirements::{HostPort, PodRequirements, host_ports};
 use super::preemption_preview::PreemptionPreview;
+use super::priority::Priority;
 use crate::kinds::pod;
 use crate::plan::PLAN_OBJECTS_MAX;
-use crate::state::ResourceAmounts;
+use crate::state::{ResourceAmounts, Snapshot};
 
 /// At most this many pods are preempted for one: they have to fit into the transaction that nominates it.
 const VICTIMS_MAX: usize = PLAN_OBJECTS_MAX - 1;
@@ -28,17 +29,17 @@ const PAUSE_SECONDS_MAX: i64 = 60;
 /// An unfinished pod on a node.
 pub(super) struct RunningPod<'a> {
     pub(super) pod: &'a Arc<Pod>,
-    priority: i32,
-    holds: ResourceAmounts,
+    priority: Priority,
+    pub(super) holds: ResourceAmounts,
     /// It is terminating already.
     pub(super) is_ending: bool,
 }
 
 impl<'a> RunningPod<'a> {
-    pub(super) fn new(pod: &'a Arc<Pod>) -> Self {
+    pub(super) fn new(snapshot: &Snapshot, pod: &'a Arc<Pod>) -> Self {
         Self {
             pod,
-            priority: pod::spec(pod).priority.unwrap_or(0),
+            priority: Priority::of(snapshot, pod::spec(pod)),
             holds: ResourceAmounts::of_pod(pod::spec(pod)),
             is_ending: pod::is_terminating(pod),
         }
@@ -46,7 +47,19 @@ impl<'a> RunningPod<'a> {
 
     /// The most important first: by priority, then by age. Source: Kubernetes' order of victims.
     pub(super) fn rank(&self) -> impl Ord + use<> {
-        (Reverse(self.priority), self.started())
+        (Reverse(self.priority.cluster), self.started())
+    }
+
+    /// Its priority as a pod with these requirements sees it. The local priorities of different namespaces count as equal.
+    fn priority_for(&self, requirements: &PodRequirements<'_>) -> Priority {
+        if requirements.preempts_in == Some(self.pod.metadata().namespace.as_str()) {
+            self.priority
+        } else {
+            Priority {
+                local: requirements.priority.local,
+                ..self.priority
+            }
+        }
     }
 
     fn started(&self) -> Option<Time> {
@@ -65,7 +78,7 @@ pub(super) struct Victims<'a> {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Cost {
     broken_budgets: usize,
-    highest_priority: Option<i32>,
+    highest_priority: Option<Priority>,
     sum_of_priorities: i64,
     count: usize,
     /// When the first of the most important victims started.
@@ -81,8 +94,8 @@ impl<'a> Victims<'a> {
         budgets: &Budgets<'_>,
         mut others: PreemptionPreview<'a, '_>,
     ) -> Option<Self> {
-        let is_lower = |held: &&RunningPod<'_>| held.priority < requirements.priority;
-        let mut left = node_info.unavailable_to(requirements.priority).into_owned();
+        let is_lower = |held: &&RunningPod<'_>| held.priority_for(requirements) < requirements.priority;
+        let mut left = node_info.unavailable_to(requirements).into_owned();
         for held in node_info.running_pods().iter().filter(is_lower) {
             left.subtract(&held.holds);
             others.remove(held.pod);
@@ -96,12 +109,15 @@ impl<'a> Victims<'a> {
         }
         // Pods whose deletion would violate a budget are the first to be spared.
         let mut left_of_budgets = budgets.clone();
-        let candidates = node_info
+        let mut candidates: Vec<_> = node_info
             .running_pods()
             .iter()
-            .filter(|held| is_lower(held) && !held.is_ending);
-        let (protected, free): (Vec<_>, Vec<_>) =
-            candidates.partition(|held| left_of_budgets.take_disruption(held.pod));
+            .filter(|held| is_lower(held) && !held.is_ending)
+            .collect();
+        candidates.sort_by_key(|held| Reverse(held.priority_for(requirements)));
+        let (protected, free): (Vec<_>, Vec<_>) = candidates
+            .into_iter()
+            .partition(|held| left_of_budgets.take_disruption(held.pod));
         let mut victims = Vec::new();
         for held in protected.into_iter().chain(free) {
             left.add(&held.holds);
@@ -116,7 +132,7 @@ impl<'a> Victims<'a> {
             }
         }
         (victims.len() <= VICTIMS_MAX).then(|| Self {
-            cost: Cost::of(&victims, budgets.clone()),
+            cost: Cost::of(&victims, requirements, budgets.clone()),
             pods: victims.into_iter().map(|held| held.pod).collect(),
         })
     }
@@ -128,11 +144,11 @@ impl<'a> Victims<'a> {
 }
 
 impl Cost {
-    fn of(victims: &[&RunningPod<'_>], mut budgets: Budgets<'_>) -> Self {
-        let highest_priority = victims.iter().map(|held| held.priority).max();
+    fn of(victims: &[&RunningPod<'_>], requirements: &PodRequirements<'_>, mut budgets: Budgets<'_>) -> Self {
+        let highest_priority = victims.iter().map(|held| held.priority_for(requirements)).max();
         let most_important = victims
             .iter()
-            .filter(|held| Some(held.priority) == highest_priority);
+            .filter(|held| Some(held.priority_for(requirements)) == highest_priority);
         Self {
             broken_budgets: victims
                 .iter()
@@ -142,7 +158,8 @@ impl Cost {
             // Shifted, so that pods of negative priority count as well.
             sum_of_priorities: victims
                 .iter()
-                .map(|held| i64::from(held.priority) - i64::from(i32::MIN))
+                .map(|held| held.priority_for(requirements))
+                .map(|priority| i64::from(priority.cluster) + i64::from(priority.local) - i64::from(i32::MIN))
                 .sum(),
             count: victims.len(),
             started: Reverse(most_important.filter_map(|held| held.started()).min()),
@@ -184,8 +201,15 @@ pub(super) fn next_preemption_at(pod: &Pod, now: Time) -> Option<Time> {
 /// The message in the conditions of the preempted pods.
 pub(super) fn reason_for(pod: &Pod) -> String {
     let metadata = pod.metadata();
+    let spec = pod::spec(pod);
+    let source = match spec.priority_class_name.as_str() {
+        "" => "spec.priority".to_owned(),
+        class => format!("PriorityClass {class}"),
+    };
     format!(
-        "gives way to pod {}/{}, which has a higher priority",
-        metadata.namespace, metadata.name
+        "gives way to pod {}/{}, which has a higher priority ({}, from {source})",
+        metadata.namespace,
+        metadata.name,
+        spec.priority.unwrap_or(0)
     )
 }

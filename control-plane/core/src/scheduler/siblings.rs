@@ -47,17 +47,17 @@ impl<'a> Owners<'a> {
                 .step_by(looked_at.div_ceil(SIBLINGS_MAX).max(1))
                 .filter(|pod| pod::is_active(pod))
                 .filter_map(|pod| node_info::find(node_infos, &pod::spec(pod).node_name));
-            placed.for_each(|node_index| siblings.add(node_index));
+            placed.for_each(|node_index| siblings.add(node_index, 1));
             siblings
         })
     }
 }
 
 impl Siblings {
-    /// Adds a pod.
-    pub(super) fn add(&mut self, node_index: usize) {
+    /// Adds pods, or takes some back. The highest number never shrinks, which is exact enough for a score.
+    pub(super) fn add(&mut self, node_index: usize, more: i16) {
         if let Some(count) = self.counts.get_mut(node_index) {
-            *count = count.saturating_add(1);
+            *count = count.saturating_add_signed(more);
             self.most = self.most.max(*count);
         }
     }

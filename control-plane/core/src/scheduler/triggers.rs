@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
+use bosun_proto::batch_v1::Job;
 use bosun_proto::core_v1::{Namespace, Node, PersistentVolume, Pod};
 use bosun_proto::{Key, Kind, Object, Resource};
 
 use super::preemption;
+use crate::kinds::job::gang;
 use crate::kinds::pod::needs_node;
 use crate::kinds::{node, persistent_volume, pod, pod_security};
 use crate::state::{Change, Snapshot};
@@ -35,6 +37,9 @@ pub fn touched_by(change: &Change, snapshot: &Snapshot) -> Vec<Key> {
             snapshot,
         );
     }
+    if let (Some(old), Some(new)) = (old.and_then(Job::from_object), new.and_then(Job::from_object)) {
+        return of_gang(old, new, snapshot);
+    }
     if matches!(
         change.key.kind,
         Kind::PersistentVolumeClaim | Kind::PersistentVolume | Kind::StorageClass
@@ -57,6 +62,19 @@ pub fn touched_by(change: &Change, snapshot: &Snapshot) -> Vec<Key> {
         keys.push(change.key.clone());
     }
     keys
+}
+
+/// The waiting pods of a gang that needs another number of pods now.
+fn of_gang(old: &Job, new: &Job, snapshot: &Snapshot) -> Vec<Key> {
+    let uid = &new.metadata().uid;
+    if gang::size(old) == gang::size(new) || snapshot.waiting_pods().count_of(uid) == 0 {
+        return Vec::new();
+    }
+    snapshot
+        .open_pods_of(uid)
+        .filter(|pod| needs_node(pod))
+        .map(|pod| pod.key())
+        .collect()
 }
 
 /// The waiting pods of a claim that has changed, or the volume or class that may now be suitable for more claims.
@@ -84,19 +102,19 @@ fn needs_isolation(namespace: Option<&Object>) -> bool {
 fn of_pod(old: Option<&Pod>, new: Option<&Pod>, either: &Pod, snapshot: &Snapshot) -> Vec<Key> {
     // A change of the status is no reason to try again: the scheduler itself writes there why no node is suitable.
     // Compared last, as specs are long.
-    let is_new_demand = || old.map(pod::spec) != new.map(pod::spec);
+    let is_new_demand = || {
+        old.map(pod::spec) != new.map(pod::spec) || old.and_then(gang::job_uid) != new.and_then(gang::job_uid)
+    };
     if new.is_some_and(|new| needs_node(new) || pod::awaits_node_admission(new)) && is_new_demand() {
         return vec![either.key()];
     }
-    // A reservation on a node was released, or is for another pod now.
+    // A reservation on a node was released, or may displace another. The node's key also has the timer for checking it.
     let (was, is) = (
         old.and_then(preemption::nominated),
         new.and_then(preemption::nominated),
     );
-    let may_be_displaced = || snapshot.nominated_pods().nth(1).is_some();
     if was != is
         && let Some(node) = was.or(is)
-        && (was.is_some() || may_be_displaced())
         && anything_waits(snapshot)
     {
         return vec![Key::new(Kind::Node, "", node)];

@@ -76,7 +76,12 @@ pub(super) fn explain_room(requirements: &PodRequirements<'_>, node_info: &NodeI
 /// True when the node has room now: [`explain_room`] without the text.
 pub(super) fn has_room(requirements: &PodRequirements<'_>, node_info: &NodeInfo<'_>) -> bool {
     node_info
-        .unavailable_to(requirements.priority)
+        .unavailable_to(requirements)
         .leaves_room(node_info.allocatable, &requirements.requests)
-        && host_ports::explain(requirements, node_info).is_none()
+        && has_free_ports(requirements, node_info)
+}
+
+/// True when no other pod on the node has one of the pod's host ports.
+pub(super) fn has_free_ports(requirements: &PodRequirements<'_>, node_info: &NodeInfo<'_>) -> bool {
+    host_ports::explain(requirements, node_info).is_none()
 }

@@ -6,8 +6,8 @@ use super::Objection;
 
 /// Each resource that is short.
 pub(super) fn explain(requirements: &PodRequirements<'_>, node_info: &NodeInfo<'_>) -> Vec<Objection> {
-    node_info
-        .unavailable_to(requirements.priority)
+    let mut objections: Vec<Objection> = node_info
+        .unavailable_to(requirements)
         .lacking(node_info.allocatable, &requirements.requests)
         .map(|resource| {
             if resource == "pods" {
@@ -16,5 +16,13 @@ pub(super) fn explain(requirements: &PodRequirements<'_>, node_info: &NodeInfo<'
                 format!("Insufficient {resource}").into()
             }
         })
-        .collect()
+        .collect();
+    if !objections.is_empty()
+        && node_info
+            .used()
+            .leaves_room(node_info.allocatable, &requirements.requests)
+    {
+        objections.push("node(s) had room that is reserved for another pod".into());
+    }
+    objections
 }

@@ -1,5 +1,13 @@
 //! One batch: finds the best node for each pod, taking into account the pods that the batch has assigned already.
 
+mod backfill;
+mod decisions;
+mod gangs;
+mod reservations;
+mod trial;
+
+use std::cell::OnceCell;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bosun_proto::Resource;
@@ -18,12 +26,18 @@ use super::preassigned;
 use super::preemption::{self, Victims};
 use super::preemption_preview::PreemptionPreview;
 use super::siblings::Owners;
-use super::{pod_plans, scores};
+use super::{pod_plans, priority, scores};
 use crate::admission::node_loss_policy;
+use crate::kinds::job::gang;
 use crate::kinds::{self, pod};
 use crate::plan::Plan;
-use crate::state::{Snapshot, Write};
+use crate::state::{ResourceAmounts, Snapshot, Write};
 use crate::volumes::TakenBytes;
+use backfill::Gap;
+use decisions::Decision;
+use gangs::GangState;
+use reservations::Blocked;
+use trial::Assignment;
 
 /// The best of this many suitable nodes is taken. The search starts at a different node for each pod. So a pod costs
 /// no more in a cluster of thousands of nodes; in smaller clusters all nodes are compared.
@@ -45,11 +59,29 @@ pub(super) struct Batch<'a> {
     anti_affinity: AntiAffinity<'a>,
     /// The bytes of the volumes on each node, with those that are created for these pods.
     taken_bytes: TakenBytes,
+    /// By the uid of the Job.
+    gangs: BTreeMap<&'a str, GangState>,
+    /// Pods without a node that reserve room if a later pod overtakes them, in the order of the queue.
+    blocked: Vec<Blocked<'a>>,
+    /// What is reserved for each namespace.
+    reserving: BTreeMap<&'a str, ResourceAmounts>,
+    /// Of all nodes together; read only for reservations.
+    capacity: OnceCell<ResourceAmounts>,
+    /// False once a pod has found its nodes reserved for others.
+    may_reserve: bool,
+    /// By node index.
+    gaps: BTreeMap<usize, Gap>,
+    /// The plans that write or note something.
+    pub(super) decisions: Vec<Decision<'a>>,
+    /// How many of them only say why a pod waits.
+    explanations: usize,
+    /// When to handle keys again, by their position.
+    pub(super) requeue_at: BTreeMap<usize, Time>,
 }
 
 impl<'a> Batch<'a> {
     pub(super) fn new(snapshot: &'a Snapshot, now: Time) -> Self {
-        Self {
+        let mut batch = Self {
             snapshot,
             now,
             node_infos: node_info::all(snapshot),
@@ -60,40 +92,97 @@ impl<'a> Batch<'a> {
             placed: Vec::new(),
             anti_affinity: AntiAffinity::new(snapshot),
             taken_bytes: TakenBytes::default(),
+            gangs: BTreeMap::new(),
+            blocked: Vec::new(),
+            explanations: 0,
+            capacity: OnceCell::new(),
+            reserving: BTreeMap::new(),
+            may_reserve: true,
+            gaps: BTreeMap::new(),
+            decisions: Vec::new(),
+            requeue_at: BTreeMap::new(),
+        };
+        batch.find_gaps();
+        batch
+    }
+
+    /// Accepts a pod that was created with a node name there, or fails it.
+    pub(super) fn admit(&mut self, asked_by: usize, pod: &'a Arc<Pod>) {
+        // Garbage collection handles pods whose node does not exist.
+        if let Some(node_index) = node_info::find(&self.node_infos, &pod::spec(pod).node_name) {
+            let plan = preassigned::admit(self.snapshot, &mut self.node_infos[node_index], pod, self.now);
+            self.record(asked_by, pod, plan);
         }
     }
 
-    /// The plan for a pod: the best node, or why there is none. A pod that was created with a node name is accepted
-    /// there or fails.
-    pub(super) fn place(&mut self, pod: &'a Arc<Pod>) -> Plan {
-        if pod::awaits_node_admission(pod) {
-            // Garbage collection handles pods whose node does not exist.
-            let node_index = node_info::find(&self.node_infos, &pod::spec(pod).node_name);
-            return node_index.map_or_else(Plan::default, |node_index| {
-                preassigned::admit(self.snapshot, &mut self.node_infos[node_index], pod, self.now)
-            });
+    /// Finds the best node for a pod, or for each pod of its gang, or says why there is none. Returns how many pods get a node.
+    pub(super) fn place(&mut self, asked_by: usize, pod: &'a Arc<Pod>) -> usize {
+        let before = self.placed.len();
+        let gang = gang::job_uid(pod).map(|job| {
+            let state = self
+                .gangs
+                .get(job)
+                .copied()
+                .unwrap_or_else(|| self.place_gang(asked_by, job));
+            self.gangs.insert(job, state);
+            state
+        });
+        match gang {
+            None | Some(GangState::Running) => self.place_alone(asked_by, pod),
+            Some(GangState::Starting) => self.requeue(asked_by, self.now),
+            Some(GangState::Waiting) => {}
         }
-        let nominated = preemption::nominated(pod).and_then(|node| node_info::find(&self.node_infos, node));
-        if let Some(nominated) = nominated {
-            self.node_infos[nominated].release(&pod.metadata().uid);
+        self.placed.len() - before
+    }
+
+    fn place_alone(&mut self, asked_by: usize, pod: &'a Arc<Pod>) {
+        let nominated = self.release(pod);
+        let group = self.group_of(pod);
+        let requirements = &self.groups[group].requirements;
+        if nominated.is_some_and(|node_index| filters::has_room(requirements, &self.node_infos[node_index])) {
+            // These findings counted the pod's own reservation as taken.
+            self.groups[group].forget_findings();
         }
-        let kept_away_by = self.anti_affinity.against(&self.node_infos, pod);
-        let group = self.group_of(pod, kept_away_by);
-        let best = if self.groups[group].is_known_unschedulable(self.placed.len()) {
-            None
-        } else {
-            self.node_for(group, pod)
-        };
-        let Some(best) = best else {
-            return self.preempt_for(group, pod, nominated);
-        };
-        self.node_infos[best].take(&self.groups[group].requirements);
-        self.note(pod, best);
-        let (volumes, chosen) = (&self.groups[group].requirements.volumes, &self.node_infos[best]);
+        while let Some(node_index) = self.node_now(group, pod) {
+            if nominated.is_none()
+                && let Some(blocked) = self.take_overtaken(group, node_index)
+            {
+                self.reserve(&blocked, pod);
+                continue;
+            }
+            let assignment = Assignment {
+                pod,
+                group,
+                node_index,
+            };
+            self.assign(assignment);
+            let mut plan = self.bind(assignment);
+            plan.writes.extend(self.volumes_on(group, pod, node_index));
+            return self.record(asked_by, pod, plan);
+        }
+        self.wait(asked_by, group, pod, nominated);
+    }
+
+    /// A node on which the pod can start now.
+    fn node_now(&mut self, group: usize, pod: &'a Pod) -> Option<usize> {
+        if self.groups[group].is_known_unschedulable(self.placed.len()) {
+            return self.gap_for(group, pod);
+        }
+        self.node_for(group, pod).or_else(|| self.gap_for(group, pod))
+    }
+
+    fn bind(&self, assignment: Assignment<'a>) -> Plan {
+        let Assignment {
+            pod,
+            group,
+            node_index,
+        } = assignment;
+        let (volumes, chosen) = (
+            &self.groups[group].requirements.volumes,
+            &self.node_infos[node_index],
+        );
         let on_node_loss = node_loss_policy::choose(self.snapshot, pod, volumes, chosen.node);
-        let mut plan = pod_plans::bind(self.snapshot, pod, chosen.name(), on_node_loss);
-        plan.writes.extend(self.volumes_on(group, pod, best));
-        plan
+        pod_plans::bind(self.snapshot, pod, chosen.name(), on_node_loss)
     }
 
     /// The writes by which the pod's claims get their volumes on this node.
@@ -110,32 +199,14 @@ impl<'a> Batch<'a> {
         volumes.writes(pod, node_info.node, self.now)
     }
 
-    /// Updates the counts that assignments of later pods depend on.
-    fn note(&mut self, pod: &'a Pod, node_index: usize) {
-        let node = self.node_infos[node_index].node;
-        self.placed.push((pod, node_index));
-        self.anti_affinity.note(&self.node_infos, pod, node);
-        let caring = self
-            .groups
-            .iter_mut()
-            .filter_map(|it| it.topology_counts.as_mut());
-        for topology_counts in caring {
-            topology_counts.count(self.snapshot, pod, (node_index, node), 1);
-        }
-        if let Some(owner) = self.spread_by(pod) {
-            self.owners
-                .of(self.snapshot, &self.node_infos, owner)
-                .add(node_index);
-        }
-    }
-
     /// The owner whose pods are to be spread over the nodes; `None` with a single node.
     fn spread_by(&self, pod: &'a Pod) -> Option<&'a str> {
         let owner = kinds::controller_of(pod.metadata()).filter(|_| self.node_infos.len() > 1)?;
         Some(&owner.uid)
     }
 
-    fn group_of(&mut self, pod: &'a Pod, kept_away_by: Vec<usize>) -> usize {
+    fn group_of(&mut self, pod: &'a Pod) -> usize {
+        let kept_away_by = self.anti_affinity.against(&self.node_infos, pod);
         // Pods that were created together share their spec in memory, so most belong to the group of the pod before
         // them.
         if let Some((before, group)) = self.latest
@@ -216,21 +287,37 @@ impl<'a> Batch<'a> {
     }
 
     /// Nominates the pod to the node where the least important pods are preempted for it, or says why it waits.
-    fn preempt_for(&mut self, group: usize, pod: &'a Arc<Pod>, nominated: Option<usize>) -> Plan {
-        let message = self.why_not(group);
+    fn wait(&mut self, asked_by: usize, group: usize, pod: &'a Arc<Pod>, nominated: Option<usize>) {
         let again_at = preemption::next_preemption_at(pod, self.now);
-        let Some((node_index, victims)) = self.victims(group, pod, nominated, again_at.is_none()) else {
-            let mut plan = pod_plans::unschedulable(pod, &message, "", false, self.now);
-            if let Some(at) = again_at {
-                plan.requeue_at(at);
-            }
-            return plan;
-        };
-        let uids = victims.pods.iter().map(|pod| pod.metadata().uid.as_str());
-        self.node_infos[node_index].reserve(pod, &uids.collect());
+        if let Some((node_index, victims)) = self.victims(group, pod, nominated, again_at.is_none()) {
+            let message = self.why_not(group);
+            let plan = self.preempt(pod, node_index, &victims.pods, &message);
+            return self.record(asked_by, pod, plan);
+        }
+        if let Some(at) = again_at {
+            self.requeue(asked_by, at);
+        }
+        if nominated.is_some() && self.keep_reservation(asked_by, &[pod], &self.explain(&self.groups[group]))
+        {
+            return;
+        }
+        let message = self.why_not(group);
+        self.leave_waiting(asked_by, &[pod], &message);
+        self.note_blocked(asked_by, &[pod], group, &message);
+    }
+
+    fn preempt(
+        &mut self,
+        pod: &'a Arc<Pod>,
+        node_index: usize,
+        victims: &[&Arc<Pod>],
+        message: &str,
+    ) -> Plan {
+        self.node_infos[node_index].reserve(pod);
+        self.node_infos[node_index].toggle_ending(victims);
         let node = self.node_infos[node_index].name();
-        let mut plan = pod_plans::unschedulable(pod, &message, node, !victims.pods.is_empty(), self.now);
-        pod_plans::preempt(&mut plan, pod, node, &victims.pods, self.now);
+        let mut plan = pod_plans::unschedulable(pod, message, node, !victims.is_empty(), self.now);
+        pod_plans::preempt(&mut plan, pod, node, victims, self.now);
         plan
     }
 
@@ -244,10 +331,12 @@ impl<'a> Batch<'a> {
         may_end_others: bool,
     ) -> Option<(usize, Victims<'a>)> {
         let group = &mut self.groups[group];
-        let lowest = self.snapshot.lowest_priority()?;
+        let lowest = priority::lowest_priority(self.snapshot)?;
         if group.preemption_is_futile
             || !group.requirements.may_preempt
             || lowest >= group.requirements.priority
+            || (lowest.cluster == group.requirements.priority.cluster
+                && group.requirements.preempts_in.is_none())
         {
             return None;
         }

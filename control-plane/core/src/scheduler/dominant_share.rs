@@ -1,0 +1,35 @@
+//! How much of the cluster a namespace holds. Source: Dominant Resource Fairness (Ghodsi and others, 2011).
+
+use bosun_proto::core_v1::Namespace;
+
+use crate::kinds::namespace;
+use crate::state::{ResourceAmounts, Snapshot};
+
+/// The share of a namespace that holds all of a resource.
+pub(super) const WHOLE: i128 = 1_000_000_000_000;
+
+/// The largest part of any resource that `usage` takes of `capacity`, and that resource.
+pub(super) fn of<'a>(usage: &'a ResourceAmounts, capacity: &ResourceAmounts) -> (i128, &'a str) {
+    let shares = usage.amounts().filter_map(|(resource, amount)| {
+        Some((
+            amount.saturating_mul(WHOLE).checked_div(capacity.get(resource))?,
+            resource,
+        ))
+    });
+    shares.max().unwrap_or_default()
+}
+
+/// What all nodes offer together.
+pub(super) fn capacity(snapshot: &Snapshot) -> ResourceAmounts {
+    let mut capacity = ResourceAmounts::default();
+    for (_, offer) in snapshot.node_offers() {
+        capacity.add(&offer.allocatable);
+    }
+    capacity
+}
+
+/// The number by which the share of a namespace is divided.
+pub(super) fn weight(snapshot: &Snapshot, name: &str) -> u16 {
+    let found = snapshot.find::<Namespace>("", name);
+    found.and_then(|found| namespace::weight(found)).unwrap_or(1)
+}

@@ -25,7 +25,10 @@ use crate::kinds::job::node_losses::NODE_LOSSES_FORMAT;
 /// read the format that has it. An older program would drop it, and later writes would not bring it back.
 /// 6: a pod's status records what happens when its node is lost, and a bind writes that.
 /// Jobs have `status.nodeLosses`, and a count adds to it.
+/// ResourceQuotas and LimitRanges. No write exceeds a quota.
 /// The state records at which version the newest format began, for its digest.
+/// Services, Endpoints, EndpointSlices, Ingresses, IngressClasses and NetworkPolicies. No write takes an address, port or range that another
+/// object has.
 pub const ENTRY_FORMAT: u32 = 6;
 
 /// From this format on, writes leave out parts of objects.

@@ -10,6 +10,9 @@ use prost::Message;
 use uuid::fmt::Hyphenated;
 use uuid::{Builder, Uuid};
 
+use super::allocations::Allocations;
+use super::job_order::JobOrder;
+use super::jobs_over_quota::JobsOverQuota;
 use super::node_offer::NodeOffer;
 use super::object_map::ObjectMap;
 use super::occupancy::Occupancy;
@@ -17,11 +20,13 @@ use super::oldest_first::OldestFirst;
 use super::open_pod::OpenPod;
 use super::placement::PlacementIndex;
 use super::protected_pods::ProtectedPodsByBudget;
+use super::quotas::QuotaUsage;
+use super::services::ServiceIndex;
 use super::unassigned_pods::UnassignedPods;
 use super::waiting_pods::WaitingPods;
 use crate::kinds::bindings::{RoleHolder, role_holders};
 use crate::kinds::node::unknown_pods;
-use crate::kinds::{self, event, job, pod};
+use crate::kinds::{self, event, pod};
 
 /// Which object, in the form of the indexes: 16 bytes in place of a text of 36 that stands elsewhere.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -65,8 +70,8 @@ pub(super) struct Index {
     pub(super) events: OldestFirst,
     /// Pods without a controller.
     pub(super) uncontrolled_pods: OrdSet<Key>,
-    /// (Job, Job that starts after it)
-    pub(super) successors: OrdSet<(Key, Key)>,
+    /// Which Jobs start after which others, and which form a run.
+    pub(super) job_order: JobOrder,
     /// (PersistentVolumeClaim, pod that names it and has not finished)
     pub(super) claim_users: OrdSet<(Key, Key)>,
     /// What each node offers, by name.
@@ -82,6 +87,14 @@ pub(super) struct Index {
     /// (somebody who gets a role, the RoleBinding or ClusterRoleBinding that gives it). Each request asks for the bindings of a
     /// few names, and a cluster may have thousands of bindings.
     pub(super) bindings: OrdSet<(RoleHolder, Key)>,
+    /// Which object has which address, port or range.
+    pub(super) allocations: Allocations,
+    /// How much of each ResourceQuota is used.
+    pub(super) quotas: ObjectMap<QuotaUsage>,
+    /// The Jobs that wait for room in a quota.
+    pub(super) over_quota: JobsOverQuota,
+    /// The pods and slices of Services.
+    pub(super) services: ServiceIndex,
 }
 
 impl Index {
@@ -89,7 +102,10 @@ impl Index {
         self.update_identity(key, old, new);
         self.update_owners(key, old, new);
         if key.kind == Kind::Job {
-            self.update_order(key, old, new);
+            self.over_quota.update(key, old, new);
+        }
+        if matches!(key.kind, Kind::Job | Kind::CronJob) {
+            self.job_order.update(key, old, new);
         }
         if key.kind == Kind::Event {
             self.update_events(key, old, new);
@@ -106,6 +122,12 @@ impl Index {
                 None => drop(self.node_offers.remove(&key.name)),
             }
         }
+        if matches!(key.kind, Kind::Node | Kind::Service) {
+            self.allocations.update(key, old, new);
+        }
+        if key.kind == Kind::EndpointSlice {
+            self.services.update_slice(key, old, new);
+        }
         if matches!(key.kind, Kind::RoleBinding | Kind::ClusterRoleBinding) {
             self.update_bindings(key, old, new);
         }
@@ -120,6 +142,7 @@ impl Index {
             self.update_finished(key, old, new);
             self.placement.update(key, old, new);
             self.budgets.update(key, old, new);
+            self.services.update_pod(key, old, new);
         }
     }
 
@@ -200,27 +223,6 @@ impl Index {
         }
         for owner in &new {
             self.dependents.insert((Uid::new(&owner.uid), key.clone()));
-        }
-    }
-
-    fn update_order(&mut self, key: &Key, old: Option<&Object>, new: Option<&Object>) {
-        let text = |object: Option<&Object>| {
-            let annotations = &object?.metadata().annotations;
-            annotations.get(job::AFTER_ANNOTATION).cloned()
-        };
-        if text(old) == text(new) {
-            return;
-        }
-        let pairs = |object: Option<&Object>| {
-            let predecessors = object.map(|object| job::predecessors(object.metadata()));
-            let named = predecessors.and_then(Result::ok).unwrap_or_default().into_iter();
-            named.map(|named| (Key::new(Kind::Job, &key.namespace, &named.job), key.clone()))
-        };
-        for pair in pairs(old) {
-            self.successors.remove(&pair);
-        }
-        for pair in pairs(new) {
-            self.successors.insert(pair);
         }
     }
 

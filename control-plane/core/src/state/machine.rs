@@ -77,7 +77,7 @@ impl Machine {
         }
         // If all preconditions can be checked first, no draft is needed. A draft shares the state's trees, so every
         // change would copy parts of them: most of the cost of applying.
-        if are_independent(&command.writes) {
+        if are_independent(&command.writes) && !may_share_quota(&self.state, &command.writes) {
             if let Err(rejection) = command
                 .writes
                 .iter()
@@ -109,12 +109,34 @@ fn are_independent(writes: &[Write]) -> bool {
     if writes.len() > INDEPENDENT_WRITES_MAX || writes.iter().any(concerns_others) {
         return false;
     }
+    // Two of these may ask for the same address, port or range.
+    let allocates = |write: &&Write| matches!(write.kind(), Kind::Node | Kind::Service);
+    if writes.iter().filter(allocates).count() > 1 {
+        return false;
+    }
     let keys: Vec<Key> = writes.iter().map(Write::key).collect();
     // A count has no precondition, but changes the version that later writes expect.
     let is_free = |(place, write): (usize, &Write)| {
         matches!(write, Write::Count(_)) || !keys[..place].contains(&keys[place])
     };
     writes.iter().enumerate().all(is_free)
+}
+
+/// Whether one write may take or free room in a ResourceQuota that another one needs.
+fn may_share_quota(state: &Snapshot, writes: &[Write]) -> bool {
+    if writes.iter().any(|write| write.kind() == Kind::ResourceQuota) {
+        return writes.len() > 1;
+    }
+    let is_counted = |write: &&Write| {
+        matches!(
+            write,
+            Write::Create(_) | Write::Replace { .. } | Write::Delete { .. }
+        ) && state
+            .list(Kind::ResourceQuota, Some(&write.key().namespace))
+            .next()
+            .is_some()
+    };
+    state.count(Kind::ResourceQuota) > 0 && writes.iter().filter(is_counted).count() > 1
 }
 
 fn check(state: &Snapshot, write: &Write) -> Result<(), Rejection> {

@@ -5,10 +5,13 @@
 //! read was never applied by it; the server stops.) Everyone else reads
 //! [`Snapshot`]s, which are cheap to take (tens of nanoseconds) and never change.
 
+mod allocations;
 mod codec;
 mod digest;
 mod history;
 mod index;
+mod job_order;
+mod jobs_over_quota;
 mod machine;
 mod node_offer;
 mod object_map;
@@ -20,27 +23,33 @@ mod persist;
 mod placement;
 mod precondition;
 mod protected_pods;
+mod quotas;
 mod requests;
 #[cfg(test)]
 mod requests_tests;
 mod resource_amounts;
+mod services;
 mod snapshot;
 mod unassigned_pods;
 mod waiting_pods;
 mod write;
 
+pub(crate) use allocations::Allocation;
 pub use codec::{ENTRY_FORMAT, UnreadableCommand, UnreadableEntry};
 pub use digest::{DIGEST_FORMAT, write_digested};
 pub use history::{Change, History, TooOld};
+pub(crate) use jobs_over_quota::quota_wait;
 pub use machine::{Machine, bound};
 pub(crate) use oldest_first::OldestFirst;
 pub use persist::{DamagedSnapshot, encode_snapshot};
 pub(crate) use precondition::namespace_accepts;
 pub use protected_pods::ProtectedPods;
+pub(crate) use quotas::QuotaRoom;
 pub use requests::{CompletedRequest, NO_REQUEST, RequestId};
 pub(crate) use resource_amounts::NO_AMOUNTS;
 pub use resource_amounts::ResourceAmounts;
 pub use snapshot::Snapshot;
+pub(crate) use unassigned_pods::{Backlog, BacklogPart};
 pub(crate) use waiting_pods::WaitingPods;
 pub use write::{Command, Outcome, Reason, Rejection, Write};
 

@@ -1,4 +1,4 @@
-//! The pods of each node, and the sum of the requests of those that have not finished.
+//! The pods of each node, and the sum of the requests of those that have not finished, by node and by namespace.
 
 use std::sync::Arc;
 
@@ -7,11 +7,17 @@ use bosun_proto::{Key, Name};
 use imbl::{OrdMap, OrdSet};
 
 use super::resource_amounts::ResourceAmounts;
+use super::snapshot::Snapshot;
 use crate::kinds::pod;
 
-/// Part of the indexes of the state: by node, without those that have no pod.
+/// Part of the indexes of the state.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Occupancy(OrdMap<Name, Arc<Occupied>>);
+pub(super) struct Occupancy {
+    /// Without the nodes that have no pod.
+    nodes: OrdMap<Name, Arc<Occupied>>,
+    /// Without empty sums.
+    namespaces: OrdMap<Name, ResourceAmounts>,
+}
 
 /// One node that has pods.
 #[derive(Clone, Debug, Default)]
@@ -19,22 +25,41 @@ struct Occupied {
     /// Also the finished ones.
     pods: OrdSet<Key>,
     usage: ResourceAmounts,
+    /// The part of `usage` whose pods do not end by themselves.
+    lasting: ResourceAmounts,
+}
+
+impl Snapshot {
+    /// The requests of the unfinished pods that have a node, by namespace.
+    pub(crate) fn namespace_requests(&self) -> &OrdMap<Name, ResourceAmounts> {
+        &self.index.occupancy.namespaces
+    }
+
+    /// The requests of a node's pods that do not end by themselves.
+    pub(crate) fn lasting_usage(&self, node: &str) -> ResourceAmounts {
+        self.index
+            .occupancy
+            .nodes
+            .get(node)
+            .map(|occupied| occupied.lasting.clone())
+            .unwrap_or_default()
+    }
 }
 
 impl Occupancy {
     /// The pods of this node, including finished ones.
     pub(super) fn pods(&self, node: &str) -> impl Iterator<Item = &Key> + use<'_> {
-        self.0.get(node).into_iter().flat_map(|node| node.pods.iter())
+        self.nodes.get(node).into_iter().flat_map(|node| node.pods.iter())
     }
 
     /// The requests of the node's unfinished pods; `None` when it has no pods at all.
     pub(super) fn usage(&self, node: &str) -> Option<&ResourceAmounts> {
-        self.0.get(node).map(|node| &node.usage)
+        self.nodes.get(node).map(|node| &node.usage)
     }
 
     /// The same for each node that has pods, ordered by name.
     pub(super) fn usages(&self) -> impl Iterator<Item = (&Name, &ResourceAmounts)> {
-        self.0.iter().map(|(node, occupied)| (node, &occupied.usage))
+        self.nodes.iter().map(|(node, occupied)| (node, &occupied.usage))
     }
 
     pub(super) fn update(&mut self, key: &Key, old: Option<&Pod>, new: Option<&Pod>) {
@@ -46,9 +71,20 @@ impl Occupancy {
         let stays = was.as_ref().map(|was| was.node) == is.as_ref().map(|is| is.node);
         if let (Some(was), Some(pod)) = (was, old) {
             let held = was.holds.then(|| ResourceAmounts::of_pod(pod::spec(pod)));
+            if let Some(held) = &held
+                && let Some(sum) = self.namespaces.get_mut(&key.namespace)
+            {
+                sum.subtract(held);
+                if sum.is_empty() {
+                    self.namespaces.remove(&key.namespace);
+                }
+            }
             self.change(was.node, |occupied| {
                 if let Some(held) = held {
                     occupied.usage.subtract(&held);
+                    if !pod::ends_by_itself(pod) {
+                        occupied.lasting.subtract(&held);
+                    }
                 }
                 if !stays {
                     occupied.pods.remove(key);
@@ -59,9 +95,18 @@ impl Occupancy {
             && (is.holds || !stays)
         {
             let held = is.holds.then(|| ResourceAmounts::of_pod(pod::spec(pod)));
+            if let Some(held) = &held {
+                self.namespaces
+                    .entry(key.namespace.clone())
+                    .or_default()
+                    .add(held);
+            }
             self.change(is.node, |occupied| {
                 if let Some(held) = held {
                     occupied.usage.add(&held);
+                    if !pod::ends_by_itself(pod) {
+                        occupied.lasting.add(&held);
+                    }
                 }
                 if !stays {
                     occupied.pods.insert(key.clone());
@@ -71,16 +116,16 @@ impl Occupancy {
     }
 
     fn change(&mut self, node: &str, change: impl FnOnce(&mut Occupied)) {
-        let Some(occupied) = self.0.get_mut(node) else {
+        let Some(occupied) = self.nodes.get_mut(node) else {
             let mut occupied = Occupied::default();
             change(&mut occupied);
-            self.0.insert(node.into(), Arc::new(occupied));
+            self.nodes.insert(node.into(), Arc::new(occupied));
             return;
         };
         let occupied = Arc::make_mut(occupied);
         change(occupied);
         if occupied.pods.is_empty() {
-            self.0.remove(node);
+            self.nodes.remove(node);
         }
     }
 }

@@ -29,8 +29,10 @@ pub(super) struct PlacementIndex {
     nominated: OrdSet<Key>,
     /// Pods that were created with a node name and are not accepted there yet.
     awaiting_their_node: OrdSet<Key>,
-    /// The number of pods with a node, by priority.
-    priorities: OrdMap<i32, usize>,
+    /// The number of pods with a node, by whether they have a PriorityClass, and by priority.
+    priorities: OrdMap<(bool, i32), usize>,
+    /// The pods with a node, no PriorityClass and a negative priority.
+    below_zero: OrdSet<Key>,
 }
 
 impl PlacementIndex {
@@ -75,6 +77,9 @@ impl PlacementIndex {
 
     fn insert(&mut self, key: &Key, pod: &Pod) {
         *self.priorities.entry(priority(pod)).or_default() += 1;
+        if matches!(priority(pod), (false, ..0)) {
+            self.below_zero.insert(key.clone());
+        }
         for (label, value) in looked_up_by(pod) {
             let entry = (posting(&key.namespace, label, value), key.clone());
             self.by_label.insert(entry);
@@ -89,6 +94,7 @@ impl PlacementIndex {
     }
 
     fn remove(&mut self, key: &Key, pod: &Pod) {
+        self.below_zero.remove(key);
         match self.priorities.get_mut(&priority(pod)) {
             Some(count) if *count > 1 => *count -= 1,
             _ => drop(self.priorities.remove(&priority(pod))),
@@ -154,12 +160,26 @@ impl Snapshot {
         awaiting.filter_map(|key| self.find_key(key))
     }
 
-    /// The lowest priority of a pod that has a node and has not finished.
-    pub fn lowest_priority(&self) -> Option<i32> {
-        self.placement()
-            .priorities
-            .get_min()
-            .map(|(priority, _)| *priority)
+    /// The lowest priority of a pod that has a node and a PriorityClass, and has not finished.
+    pub(crate) fn lowest_priority_with_class(&self) -> Option<i32> {
+        let ((_, lowest), _) = self.placement().priorities.range((true, i32::MIN)..).next()?;
+        Some(*lowest)
+    }
+
+    /// The lowest priority of a pod that has a node but no PriorityClass, and has not finished.
+    pub(crate) fn lowest_priority_without_class(&self) -> Option<i32> {
+        let ((has_class, lowest), _) = self.placement().priorities.get_min()?;
+        (!has_class).then_some(*lowest)
+    }
+
+    /// Whether an unfinished pod of this namespace has a node, no PriorityClass and a negative priority.
+    pub(crate) fn has_negative_priority(&self, namespace: &str) -> bool {
+        let pods = &self.placement().below_zero;
+        !pods.is_empty()
+            && pods
+                .range(Key::new(Kind::Pod, namespace, "")..)
+                .next()
+                .is_some_and(|key| key.namespace == namespace)
     }
 
     fn with_label(&self, namespace: &str, label: &str, value: &str) -> Vec<&Arc<Pod>> {
@@ -229,8 +249,9 @@ fn labels(pod: &Pod) -> Option<&SharedTexts> {
     pod.metadata.as_ref().map(|metadata| &metadata.labels)
 }
 
-fn priority(pod: &Pod) -> i32 {
-    pod::spec(pod).priority.unwrap_or(0)
+fn priority(pod: &Pod) -> (bool, i32) {
+    let spec = pod::spec(pod);
+    (!spec.priority_class_name.is_empty(), spec.priority.unwrap_or(0))
 }
 
 fn is_placed(pod: &Pod) -> bool {

@@ -5,6 +5,7 @@ use bosun_proto::batch_v1::Job;
 use bosun_proto::core_v1::{Namespace, Pod};
 use bosun_proto::{Key, Kind, Object, Resource};
 
+use super::allocations;
 use super::resource_amounts::ResourceAmounts;
 use super::snapshot::Snapshot;
 use super::write::{Reason, Write, version_of};
@@ -19,13 +20,16 @@ pub(super) fn check(state: &Snapshot, write: &Write) -> Result<(), Reason> {
             if state.get(&key).is_some() {
                 Err(Reason::AlreadyExists)
             } else {
-                Ok(())
+                may_store(state, object)
             }
         }
         Write::Replace {
             object,
             expected_version,
-        } => is_at(state.stored(object), &object.metadata().uid, *expected_version),
+        } => {
+            is_at(state.stored(object), &object.metadata().uid, *expected_version)?;
+            may_store(state, object)
+        }
         Write::Delete {
             key,
             uid,
@@ -62,6 +66,14 @@ pub(super) fn check(state: &Snapshot, write: &Write) -> Result<(), Reason> {
             current => Err(Reason::Conflict { current }),
         },
     }
+}
+
+fn may_store(state: &Snapshot, object: &Object) -> Result<(), Reason> {
+    allocations::check(state, object)?;
+    // This needs no check of the entry format: a state of an older format has no quotas.
+    state
+        .quota_exceeded_by(object)
+        .map_or(Ok(()), |why| Err(Reason::OverQuota { why }))
 }
 
 /// Whether the object's namespace accepts new objects.

@@ -120,12 +120,23 @@ impl ResourceAmounts {
 
     /// The resources that such a node lacks for `asked`.
     pub fn lacking<'a>(&self, allocatable: &Self, asked: &'a Self) -> impl Iterator<Item = &'a str> {
-        let others = asked.others.iter().map(|(name, amount)| (name.as_str(), *amount));
         asked
-            .named()
-            .chain(others)
+            .amounts()
             .filter(|(name, amount)| *amount > 0 && allocatable.get(name) - self.get(name) < *amount)
             .map(|(name, _)| name)
+    }
+
+    /// Each resource whose amount is not zero.
+    pub(crate) fn amounts(&self) -> impl Iterator<Item = (&str, i128)> {
+        self.named()
+            .chain(self.others.iter().map(|(name, amount)| (name.as_str(), *amount)))
+    }
+
+    /// The smaller amount of each resource.
+    pub(crate) fn least(mut self, other: &Self) -> Self {
+        self.others.retain(|name, _| other.others.contains_key(name));
+        self.combine(other, i128::min);
+        self
     }
 
     fn named<'a>(&self) -> impl Iterator<Item = (&'a str, i128)> + use<'a> {

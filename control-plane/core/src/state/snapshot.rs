@@ -3,7 +3,6 @@
 use std::mem;
 use std::sync::Arc;
 
-use bosun_proto::batch_v1::Job;
 use bosun_proto::core_v1::Pod;
 use bosun_proto::meta_v1::{ObjectMeta, OwnerReference};
 use bosun_proto::{Key, Kind, Name, Object, Resource};
@@ -34,7 +33,7 @@ pub struct Snapshot {
     pub(super) newest_format: NewestFormat,
     key_owners_version: u64,
     objects: [ObjectMap<Object>; Kind::ALL.len()],
-    index: Index,
+    pub(super) index: Index,
     history: History,
     requests: Requests,
     time_zones: TimeZones,
@@ -53,7 +52,7 @@ impl Snapshot {
             entry_format: ENTRY_FORMAT,
             newest_format: NewestFormat::default(),
             key_owners_version: version,
-            objects: Default::default(),
+            objects: std::array::from_fn(|_| ObjectMap::default()),
             index: Index::default(),
             history: History::starting_at(version),
             requests: Requests::default(),
@@ -262,16 +261,6 @@ impl Snapshot {
             .filter_map(|key| self.find_key(key))
     }
 
-    /// The Jobs that start after this one, whether they still wait or not.
-    pub fn jobs_after(&self, job: &Key) -> impl Iterator<Item = &Arc<Job>> + use<'_> {
-        let job = job.clone();
-        self.index
-            .successors
-            .range((job.clone(), first_key())..)
-            .take_while(move |(predecessor, _)| *predecessor == job)
-            .filter_map(|(_, key)| self.find_key(key))
-    }
-
     /// The pods that name a PersistentVolumeClaim and have not finished, with and without a node.
     pub fn pods_with_claim(&self, claim: &Key) -> impl Iterator<Item = &Arc<Pod>> + use<'_> {
         let claim = claim.clone();
@@ -313,7 +302,7 @@ impl Snapshot {
         pods.filter_map(|key| self.find_key(key))
     }
 
-    /// The pods that have no node and have not finished: by priority, then age, then name.
+    /// The pods that have no node and have not finished, by namespace.
     pub fn unassigned_pods(&self) -> impl Iterator<Item = &Arc<Pod>> {
         self.index.unassigned.keys().filter_map(|key| self.find_key(key))
     }
@@ -439,8 +428,13 @@ impl Snapshot {
 
     fn update_index(&mut self, key: &Key, old: Option<&Object>, new: Option<&Object>) {
         self.index.update(key, old, new);
+        if key.kind == Kind::ResourceQuota || !self.index.quotas.is_empty() {
+            self.update_quotas(key, old, new);
+        }
         if key.kind == Kind::PodDisruptionBudget {
             self.update_budget(key, new);
+        } else if key.kind == Kind::Service {
+            self.update_service(key, old, new);
         }
     }
 
@@ -452,7 +446,7 @@ impl Snapshot {
     }
 }
 
-fn first_key() -> Key {
+pub(super) fn first_key() -> Key {
     Key::new(Kind::ALL[0], "", "")
 }
 

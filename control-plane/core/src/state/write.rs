@@ -168,6 +168,16 @@ pub enum Reason {
         /// The resource's name.
         resource: String,
     },
+    /// Another object has this address, port or range, or the ranges of the cluster do not allow it.
+    NotAllocatable {
+        /// Which one, in words.
+        what: String,
+    },
+    /// A ResourceQuota has no room for what the object adds.
+    OverQuota {
+        /// The quota and the amounts, in words.
+        why: String,
+    },
     /// The request was carried out before, by another command; [`super::Snapshot::done`] has what it did. The key is the one
     /// of the object it was about.
     DoneBefore,

@@ -130,6 +130,7 @@ impl AgentMessage for LastingSessionRequest {
             node_name,
             session_id: _,
             origin: _,
+            knows_network: _,
         } = self;
         vec![MessageTopic::Node(node_name)]
     }
@@ -164,6 +165,8 @@ impl AgentMessage for ReportRequest {
             lasting_since_term: _,
             state_version: _,
             surplus_stopped: _,
+            // Every node serves every Service and NetworkPolicy.
+            network_warnings: _,
         } = self;
         vec![MessageTopic::Node(node_name)]
     }

@@ -3,7 +3,10 @@
 use bosun_proto::core_v1::Pod;
 use bosun_proto::{Kind, Object, Resource};
 
-use super::{Admitted, check_size, claims, job_retry, missing_image, pod_security, priority, warnings};
+use super::{
+    Admitted, check_size, claims, job_retry, limit_ranges, limits, missing_image, network, pipeline,
+    pipeline_retry, pod_security, priority, warnings,
+};
 use crate::job_dependencies;
 use crate::kinds::{self, metadata};
 use crate::managed_fields;
@@ -16,11 +19,19 @@ pub fn create(snapshot: &Snapshot, mut object: Object, stamp: &mut Stamp<'_>) ->
     object.cut_times();
     reset_system_fields(&mut object)?;
     place_in_namespace(&mut object)?;
+    let namespace = object.metadata().namespace.clone();
     if let Some(pod) = Pod::from_object_mut(&mut object) {
-        let resolved = priority::resolve(snapshot, pod.spec.get_or_insert_default());
+        let resolved = priority::resolve(snapshot, &namespace, pod.spec.get_or_insert_default());
         resolved.map_err(|reason| Refusal::Forbidden(object.key(), reason))?;
     }
     kinds::fill_defaults(&mut object);
+    if let Some(pod) = Pod::from_object_mut(&mut object) {
+        let (metadata, spec) = (
+            pod.metadata.get_or_insert_default(),
+            pod.spec.get_or_insert_default(),
+        );
+        limit_ranges::fill_defaults(snapshot, &namespace, metadata, spec);
+    }
     claims::choose_class(snapshot, &mut object);
     stamp.complete(&mut object);
     let wrong_metadata = metadata::validate(&object);
@@ -28,11 +39,15 @@ pub fn create(snapshot: &Snapshot, mut object: Object, stamp: &mut Stamp<'_>) ->
         return Err(Refusal::Invalid(object.key(), wrong_metadata));
     }
     kinds::prepare_create(&mut object, stamp.now);
+    let job_warning = pipeline::prepare_single_job(snapshot, &mut object);
     check_size(&object)?;
     let mut wrong = kinds::validate(&object, snapshot.time_zones());
     wrong.extend(missing_image::errors(snapshot, &object));
+    wrong.extend(pipeline::error(snapshot, &object));
     wrong.extend(job_dependencies::refuse_cycle(snapshot, &object));
+    wrong.extend(network::choose_ingress_class(snapshot, &mut object));
     if !wrong.is_empty() {
+        limit_ranges::blame_defaults(object.metadata(), &mut wrong);
         return Err(Refusal::Invalid(object.key(), wrong));
     }
     // Applying the write checks both again. The checks here are for dry runs, which are not applied. A new cluster
@@ -49,14 +64,18 @@ pub fn create(snapshot: &Snapshot, mut object: Object, stamp: &mut Stamp<'_>) ->
     }
     priority::check_default(snapshot, &object)?;
     let mut warnings = warnings(snapshot, &object);
+    warnings.extend(job_warning);
     warnings.extend(kinds::create_warnings(&object));
     warnings.extend(pod_security::check(snapshot, None, &object)?);
+    network::allocate(snapshot, &mut object)?;
+    limits::check(snapshot, None, &object)?;
     let admitted = Admitted {
         writes: vec![Write::Create(object.clone())],
         object,
         warnings,
     };
-    job_retry::admit(snapshot, admitted, stamp.now)
+    pipeline_retry::admit(snapshot, &admitted.object, stamp)
+        .unwrap_or_else(|| job_retry::admit(snapshot, admitted, stamp.now))
 }
 
 /// Clears fields that only the system sets, as Kubernetes does, so that the output of `get -o yaml` can be created

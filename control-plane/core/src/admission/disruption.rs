@@ -12,7 +12,7 @@ use crate::state::Write;
 /// Reasons for a disruption, in Kubernetes' words.
 pub mod reason {
     /// A client asked for its eviction.
-    pub const EVICTION: &str = "EvictionByEvictionAPI";
+    pub const EVICTION: &str = crate::kinds::pod::EVICTION_REASON;
     /// It does not tolerate a taint of its node, or no longer does.
     pub const TAINT: &str = "DeletionByTaintManager";
     /// Its node does not exist, or there are too many finished pods.
@@ -32,6 +32,11 @@ pub fn disrupt(
     grace_seconds: Option<i64>,
     now: Time,
 ) -> Option<Write> {
+    let disrupted = with_condition(stored, reason, message, now);
+    deletion::begin(&disrupted.into(), Propagation::Background, grace_seconds, now)
+}
+
+pub(super) fn with_condition(stored: &Pod, reason: &str, message: &str, now: Time) -> Pod {
     let mut disrupted = stored.clone();
     if pod::is_active(stored) {
         let condition = PodCondition {
@@ -45,5 +50,5 @@ pub fn disrupt(
         };
         pod::set_condition(disrupted.status.get_or_insert_default(), condition);
     }
-    deletion::begin(&disrupted.into(), Propagation::Background, grace_seconds, now)
+    disrupted
 }

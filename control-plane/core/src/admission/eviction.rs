@@ -11,7 +11,7 @@ use bosun_proto::policy_v1::PodDisruptionBudget;
 use bosun_proto::scalars::Time;
 
 use super::disruption::{self, reason};
-use super::{Admitted, DeleteRequest, deletion};
+use super::{Admitted, DeleteRequest, deferred_eviction, deletion};
 use crate::disruption_budgets::{BudgetCounts, budgets_of};
 use crate::kinds::{pod, pod_disruption_budget as rules};
 use crate::refusal::Refusal;
@@ -26,7 +26,13 @@ pub fn evict(snapshot: &Snapshot, request: &DeleteRequest, now: Time) -> Result<
     deletion::check_options(&stored.clone().into(), options)?;
     let message = "its eviction was asked for";
     let grace_seconds = options.grace_period_seconds;
-    let ending = disruption::disrupt(stored, reason::EVICTION, message, grace_seconds, now);
+    let ending = if grace_seconds.is_none_or(|seconds| seconds > 0)
+        && deferred_eviction::is_needed(snapshot, stored)
+    {
+        deferred_eviction::mark(stored, grace_seconds, now)
+    } else {
+        disruption::disrupt(stored, reason::EVICTION, message, grace_seconds, now)
+    };
     let object = match &ending {
         Some(Write::Replace { object, .. }) => object.clone(),
         _ => stored.clone().into(),
@@ -43,9 +49,11 @@ pub fn evict(snapshot: &Snapshot, request: &DeleteRequest, now: Time) -> Result<
     })
 }
 
-/// Budgets do not protect pods that are pending, finished or being deleted. Source: Kubernetes' eviction.
+/// Budgets do not protect pods that are pending, finished, evicted or being deleted. Source: Kubernetes' eviction.
 fn is_protected(stored: &Pod) -> bool {
-    pod::is_active(stored) && pod::status(stored).phase != pod::phase::PENDING
+    pod::is_active(stored)
+        && pod::status(stored).phase != pod::phase::PENDING
+        && pod::evicted_at(stored).is_none()
 }
 
 /// The writes that take one disruption from each budget of the pod.

@@ -74,16 +74,27 @@ fn list_as_only_run(snapshot: &Snapshot, cron_job: &Arc<CronJob>, retry: &Job) -
 
 /// A user who has corrected the CronJob expects the retry to have the correction, but the retry is a copy of the failed Job.
 fn template_warning(cron_job: &CronJob, retry: &Job, now: Time) -> Option<String> {
-    let mut fresh = Object::from(manual_run(cron_job, &retry.metadata().name));
-    kinds::fill_defaults(&mut fresh);
-    kinds::prepare_create(&mut fresh, now);
     let name = &cron_job.metadata().name;
-    (work_of(Job::from_object(&fresh)?) != work_of(retry)).then(|| {
+    has_newer_template(cron_job, retry, now).then(|| {
         format!(
             "the CronJob {name} has a newer template, but the retry runs that of the failed Job; `bosun create job NAME \
              --from=cronjob/{name}` runs the newer one"
         )
     })
+}
+
+/// Whether the CronJob would give a new Job other work than this Job has.
+pub(super) fn has_newer_template(cron_job: &CronJob, job: &Job, now: Time) -> bool {
+    let mut fresh = Object::from(manual_run(cron_job, &job.metadata().name));
+    kinds::fill_defaults(&mut fresh);
+    kinds::prepare_create(&mut fresh, now);
+    Job::from_object(&fresh).is_some_and(|fresh| work_of(fresh) != work_of(job))
+}
+
+/// The Job that a new Job retries. It has to be in the same namespace, because the client's rights may end there.
+pub(super) fn retried_job<'a>(snapshot: &'a Snapshot, retry: &ObjectMeta) -> Option<&'a Arc<Job>> {
+    let retried = snapshot.by_uid(retry.annotations.get(RETRY_OF_ANNOTATION)?)?;
+    Job::from_object(retried).filter(|job| job.metadata().namespace == retry.namespace)
 }
 
 /// The spec without what differs between a Job and its retry.

@@ -7,18 +7,24 @@
 mod binding;
 mod claims;
 mod create;
+pub(crate) mod deferred_eviction;
 pub mod deletion;
 pub mod disruption;
 mod eviction;
 mod job_retry;
+mod limit_ranges;
+pub(crate) mod limits;
 pub(crate) mod missing_account;
 mod missing_image;
 mod missing_role;
+mod network;
 pub mod node_join;
 mod node_labels;
 pub(crate) mod node_loss_policy;
 pub mod node_pressure;
 mod patch;
+mod pipeline;
+mod pipeline_retry;
 pub mod pod_security;
 pub mod pod_status;
 pub mod pod_template;
@@ -73,7 +79,9 @@ fn warnings(snapshot: &Snapshot, object: &Object) -> Vec<String> {
     let mut warnings = kinds::warnings(object);
     warnings.extend(default_role_warning(object));
     warnings.extend(missing_account::warning(snapshot, object));
+    warnings.extend(pipeline::warning(snapshot, object));
     warnings.extend(missing_role::warning(snapshot, object));
+    warnings.extend(network::policy_warning(snapshot, object));
     if warnings.iter().any(|text| kinds::is_about_processes(text)) && !may_run_processes(snapshot) {
         warnings.retain(|text| !kinds::is_about_processes(text));
     }

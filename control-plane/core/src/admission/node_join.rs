@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bosun_proto::core_v1::{Node, NodeCondition};
+use bosun_proto::network::{NETWORK_CONDITION, TUNNEL_KEY_ANNOTATION};
 use bosun_proto::node_loss::{DATA_DIRECTORY_ANNOTATION, SHUTTING_DOWN, is_fenced, waits_for_its_node};
 use bosun_proto::scalars::Time;
 use bosun_proto::{Object, Resource, SharedTexts};
@@ -42,7 +43,8 @@ pub enum LabelRights {
 ///
 /// A new node gets all labels of the agent, as far as it has the rights to them. Later only those that describe the machine
 /// are updated; the others belong to users, as do annotations and spec, which includes the taints. The status belongs to the
-/// agent. The node becomes ready. If it was known and not ready, the Event NodeReady says so.
+/// agent, except for the extended resources that users have added. The node becomes ready.
+/// If it was known and not ready, the Event NodeReady says so.
 pub fn join(
     snapshot: &Snapshot,
     reported: &Node,
@@ -58,6 +60,7 @@ pub fn join(
         let annotations = &mut node.metadata_mut().annotations;
         annotations.insert(DATA_DIRECTORY_ANNOTATION.to_owned(), directory.clone());
     }
+    follow_tunnel(&mut node, reported);
     let labels = changed_labels(stored, reported);
     let mut wrong = match rights {
         LabelRights::All => Vec::new(),
@@ -68,6 +71,7 @@ pub fn join(
     let mut status = reported.status.clone().unwrap_or_default();
     let said = std::mem::replace(&mut status.conditions, conditions);
     node.status = Some(status);
+    node::extended_resources::keep_those_of_users(&mut node, stored.map(Arc::as_ref));
     // Stored conditions are newer: the agent sends its first ones each time it joins, and reports every change at
     // once.
     let is_new = |said: &NodeCondition| node::condition(&node, &said.r#type).is_none();
@@ -105,6 +109,21 @@ pub fn join(
 pub fn may_have_other_agent(stored: &Node, reported: &Node) -> bool {
     let directories = data_directory(stored).zip(data_directory(reported));
     directories.is_some_and(|(stored, reported)| stored != reported) && !node::is_signed_off(stored)
+}
+
+/// Sets or removes the annotations of the tunnel. What an agent with another key has said about the network no longer holds.
+fn follow_tunnel(node: &mut Node, reported: &Node) {
+    let reported = &reported.metadata().annotations;
+    if node.metadata().annotations.get(TUNNEL_KEY_ANNOTATION) != reported.get(TUNNEL_KEY_ANNOTATION) {
+        node::conditions::remove(node, NETWORK_CONDITION);
+    }
+    let annotations = &mut node.metadata_mut().annotations;
+    for name in node::TUNNEL_ANNOTATIONS {
+        match reported.get(name) {
+            Some(value) => annotations.insert(name.to_owned(), value.clone()),
+            None => annotations.remove(name),
+        };
+    }
 }
 
 fn data_directory(node: &Node) -> Option<&String> {
@@ -186,9 +205,13 @@ fn forbidden_labels(node: &str, labels: &[(String, String)]) -> Vec<FieldError> 
 }
 
 fn new_node(reported: &Node, stamp: &mut Stamp<'_>) -> Node {
+    // An agent that chose its range could draw the traffic for any address to its node.
+    let mut spec = node::spec(reported).clone();
+    (spec.pod_cidr, spec.pod_cidrs) = Default::default();
     let mut object = Object::from(Node {
+        metadata: reported.metadata.clone(),
+        spec: Some(spec),
         status: None,
-        ..reported.clone()
     });
     let metadata = object.metadata_mut();
     *metadata = bosun_proto::meta_v1::ObjectMeta {

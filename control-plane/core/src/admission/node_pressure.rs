@@ -1,4 +1,4 @@
-//! Records what an agent reports about its machine: which resources are short, that it shuts down, and that no unknown
+//! Records what an agent reports about its machine: which resources are short, how its network is, that it shuts down, and that no unknown
 //! pod is left.
 
 use bosun_proto::Object;
@@ -25,6 +25,7 @@ pub fn report(snapshot: &Snapshot, node: &str, said: &[NodeCondition], now: Time
     if let Some(condition) = shutting_down.filter(|_| snapshot.entry_format() >= SHUTDOWN_FORMAT) {
         node::conditions::set_shutting_down(&mut noted, &condition.reason, now);
     }
+    node::conditions::set_network(&mut noted, said, now);
     node::note_pressure(&mut noted, said, now);
     // The taints follow from the status, so it is enough to compare that.
     (noted.status != stored.status).then(|| Write::replace(&Object::from(stored.clone()), noted))

@@ -1,11 +1,13 @@
 //! Admission of the pods that controllers create. They do not come as requests, so their template is admitted instead,
 //! once for all pods of a decision.
 
+use bosun_proto::Object;
 use bosun_proto::core_v1::PodTemplateSpec;
+use bosun_proto::scalars::Time;
 
-use super::{pod_security, priority};
-use crate::kinds::pod;
-use crate::state::Snapshot;
+use super::{limit_ranges, limits, pod_security, priority};
+use crate::kinds::{self, pod};
+use crate::state::{QuotaRoom, Snapshot};
 
 /// How long a controller waits before it tries again to create pods that were refused.
 pub const REFUSED_SECONDS: i64 = 10;
@@ -13,7 +15,7 @@ pub const REFUSED_SECONDS: i64 = 10;
 /// The template with the priority and all defaults of pods, so that the new pods can share the spec in memory.
 ///
 /// # Errors
-/// Why the pods cannot be created, for people: see [`priority::resolve`], and the Pod Security level of the namespace.
+/// Why the pods cannot be created, for people: see [`priority::resolve`], and the Pod Security level and the limits of the namespace.
 pub fn admit(
     snapshot: &Snapshot,
     namespace: &str,
@@ -21,11 +23,50 @@ pub fn admit(
 ) -> Result<PodTemplateSpec, String> {
     let mut template = template.clone();
     let spec = template.spec.get_or_insert_default();
-    priority::resolve(snapshot, spec)?;
+    priority::resolve(snapshot, namespace, spec)?;
     pod::fill_spec(spec);
     let refused = pod_security::why_refused(snapshot, namespace, template.metadata.as_ref(), spec);
-    match refused {
+    match refused.or_else(|| apply_limits(snapshot, namespace, &mut template)) {
         Some(reason) => Err(format!("pods are forbidden: {reason}")),
         None => Ok(template),
     }
+}
+
+/// How many pods of an admitted template the quotas allow; `None` if no quota limits them.
+pub(crate) fn quota_room<'a>(
+    snapshot: &'a Snapshot,
+    namespace: &str,
+    template: &PodTemplateSpec,
+) -> Option<QuotaRoom<'a>> {
+    if !limits::exist(snapshot, namespace) {
+        return None;
+    }
+    snapshot.quota_room(&sample(namespace, template))
+}
+
+/// Adds the defaults of LimitRanges, and says why the pods are refused.
+fn apply_limits(snapshot: &Snapshot, namespace: &str, template: &mut PodTemplateSpec) -> Option<String> {
+    if !limits::exist(snapshot, namespace) {
+        return None;
+    }
+    // The template may have errors that an older release has accepted.
+    let before = kinds::validate(&sample(namespace, template), snapshot.time_zones());
+    let (metadata, spec) = (
+        template.metadata.get_or_insert_default(),
+        template.spec.get_or_insert_default(),
+    );
+    limit_ranges::fill_defaults(snapshot, namespace, metadata, spec);
+    let pod = sample(namespace, template);
+    let mut wrong = kinds::validate(&pod, snapshot.time_zones());
+    wrong.retain(|error| !before.contains(error));
+    limit_ranges::blame_defaults(pod.metadata(), &mut wrong);
+    wrong
+        .first()
+        .map(ToString::to_string)
+        .or_else(|| limits::violation(snapshot, &pod))
+}
+
+/// A pod of the template, for measuring it.
+pub(crate) fn sample(namespace: &str, template: &PodTemplateSpec) -> Object {
+    pod::from_template(template, "", namespace, Time::default()).into()
 }

@@ -3,29 +3,48 @@
 //!
 //! Decided once, when the pod is created. Later changes of the class do not affect it.
 
-use bosun_proto::core_v1::PodSpec;
+use bosun_proto::core_v1::{Namespace, PodSpec};
+use bosun_proto::network::SETTINGS_NAMESPACE;
 use bosun_proto::scheduling_v1::PriorityClass;
 use bosun_proto::{Object, Resource};
 
-use crate::kinds::priority_class;
+use crate::kinds::namespace::PRIORITY_SCOPE_ANNOTATION;
+use crate::kinds::priority_class::{self, NAMESPACES_ANNOTATION};
 use crate::refusal::Refusal;
 use crate::state::{Snapshot, Write};
 
 /// Sets class, priority and preemption policy of a new pod.
 ///
 /// # Errors
-/// Why the pod cannot be created, for people: the class is missing, or contradicts the pod.
-pub fn resolve(snapshot: &Snapshot, spec: &mut PodSpec) -> Result<(), String> {
+/// Why the pod cannot be created, for people: the class is missing, is not for this namespace, or contradicts the pod.
+pub fn resolve(snapshot: &Snapshot, namespace: &str, spec: &mut PodSpec) -> Result<(), String> {
     let class = match spec.priority_class_name.as_str() {
-        "" if spec.priority.is_some() => None,
-        "" => snapshot
-            .all::<PriorityClass>(None)
-            .filter(|class| class.global_default)
-            .min_by_key(|class| class.value)
-            .map(|class| class.as_ref().clone()),
+        "" if spec.priority.is_some() => {
+            // The pod has the value of the default class for other namespaces, so it may not preempt if that class may not.
+            let is_never = |class: &&PriorityClass| class.preemption_policy.as_deref() == Some("Never");
+            if let Some(class) = default_class(snapshot).filter(is_never)
+                && is_scoped_to_namespaces(snapshot)
+            {
+                agree(
+                    "preemptionPolicy",
+                    &mut spec.preemption_policy,
+                    class.preemption_policy.clone(),
+                    class,
+                )?;
+            }
+            None
+        }
+        "" => default_class(snapshot).cloned(),
         name => Some(class_of_name(snapshot, name)?),
     };
     let Some(class) = class else { return Ok(()) };
+    if !may_use(snapshot, namespace, &class) {
+        return Err(format!(
+            "PriorityClass \"{}\" is not for namespace \"{namespace}\": name another class, or have an administrator add the \
+             namespace to the class's annotation {NAMESPACES_ANNOTATION}",
+            class.metadata().name
+        ));
+    }
     spec.priority_class_name.clone_from(&class.metadata().name);
     agree("priority", &mut spec.priority, Some(class.value), &class)?;
     agree(
@@ -34,6 +53,33 @@ pub fn resolve(snapshot: &Snapshot, spec: &mut PodSpec) -> Result<(), String> {
         class.preemption_policy.clone(),
         &class,
     )
+}
+
+/// The class of pods that set neither a class nor a priority.
+pub(crate) fn default_class(snapshot: &Snapshot) -> Option<&PriorityClass> {
+    let defaults = snapshot
+        .all::<PriorityClass>(None)
+        .filter(|class| class.global_default);
+    defaults.min_by_key(|class| class.value).map(AsRef::as_ref)
+}
+
+/// Whether a priority without a class counts only within its namespace.
+pub(crate) fn is_scoped_to_namespaces(snapshot: &Snapshot) -> bool {
+    let settings = snapshot.find::<Namespace>("", SETTINGS_NAMESPACE);
+    let scope = settings.and_then(|settings| settings.metadata().annotations.get(PRIORITY_SCOPE_ANNOTATION));
+    scope.is_some_and(|scope| scope == "namespace")
+}
+
+fn may_use(snapshot: &Snapshot, namespace: &str, class: &PriorityClass) -> bool {
+    let is_built_in = priority_class::is_built_in(&class.metadata().name);
+    if is_built_in && namespace == SETTINGS_NAMESPACE {
+        return true;
+    }
+    match priority_class::namespaces(class) {
+        Some(mut listed) => listed.any(|name| name == "*" || name == namespace),
+        // Every cluster has the built-in classes, so any team could preempt all others with them.
+        None => !is_built_in || !is_scoped_to_namespaces(snapshot),
+    }
 }
 
 fn class_of_name(snapshot: &Snapshot, name: &str) -> Result<PriorityClass, String> {

@@ -6,7 +6,8 @@ use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Object, Resource};
 
 use super::{
-    Admitted, check_size, claims, deletion, missing_image, pod_security, pod_status, priority, warnings,
+    Admitted, check_size, claims, deletion, limits, missing_image, network, pipeline, pod_security,
+    pod_status, priority, warnings,
 };
 use crate::job_dependencies;
 use crate::kinds::{self, metadata};
@@ -32,6 +33,7 @@ pub fn update(snapshot: &Snapshot, mut object: Object, now: Time) -> Result<Admi
         let before = missing_image::errors(snapshot, stored);
         wrong.retain(|error| !before.contains(error));
     }
+    wrong.extend(pipeline::error(snapshot, &object));
     wrong.extend(job_dependencies::refuse_cycle(snapshot, &object));
     if !wrong.is_empty() {
         return Err(Refusal::Invalid(object.key(), wrong));
@@ -53,6 +55,8 @@ pub fn update(snapshot: &Snapshot, mut object: Object, now: Time) -> Result<Admi
     warnings.extend(kinds::update_warnings(stored, &object));
     warnings.extend(ignored);
     warnings.extend(pod_security::check(snapshot, Some(stored), &object)?);
+    network::allocate(snapshot, &mut object)?;
+    limits::check(snapshot, Some(stored), &object)?;
     let writes = writes_of(snapshot, stored, object.clone(), now);
     Ok(Admitted {
         writes,
@@ -118,6 +122,10 @@ pub(super) fn with_status_of(stored: &Object, object: &Object) -> Object {
     metadata.managed_fields.clone_from(&asked.managed_fields);
     managed_fields::keep_stored_unless_sent(&mut metadata.managed_fields, &stored.metadata().managed_fields);
     kinds::keep_stored(&mut changed, stored);
+    // Only the status of these kinds gets defaults in an update.
+    if matches!(changed, Object::Service(_) | Object::Ingress(_)) {
+        kinds::fill_defaults(&mut changed);
+    }
     changed
 }
 

@@ -89,6 +89,21 @@ impl Check {
         }
     }
 
+    /// The value may be absent. Otherwise it must be of the form that `problem_of` checks.
+    pub(super) fn optional(
+        &mut self,
+        field: &str,
+        value: Option<&str>,
+        problem_of: fn(&str) -> Option<String>,
+    ) {
+        self.text(field, value.and_then(problem_of));
+    }
+
+    /// Like [`Check::optional`], where the empty text is the absent value.
+    pub(super) fn unless_empty(&mut self, field: &str, value: &str, problem_of: fn(&str) -> Option<String>) {
+        self.optional(field, Some(value).filter(|value| !value.is_empty()), problem_of);
+    }
+
     /// The value must be there, and of the form that `problem_of` checks. `missing` says what to write when it is not there.
     pub(super) fn required_text(
         &mut self,

@@ -11,6 +11,7 @@ use bosun_proto::{Kind, Object, Resource, with_message, with_message_type};
 use crate::cron::TimeZones;
 use crate::refusal::FieldError;
 
+mod addresses;
 pub mod age;
 pub(crate) mod bindings;
 mod check;
@@ -24,6 +25,7 @@ pub(crate) mod pod_count;
 pub mod pod_security;
 mod pod_warnings;
 mod policy_rules;
+pub(crate) mod resource_names;
 mod selector;
 mod tolerated;
 pub mod toleration;
@@ -40,11 +42,17 @@ pub mod credential;
 pub mod cron_job;
 pub mod daemon_set;
 pub mod deployment;
+pub mod endpoint_slice;
+pub mod endpoints;
 pub mod event;
+pub mod ingress;
+pub mod ingress_class;
 pub mod invitation;
 pub mod job;
 pub mod lease;
+pub mod limit_range;
 pub mod namespace;
+pub mod network_policy;
 pub mod node;
 pub mod notification;
 pub mod persistent_volume;
@@ -53,9 +61,11 @@ pub mod pod;
 pub mod pod_disruption_budget;
 pub mod priority_class;
 pub mod replica_set;
+pub mod resource_quota;
 pub mod role;
 pub mod role_binding;
 pub mod secret;
+pub mod service;
 pub mod service_account;
 pub mod stateful_set;
 pub mod storage_class;
@@ -152,6 +162,17 @@ impl Column {
 /// A cell; `<none>` when there is nothing to print.
 pub(crate) fn or_none(text: &str) -> String {
     if text.is_empty() { "<none>" } else { text }.to_owned()
+}
+
+/// A cell with the first three of a list, and the number of the others.
+fn first_few(items: impl Iterator<Item = String>, if_empty: &str) -> String {
+    const SHOWN_MAX: usize = 3;
+    let items: Vec<String> = items.collect();
+    match items.len() {
+        0 => if_empty.to_owned(),
+        1..=SHOWN_MAX => items.join(","),
+        count => format!("{} + {} more...", items[..SHOWN_MAX].join(","), count - SHOWN_MAX),
+    }
 }
 
 /// [`Rules::name_problem`] of a kind.

@@ -4,10 +4,11 @@ use std::sync::LazyLock;
 
 use bosun_proto::Resource;
 use bosun_proto::core_v1::{Namespace, NamespaceSpec, NamespaceStatus};
+use bosun_proto::network::{POD_CIDR_ANNOTATION, SERVICE_CIDR_ANNOTATION, SETTINGS_NAMESPACE};
 use bosun_proto::scalars::Time;
 
 use super::check::Check;
-use super::{Column, Rules, age, names, pod_security};
+use super::{Column, Rules, age, metadata, names, pod_security};
 use crate::refusal::FieldError;
 
 /// The label that carries a namespace's name, so that selectors can name it.
@@ -16,6 +17,13 @@ pub const NAME_LABEL: &str = "kubernetes.io/metadata.name";
 pub(crate) const PERMANENT: [&str; 3] = ["default", "kube-public", "kube-system"];
 /// The finalizer in `spec.finalizers` that stays until the namespace is empty.
 pub const FINALIZER: &str = "kubernetes";
+/// The annotation of `kube-system` that says against which pods a priority without a class counts: `namespace` or `cluster`. Clusters of
+/// older releases lack it, which means `cluster`.
+pub const PRIORITY_SCOPE_ANNOTATION: &str = "bosun.dev/priority-scope";
+/// The annotation by which a namespace gets a larger share of the cluster.
+pub const WEIGHT_ANNOTATION: &str = "bosun.dev/weight";
+/// The highest weight.
+const WEIGHT_MAX: u16 = 1_000;
 
 static NO_SPEC: LazyLock<NamespaceSpec> = LazyLock::new(NamespaceSpec::default);
 static NO_STATUS: LazyLock<NamespaceStatus> = LazyLock::new(NamespaceStatus::default);
@@ -49,15 +57,44 @@ impl Rules for Namespace {
     fn keep_stored(&mut self, stored: &Self) {
         let finalizers = &mut self.spec.get_or_insert_default().finalizers;
         finalizers.clone_from(&spec(stored).finalizers);
+        metadata::keep_annotations(self.metadata_mut(), stored.metadata(), leader_annotations(stored));
+        if stored.metadata().name == SETTINGS_NAMESPACE {
+            metadata::keep_annotations(
+                self.metadata_mut(),
+                stored.metadata(),
+                &[PRIORITY_SCOPE_ANNOTATION],
+            );
+        }
     }
 
     fn validate(&self) -> Vec<FieldError> {
         Check::collect(|check| {
             pod_security::check_labels(check, &self.metadata().labels);
+            check_priority_scope(check, self);
+            if self.metadata().annotations.contains_key(WEIGHT_ANNOTATION) && weight(self).is_none() {
+                check.invalid(
+                    &format!("metadata.annotations[{WEIGHT_ANNOTATION}]"),
+                    format!("must be a whole number from 1 to {WEIGHT_MAX}"),
+                );
+            }
             check.each("spec.finalizers", &spec(self).finalizers, |check, finalizer| {
                 check.text("", names::qualified_name(finalizer));
             });
         })
+    }
+
+    fn validate_update(&self, old: &Self) -> Vec<FieldError> {
+        const WAY_OUT: &str = "start the servers with --pod-cidr or --service-cidr";
+        Check::collect(|check| {
+            for name in leader_annotations(old) {
+                let [old, new] = [old, self].map(|namespace| namespace.metadata().annotations.get(*name));
+                check.unchanged(&format!("metadata.annotations[{name}]"), &old, &new, WAY_OUT);
+            }
+        })
+    }
+
+    fn validate_status_update(&self, old: &Self) -> Vec<FieldError> {
+        self.validate_update(old)
     }
 
     const SELECTABLE_FIELDS: &'static [&'static str] = &["status.phase"];
@@ -74,6 +111,41 @@ impl Rules for Namespace {
             age::since(self.metadata().creation_timestamp, now),
         ]
     }
+}
+
+fn check_priority_scope(check: &mut Check, namespace: &Namespace) {
+    let Some(scope) = namespace.metadata().annotations.get(PRIORITY_SCOPE_ANNOTATION) else {
+        return;
+    };
+    let field = format!("metadata.annotations[{PRIORITY_SCOPE_ANNOTATION}]");
+    if namespace.metadata().name == SETTINGS_NAMESPACE {
+        check.one_of(&field, scope, &["namespace", "cluster"]);
+    } else {
+        check.forbidden(
+            &field,
+            format!("is a setting of the whole cluster: put it on {SETTINGS_NAMESPACE}"),
+        );
+    }
+}
+
+/// The annotations that only the leader writes.
+fn leader_annotations(namespace: &Namespace) -> &'static [&'static str] {
+    if namespace.metadata().name == SETTINGS_NAMESPACE {
+        &[POD_CIDR_ANNOTATION, SERVICE_CIDR_ANNOTATION]
+    } else {
+        &[]
+    }
+}
+
+/// The weight of the namespace in fair shares, if it has a valid one.
+pub fn weight(namespace: &Namespace) -> Option<u16> {
+    let weight = namespace
+        .metadata()
+        .annotations
+        .get(WEIGHT_ANNOTATION)?
+        .parse()
+        .ok()?;
+    (1..=WEIGHT_MAX).contains(&weight).then_some(weight)
 }
 
 /// The spec; an empty one when there is none.

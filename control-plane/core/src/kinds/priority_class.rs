@@ -6,11 +6,13 @@ use bosun_proto::scalars::Time;
 use bosun_proto::scheduling_v1::PriorityClass;
 
 use super::check::Check;
-use super::{Column, Rules, age};
+use super::{Column, Rules, age, names};
 use crate::refusal::FieldError;
 
 /// The highest priority of classes that are not built in. Source: Kubernetes.
 pub const PRIORITY_MAX: i32 = 1_000_000_000;
+/// The annotation that lists the namespaces whose pods may use a class, with commas. `*` stands for all.
+pub const NAMESPACES_ANNOTATION: &str = "bosun.dev/namespaces";
 /// The prefix of the names of built-in classes.
 const SYSTEM_PREFIX: &str = "system-";
 /// The default of `preemptionPolicy`.
@@ -52,6 +54,7 @@ impl Rules for PriorityClass {
                 );
                 check.forbidden("value", message);
             }
+            check_namespaces(check, self);
             let policy = self.preemption_policy.as_deref().unwrap_or_default();
             check.one_of_or_absent("preemptionPolicy", policy, &[DEFAULT_PREEMPTION, "Never"]);
         })
@@ -80,6 +83,26 @@ impl Rules for PriorityClass {
             age::since(self.metadata().creation_timestamp, now),
             self.preemption_policy.clone().unwrap_or_default(),
         ]
+    }
+}
+
+/// The entries of [`NAMESPACES_ANNOTATION`]; `None` without the annotation.
+pub fn namespaces(class: &PriorityClass) -> Option<impl Iterator<Item = &str>> {
+    let text = class.metadata().annotations.get(NAMESPACES_ANNOTATION)?;
+    Some(text.split(',').map(str::trim).filter(|name| !name.is_empty()))
+}
+
+fn check_namespaces(check: &mut Check, class: &PriorityClass) {
+    let Some(listed) = namespaces(class) else { return };
+    let field = format!("metadata.annotations[{NAMESPACES_ANNOTATION}]");
+    if class.global_default {
+        check.forbidden(
+            &field,
+            "the globalDefault is for all namespaces: leave out one of the two",
+        );
+    }
+    for name in listed.filter(|name| *name != "*") {
+        check.text(&field, names::dns_label(name));
     }
 }
 

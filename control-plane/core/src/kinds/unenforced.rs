@@ -4,11 +4,10 @@
 //! Ignoring a field silently is a defect, so every entry becomes a warning that names the field. A value that changes
 //! nothing, such as `seLinuxOptions: {}`, gets none: charts are full of them.
 
-use bosun_proto::apps_v1::StatefulSetSpec;
 use bosun_proto::batch_v1::JobSpec;
 use bosun_proto::core_v1::{
-    AppArmorProfile, Container, EnvVarSource, PodDnsConfig, PodSpec, PodTemplateSpec, SeLinuxOptions,
-    SeccompProfile, Toleration, Volume, VolumeProjection,
+    AppArmorProfile, Container, EnvVarSource, PodSpec, PodTemplateSpec, SeLinuxOptions, SeccompProfile,
+    Toleration, Volume, VolumeProjection,
 };
 
 use super::{pod_warnings, tolerated};
@@ -111,27 +110,7 @@ const IN_PODS: &[Field<PodSpec>] = &[
     Field {
         path: "setHostnameAsFQDN",
         is_set: |spec| spec.set_hostname_as_fqdn == Some(true),
-        effect: "is ignored: there are no DNS names for pods",
-    },
-    Field {
-        path: "subdomain",
-        is_set: |spec| !spec.subdomain.is_empty(),
-        effect: "is ignored: there are no DNS names for pods",
-    },
-    Field {
-        path: "dnsPolicy",
-        // The other policies differ only where a cluster has its own name servers.
-        is_set: |spec| spec.dns_policy == "None",
-        effect: "is ignored: containers have the name servers that their node gives them",
-    },
-    Field {
-        path: "dnsConfig",
-        is_set: |spec| {
-            spec.dns_config
-                .as_deref()
-                .is_some_and(|config| *config != PodDnsConfig::default())
-        },
-        effect: "is ignored: containers have the name servers that their node gives them",
+        effect: "is ignored: the hostname of a pod is its short name",
     },
     Field {
         path: "automountServiceAccountToken",
@@ -200,7 +179,7 @@ const IN_PODS: &[Field<PodSpec>] = &[
     Field {
         path: "schedulingGroup",
         is_set: |spec| spec.scheduling_group.is_some(),
-        effect: "is ignored: there are no pod groups: the scheduler places each pod by itself",
+        effect: "is ignored, unless a Job has set it for its gang: there are no PodGroups; use the Job's spec.scheduling",
     },
     Field {
         path: "evictionResponders",
@@ -208,18 +187,6 @@ const IN_PODS: &[Field<PodSpec>] = &[
         effect: "is ignored: nobody is asked before a pod is evicted",
     },
 ];
-
-const IN_JOBS: &[Field<JobSpec>] = &[Field {
-    path: "scheduling",
-    is_set: |spec| spec.scheduling.is_some(),
-    effect: "is ignored: the scheduler places each pod by itself, as with the basic policy",
-}];
-
-const IN_STATEFUL_SETS: &[Field<StatefulSetSpec>] = &[Field {
-    path: "serviceName",
-    is_set: |spec| !spec.service_name.is_empty(),
-    effect: "is ignored: there are no DNS names for pods",
-}];
 
 const IN_CONTAINERS: &[Field<Container>] = &[
     Field {
@@ -283,10 +250,12 @@ const IN_CONTAINERS: &[Field<Container>] = &[
             let resources = container.resources.as_ref();
             resources.is_some_and(|resources| {
                 let mut names = resources.limits.keys();
-                names.any(|name| !["cpu", "memory", "ephemeral-storage"].contains(&name.as_str()))
+                names.any(|name| {
+                    !name.contains('/') && !["cpu", "memory", "ephemeral-storage"].contains(&name.as_str())
+                })
             })
         },
-        effect: "holds only for cpu, memory and ephemeral-storage",
+        effect: "holds only for cpu, memory, ephemeral-storage and devices",
     },
     Field {
         path: "resources.claims",
@@ -353,16 +322,9 @@ pub(super) fn of_template(template: Option<&PodTemplateSpec>, path: &str) -> Vec
 
 /// The warnings about a Job's spec, which is at `path`.
 pub(super) fn of_job(spec: &JobSpec, path: &str) -> Vec<String> {
-    let mut warnings = Warnings::default();
-    warnings.of(IN_JOBS, spec, path);
-    warnings.of_template(spec.template.as_ref(), path);
-    warnings.texts
-}
-
-/// The warnings about the spec of a StatefulSet, which is at `path`.
-pub(super) fn of_stateful_set(spec: &StatefulSetSpec, path: &str) -> Vec<String> {
-    let mut warnings = Warnings::default();
-    warnings.of(IN_STATEFUL_SETS, spec, path);
+    let mut warnings = Warnings {
+        texts: super::job::gang::warnings(spec, path),
+    };
     warnings.of_template(spec.template.as_ref(), path);
     warnings.texts
 }

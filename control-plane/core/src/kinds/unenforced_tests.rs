@@ -64,7 +64,7 @@ const CASES: &[(&str, &str)] = &[
     ),
     (r#"spec.dnsPolicy = "ClusterFirstWithHostNet""#, ""),
     ("spec.dnsConfig = {}", ""),
-    (r#"spec.dnsConfig.searches = ["a"]"#, "spec.dnsConfig is ignored"),
+    (r#"spec.dnsConfig.searches = ["a"]"#, ""),
     (
         r#"spec.containers[0].resizePolicy = [{"resourceName":"cpu","restartPolicy":"NotRequired"}]"#,
         "",
@@ -139,9 +139,10 @@ const CASES: &[(&str, &str)] = &[
         "spec.containers[0].resources.limits = {\"cpu\":\"1\"}",
         "spec.containers[0].resources.limits holds with the process runtime only where",
     ),
+    ("spec.containers[0].resources.limits = {\"a.io/b\":\"1\"}", ""),
     (
-        "spec.containers[0].resources.limits = {\"a.io/b\":\"1\"}",
-        "spec.containers[0].resources.limits holds only for cpu, memory and",
+        "spec.containers[0].resources = {\"limits\":{\"hugepages-2Mi\":\"2Mi\"},\"requests\":{\"cpu\":\"1\"}}",
+        "spec.containers[0].resources.limits holds only for cpu, memory,",
     ),
     (
         "spec.containers[0].env = [{\"name\":\"A\",\"valueFrom\":{\"secretKeyRef\":{\"name\":\"s\",\"key\":\"k\"}}}]",
@@ -202,7 +203,7 @@ spec:
     );
     let warnings = kinds::warnings(&created(job));
     let expected = [
-        "spec.jobTemplate.spec.scheduling is ignored",
+        "spec.jobTemplate.spec.scheduling.schedulingPolicy.gang.minCount has to be",
         "spec.jobTemplate.spec.template.spec.containers.image is ignored",
     ];
     assert_eq!(warnings.len(), expected.len());

@@ -27,6 +27,7 @@ fn what_is_refused() {
         metadata.name = "a23456789-123456789-123456789-123456789-123456789-123" => metadata.name: 52 at most
         metadata.annotations = {"bosun.dev/catch-up":"some"} => metadata.annotations[bosun.dev/catch-up]: latest, all, none
         metadata.annotations = {"bosun.dev/jitter":"5"} => metadata.annotations[bosun.dev/jitter]: like 30s or 5m
+        metadata.annotations = {"bosun.dev/schedule-rules":"vixie"} => metadata.annotations[bosun.dev/schedule-rules]: kubernetes, cron
         metadata.annotations = {"bosun.dev/jitter":"25h"} => metadata.annotations[bosun.dev/jitter]: a day at most
         metadata.annotations = {"bosun.dev/on-overlap":"wait"} => metadata.annotations[bosun.dev/on-overlap]: skip, queue
         metadata.annotations = {"bosun.dev/on-overlap":"queue=0"} => metadata.annotations[bosun.dev/on-overlap]: from 1 to 100

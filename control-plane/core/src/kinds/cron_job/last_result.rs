@@ -21,14 +21,14 @@ pub fn recorded(cron_job: &CronJob) -> Option<(Time, &str)> {
 /// clock that was ahead, and do not count.
 pub fn record(cron_job: &mut CronJob, job: &Job, last_possible: Time) {
     let end = job::finished_at(job::status(job)).filter(|end| *end <= last_possible);
-    let (Some(outcome), Some(end)) = (job::outcome_of(job), end) else {
+    let (Some(result), Some(end)) = (job::result_word(job), end) else {
         return;
     };
     let last = recorded(cron_job).map(|(last, _)| last);
     if last.is_some_and(|last| last >= end.whole_seconds() && last <= last_possible) {
         return;
     }
-    let record = format!("{end} {} {}", outcome.word(), job.metadata().name);
+    let record = format!("{end} {result} {}", job.metadata().name);
     let annotations = &mut cron_job.metadata_mut().annotations;
     annotations.insert(LAST_RESULT_ANNOTATION.to_owned(), record);
 }

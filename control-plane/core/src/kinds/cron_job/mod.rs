@@ -4,17 +4,22 @@ pub mod last_result;
 mod options;
 mod overdue;
 pub mod since;
+pub mod triggers;
 
 use std::sync::LazyLock;
 
 use bosun_proto::batch_v1::{CronJob, CronJobSpec, CronJobStatus};
 use bosun_proto::core_v1::ObjectReference;
+use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::scalars::Time;
 use bosun_proto::{Kind, Resource};
 use chrono::{DateTime, Utc};
 
 pub use last_result::LAST_RESULT_ANNOTATION;
-pub use options::{CAUGHT_UP_MAX, CatchUp, ON_OVERLAP_ANNOTATION, Options, PING_ANNOTATION};
+pub use options::{
+    CAUGHT_UP_MAX, CatchUp, ON_OVERLAP_ANNOTATION, Options, PING_ANNOTATION, RUN_OPTIONS,
+    SCHEDULE_RULES_ANNOTATION, schedule,
+};
 pub use overdue::overdue;
 pub use since::SINCE_ANNOTATION;
 
@@ -32,6 +37,8 @@ pub(crate) const FAILED_JOBS_KEPT: i32 = 1;
 
 /// Annotation of a Job: its due time, in the CronJob's time zone. Source: Kubernetes.
 pub const SCHEDULED_ANNOTATION: &str = "batch.kubernetes.io/cronjob-scheduled-timestamp";
+/// Annotation of a retry: the due time of the Job that it retries. Admission writes it.
+pub const DUE_TIME_ANNOTATION: &str = "bosun.dev/due-time";
 /// Annotation: the due times that wait for the running Job to end, oldest first. The CronJob controller writes it.
 pub const QUEUED_ANNOTATION: &str = "bosun.dev/queued";
 /// Annotation, while stored times are in the future: from when the schedule disregards them. The CronJob controller writes it.
@@ -183,6 +190,35 @@ pub fn status(cron_job: &CronJob) -> &CronJobStatus {
     cron_job.status.as_ref().unwrap_or(&NO_STATUS)
 }
 
+/// The metadata of the Job template.
+pub fn template_metadata(cron_job: &CronJob) -> Option<&ObjectMeta> {
+    spec(cron_job).job_template.as_ref()?.metadata.as_ref()
+}
+
+/// The CronJobs or Jobs that the Job template names in `bosun.dev/after`.
+pub fn predecessors(cron_job: &CronJob) -> Vec<start::Predecessor> {
+    template_metadata(cron_job)
+        .and_then(|metadata| start::predecessors(metadata).ok())
+        .unwrap_or_default()
+}
+
+/// The name of the CronJob that controls a Job.
+pub fn owner_name(job: &ObjectMeta) -> Option<&str> {
+    let owner = super::controller_of(job)?;
+    (owner.kind == Kind::CronJob.info().kind).then_some(owner.name.as_str())
+}
+
+/// The time that a CronJob's Job is for. A Job that was created by hand is for the time of its creation.
+pub fn due_time(job: &ObjectMeta) -> Option<String> {
+    owner_name(job)?;
+    let noted = [SCHEDULED_ANNOTATION, DUE_TIME_ANNOTATION]
+        .into_iter()
+        .find_map(|name| job.annotations.get(name));
+    noted
+        .cloned()
+        .or_else(|| Some(job.creation_timestamp?.to_string()))
+}
+
 /// The next due time; `None` when the CronJob is suspended, its schedule is unreadable, or it has no further due
 /// time.
 pub fn next_start(cron_job: &CronJob, now: Time, time_zones: &TimeZones) -> Option<Time> {
@@ -198,7 +234,7 @@ fn next_firing(cron_job: &CronJob, now: Time, time_zones: &TimeZones) -> Option<
         return None;
     }
     let zone = time_zones.find(spec.time_zone.as_deref()).ok()?;
-    let schedule = Schedule::parse(&spec.schedule).ok()?;
+    let schedule = schedule(cron_job).ok()?;
     let now = DateTime::<Utc>::from(now);
     let recorded = since::recorded(cron_job);
     if !spec.schedule.starts_with("@every") {

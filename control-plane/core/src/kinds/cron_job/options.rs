@@ -5,9 +5,10 @@ use bosun_proto::Resource;
 use bosun_proto::batch_v1::CronJob;
 use chrono::TimeDelta;
 
-use super::spec;
-use crate::cron;
+use super::{spec, triggers};
+use crate::cron::{self, Schedule, ScheduleError, ScheduleRules};
 use crate::kinds::check::Check;
+use crate::kinds::job::{AFTER_ANNOTATION, step};
 use crate::kinds::names;
 
 /// Annotation: which missed starts to catch up on: `latest`, `all` or `none`.
@@ -17,8 +18,17 @@ const JITTER_ANNOTATION: &str = "bosun.dev/jitter";
 /// Annotation: what to do at a due time while another Job runs and concurrencyPolicy is Forbid: `skip`, `queue` or
 /// `queue=3`.
 pub const ON_OVERLAP_ANNOTATION: &str = "bosun.dev/on-overlap";
+/// Annotation: whose rules the schedule follows: `kubernetes` or `cron`.
+pub const SCHEDULE_RULES_ANNOTATION: &str = "bosun.dev/schedule-rules";
 /// Annotation: where a watchdog wants to hear of each run: an address, or the name of a Secret whose key `url` has it.
 pub const PING_ANNOTATION: &str = "bosun.dev/ping";
+/// The annotations of a step that hold for the whole run of its pipeline.
+pub const RUN_OPTIONS: [&str; 4] = [
+    CATCH_UP_ANNOTATION,
+    JITTER_ANNOTATION,
+    ON_OVERLAP_ANNOTATION,
+    step::RUN_DEADLINE_ANNOTATION,
+];
 
 /// With `all`, at most this many missed starts are caught up on: the latest ones.
 pub const CAUGHT_UP_MAX: usize = 100;
@@ -74,6 +84,24 @@ impl Options {
     }
 }
 
+/// The schedule of a CronJob, by the rules that it asks for.
+pub fn schedule(cron_job: &CronJob) -> Result<Schedule, ScheduleError> {
+    let text = cron_job.metadata().annotations.get(SCHEDULE_RULES_ANNOTATION);
+    let rules = text.and_then(|text| schedule_rules(text).ok());
+    Schedule::parse_by(
+        &spec(cron_job).schedule,
+        rules.unwrap_or(ScheduleRules::Kubernetes),
+    )
+}
+
+fn schedule_rules(text: &str) -> Result<ScheduleRules, String> {
+    match text {
+        "kubernetes" => Ok(ScheduleRules::Kubernetes),
+        "cron" => Ok(ScheduleRules::Cron),
+        _ => Err(format!("{text:?} is not supported; use one of: kubernetes, cron")),
+    }
+}
+
 /// A part of the jitter that follows from the uid, whose bits are random, in whole seconds.
 fn share_of(uid: &str, jitter: TimeDelta) -> TimeDelta {
     let (_, bits) = uuid::Uuid::try_parse(uid).unwrap_or_default().as_u64_pair();
@@ -91,7 +119,12 @@ pub(super) fn check(check: &mut Check, cron_job: &CronJob) {
     one(CATCH_UP_ANNOTATION, |text| catch_up(text).err());
     one(JITTER_ANNOTATION, |text| jitter(text).err());
     one(ON_OVERLAP_ANNOTATION, |text| queue(text).err());
+    one(SCHEDULE_RULES_ANNOTATION, |text| schedule_rules(text).err());
     one(PING_ANNOTATION, ping_problem);
+    one(step::RUN_DEADLINE_ANNOTATION, |text| {
+        step::deadline_seconds(text).err()
+    });
+    one(triggers::TRIGGER_ANNOTATION, |text| triggers::parse(text).err());
 }
 
 /// Warnings about annotations that have no effect with the CronJob's spec.
@@ -99,6 +132,11 @@ pub(super) fn warnings(cron_job: &CronJob) -> Vec<String> {
     let annotations = &cron_job.metadata().annotations;
     let policy = &spec(cron_job).concurrency_policy;
     let mut warnings = Vec::new();
+    if annotations.contains_key(AFTER_ANNOTATION) && super::predecessors(cron_job).is_empty() {
+        warnings.push(format!(
+            "metadata.annotations[{AFTER_ANNOTATION}] has no effect: move it to spec.jobTemplate.metadata.annotations"
+        ));
+    }
     if annotations.contains_key(ON_OVERLAP_ANNOTATION) && policy != "Forbid" {
         warnings.push(format!(
             "metadata.annotations[{ON_OVERLAP_ANNOTATION}] has no effect: runs wait only with spec.concurrencyPolicy Forbid"

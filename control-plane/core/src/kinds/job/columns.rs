@@ -3,7 +3,7 @@
 use bosun_proto::batch_v1::{Job, JobStatus};
 use bosun_proto::scalars::Time;
 
-use super::{WAITING, finished_at, has_condition, spec, status};
+use super::{OVER_QUOTA, WAITING, finished_at, has_condition, spec, status};
 use crate::kinds::{Column, age, workload};
 
 pub(super) const COLUMNS: &[Column] = &[
@@ -37,12 +37,14 @@ fn word(job: &Job) -> &'static str {
         .is_some_and(|metadata| metadata.deletion_timestamp.is_some());
     match () {
         () if holds("Complete") => "Complete",
+        () if super::step::is_skipped(job) => super::step::SKIPPED,
         () if holds("Failed") => "Failed",
         () if ends => "Terminating",
         () if holds("Suspended") => "Suspended",
         () if holds(WAITING) => "Waiting",
         () if holds("FailureTarget") => "FailureTarget",
         () if holds("SuccessCriteriaMet") => "SuccessCriteriaMet",
+        () if holds(OVER_QUOTA) && status(job).active == 0 => "OverQuota",
         () => "Running",
     }
 }

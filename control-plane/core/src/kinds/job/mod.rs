@@ -6,6 +6,7 @@ mod columns;
 pub mod counting;
 pub(super) mod defaults;
 pub mod failure_policy;
+pub mod gang;
 mod indexes;
 pub mod node_losses;
 pub(super) mod only_indexes;
@@ -16,6 +17,7 @@ pub mod retry;
 mod selector;
 pub(super) mod start;
 mod status_changes;
+pub mod step;
 pub(super) mod validation;
 
 use std::sync::LazyLock;
@@ -29,7 +31,7 @@ use bosun_proto::scalars::Time;
 pub use indexes::{Indexes, MalformedIndexes};
 pub use only_indexes::{ONLY_INDEXES_ANNOTATION, skipped_indexes};
 pub use selector::{CONTROLLER_UID_LABELS, JOB_NAME_LABELS};
-pub use start::{AFTER_ANNOTATION, Predecessor, predecessors, start_deadline_seconds};
+pub use start::{AFTER_ANNOTATION, Predecessor, predecessors, set_predecessors, start_deadline_seconds};
 
 use super::check::Check;
 use super::{Column, Rules, unenforced, workload};
@@ -37,6 +39,8 @@ use crate::refusal::FieldError;
 
 /// The condition of a Job that waits for others. Its status becomes False once the Job may start.
 pub const WAITING: &str = "bosun.dev/Waiting";
+/// The condition that a Job has while a ResourceQuota keeps it from creating pods.
+pub const OVER_QUOTA: &str = "bosun.dev/OverQuota";
 
 /// What `spec.managedBy` says when it means our own Job controller.
 const MANAGED_HERE: &str = "kubernetes.io/job-controller";
@@ -185,6 +189,17 @@ pub fn outcome_of(job: &Job) -> Option<JobOutcome> {
     } else {
         None
     }
+}
+
+/// How the Job has finished, as people read it: Complete, Failed or, for a step of a pipeline, Skipped.
+pub fn result_word(job: &Job) -> Option<&'static str> {
+    outcome_of(job).map(|outcome| {
+        if step::is_skipped(job) {
+            step::SKIPPED
+        } else {
+            outcome.word()
+        }
+    })
 }
 
 /// When a Job has finished. A failed one has no completionTime; the time of its condition says when it ended.

@@ -17,7 +17,8 @@ pub const RETRY_OF_ANNOTATION: &str = "bosun.dev/retry-of";
 /// How a Job of a CronJob is marked that was not made by the schedule. Source: kubectl.
 pub const INSTANTIATE: (&str, &str) = ("cronjob.kubernetes.io/instantiate", "manual");
 /// The annotations that only hold for the old Job: what has applied it, its due time, and what it has waited for.
-const OF_OLD_JOB: [&str; 5] = [
+const OF_OLD_JOB: [&str; 6] = [
+    crate::kinds::cron_job::DUE_TIME_ANNOTATION,
     "kubectl.kubernetes.io/last-applied-configuration",
     "batch.kubernetes.io/cronjob-scheduled-timestamp",
     AFTER_ANNOTATION,
@@ -57,6 +58,7 @@ pub fn copy_of(job: &Job, name: &str) -> Job {
     metadata
         .annotations
         .retain(|name, _| !OF_OLD_JOB.contains(&name.as_str()));
+    super::step::unmark(&mut metadata);
     if controller_of(old).is_some_and(|owner| owner.kind == Kind::CronJob.info().kind) {
         let (name, value) = INSTANTIATE;
         metadata.annotations.insert(name.to_owned(), value.to_owned());

@@ -75,6 +75,23 @@ pub fn predecessors(metadata: &ObjectMeta) -> Result<Vec<Predecessor>, String> {
     Ok(found)
 }
 
+/// Writes [`AFTER_ANNOTATION`], or removes it if there are no predecessors.
+pub fn set_predecessors(metadata: &mut ObjectMeta, predecessors: &[Predecessor]) {
+    let entries = predecessors
+        .iter()
+        .map(|Predecessor { job, wanted }| match wanted {
+            RequiredOutcome::Succeeded => job.clone(),
+            RequiredOutcome::Failed => format!("{job}=failed"),
+            RequiredOutcome::Finished => format!("{job}=finished"),
+        });
+    let text = entries.collect::<Vec<_>>().join(", ");
+    if text.is_empty() {
+        metadata.annotations.remove(AFTER_ANNOTATION);
+    } else {
+        metadata.annotations.insert(AFTER_ANNOTATION.to_owned(), text);
+    }
+}
+
 fn predecessor(part: &str) -> Result<Predecessor, String> {
     let (job, end) = part.split_once('=').unwrap_or((part, "succeeded"));
     let (job, end) = (job.trim(), end.trim());

@@ -1,6 +1,7 @@
 //! The conditions of a node that depend on its agent's heartbeats and reports.
 
 use bosun_proto::core_v1::{Node, NodeCondition};
+use bosun_proto::network::{CHECK_CONDITION, NETWORK_CONDITION};
 use bosun_proto::node_loss::{SHUTTING_DOWN, SIGNED_OFF, STOPPING_PODS};
 use bosun_proto::scalars::Time;
 
@@ -47,6 +48,32 @@ pub fn set_pressure(node: &mut Node, said: &[NodeCondition], now: Time) {
     for condition in said.iter().filter(|said| is_pressure(&said.r#type)) {
         let told = (condition.reason.as_str(), condition.message.as_str());
         set(node, &condition.r#type, &condition.status, told, now);
+    }
+}
+
+/// Sets the conditions that the agent reports about the network of pods. The status Unknown removes one.
+pub fn set_network(node: &mut Node, said: &[NodeCondition], now: Time) {
+    for said in said
+        .iter()
+        .filter(|said| [NETWORK_CONDITION, CHECK_CONDITION].contains(&said.r#type.as_str()))
+    {
+        if said.status == "Unknown" {
+            remove(node, &said.r#type);
+            continue;
+        }
+        set(
+            node,
+            &said.r#type,
+            &said.status,
+            (&said.reason, &said.message),
+            now,
+        );
+        // Reason and message also change while the status stays.
+        let mut conditions = node.status.iter_mut().flat_map(|status| &mut status.conditions);
+        if let Some(stored) = conditions.find(|stored| stored.r#type == said.r#type) {
+            stored.reason.clone_from(&said.reason);
+            stored.message.clone_from(&said.message);
+        }
     }
 }
 

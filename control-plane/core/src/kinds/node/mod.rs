@@ -1,6 +1,7 @@
 //! Nodes: defaults, checks, columns.
 
 pub mod conditions;
+pub(crate) mod extended_resources;
 pub(crate) mod selector_terms;
 pub mod taints;
 pub mod unknown_pods;
@@ -9,13 +10,16 @@ use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use bosun_proto::core_v1::{Node, NodeCondition, NodeSpec, NodeStatus, Taint};
+use bosun_proto::network::{
+    POD_ADDRESSES, TUNNEL_KEY_ANNOTATION, TUNNEL_PORT_ANNOTATION, offered_pod_cidr, routed_pod_cidr,
+};
 use bosun_proto::node_loss::{DECLARED_OFF, NODE_LOSS_POLICIES, OUT_OF_SERVICE, SIGNED_OFF};
 use bosun_proto::scalars::Time;
 use bosun_proto::{POD_ISOLATION, Resource};
 
 use super::check::Check;
 use super::pod::validation::TAINT_EFFECTS;
-use super::{Column, Rules, age, names, or_none};
+use super::{Column, Rules, age, metadata, names, or_none};
 use crate::refusal::FieldError;
 
 static NO_SPEC: LazyLock<NodeSpec> = LazyLock::new(NodeSpec::default);
@@ -23,6 +27,9 @@ static NO_STATUS: LazyLock<NodeStatus> = LazyLock::new(NodeStatus::default);
 
 /// The prefix of labels that name a role of the node.
 const ROLE_LABEL: &str = "node-role.kubernetes.io/";
+
+/// The annotations by which other nodes find the node's tunnel. The agent sets them when it joins.
+pub(crate) const TUNNEL_ANNOTATIONS: [&str; 2] = [TUNNEL_KEY_ANNOTATION, TUNNEL_PORT_ANNOTATION];
 
 impl Rules for Node {
     fn fill_defaults(&mut self) {
@@ -50,6 +57,36 @@ impl Rules for Node {
                 .and_then(|old| old.time_added);
             taint.time_added = taint.time_added.or(since);
         }
+    }
+
+    /// A manifest that leaves out the tunnel or the range does not take the node out of the network.
+    fn keep_stored(&mut self, stored: &Self) {
+        metadata::keep_annotations(self.metadata_mut(), stored.metadata(), &TUNNEL_ANNOTATIONS);
+        metadata::keep_annotations(
+            self.metadata_mut(),
+            stored.metadata(),
+            &[extended_resources::OF_AGENT],
+        );
+        extended_resources::follow_capacity(self, stored);
+        if offered_pod_cidr(stored).is_some() && spec(self).pod_cidr.is_empty() {
+            self.spec
+                .get_or_insert_default()
+                .pod_cidr
+                .clone_from(&spec(stored).pod_cidr);
+        }
+    }
+
+    fn validate_update(&self, old: &Self) -> Vec<FieldError> {
+        Check::collect(|check| {
+            if offered_pod_cidr(old).is_some() {
+                check.unchanged(
+                    "spec.podCIDR",
+                    &spec(old).pod_cidr,
+                    &spec(self).pod_cidr,
+                    "the node's pods have their addresses from it",
+                );
+            }
+        })
     }
 
     fn validate(&self) -> Vec<FieldError> {
@@ -219,6 +256,11 @@ pub fn is_signed_off(node: &Node) -> bool {
 /// Whether the node isolates pods: a container engine enforces their securityContext, and each pod has a network of its own.
 pub fn isolates_pods(node: &Node) -> bool {
     declares(node, POD_ISOLATION)
+}
+
+/// Whether the node enforces NetworkPolicies: it is in the network of pods, and its pods have addresses of their own.
+pub fn enforces_network_policies(node: &Node) -> bool {
+    declares(node, POD_ADDRESSES) && routed_pod_cidr(node).is_some()
 }
 
 fn declares(node: &Node, feature: &str) -> bool {

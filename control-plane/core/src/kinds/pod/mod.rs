@@ -9,6 +9,7 @@ mod obstacle;
 mod output;
 mod settings;
 pub mod terms;
+pub(crate) mod totals;
 pub(super) mod validation;
 
 use std::sync::LazyLock;
@@ -177,9 +178,9 @@ pub fn is_active(pod: &Pod) -> bool {
     !is_finished(pod) && !is_terminating(pod)
 }
 
-/// True for a pod that is ready and not being deleted.
+/// True for a pod that is ready, and neither evicted nor being deleted.
 pub fn is_healthy(pod: &Pod) -> bool {
-    is_active(pod) && is_ready(pod)
+    is_active(pod) && is_ready(pod) && evicted_at(pod).is_none()
 }
 
 /// True while the pod is being deleted.
@@ -208,6 +209,11 @@ pub fn needs_node(pod: &Pod) -> bool {
     is_ours && spec.node_name.is_empty() && spec.scheduling_gates.is_empty() && is_active(pod)
 }
 
+/// Whether the pod finishes when its containers succeed.
+pub fn ends_by_itself(pod: &Pod) -> bool {
+    matches!(spec(pod).restart_policy.as_str(), "Never" | "OnFailure")
+}
+
 /// True for a `wait` pod that is being deleted. No lease limits how long it may still run, so it keeps its place and its claims
 /// until its agent reports the end, or an operator declares the machine off.
 pub fn is_ending_unconfirmed(pod: &Pod) -> bool {
@@ -233,6 +239,16 @@ pub fn condition<'a>(pod: &'a Pod, condition_type: &str) -> Option<&'a PodCondit
 /// Whether the pod ended by a disruption, such as the loss of its node, and not by itself.
 pub fn is_disrupted(pod: &Pod) -> bool {
     condition(pod, "DisruptionTarget").is_some_and(|condition| condition.status == "True")
+}
+
+/// The reason of the condition DisruptionTarget after a client has asked for an eviction.
+pub const EVICTION_REASON: &str = "EvictionByEvictionAPI";
+
+/// When a client has evicted the pod. Its deletion may begin later.
+pub fn evicted_at(pod: &Pod) -> Option<Time> {
+    condition(pod, "DisruptionTarget")
+        .filter(|condition| condition.status == "True" && condition.reason == EVICTION_REASON)?
+        .last_transition_time
 }
 
 /// Replaces the condition of the same type, or adds it, see [`keep_since`].

@@ -81,7 +81,7 @@ impl Rules for StatefulSet {
     }
 
     fn warnings(&self) -> Vec<String> {
-        let mut warnings = unenforced::of_stateful_set(spec(self), "spec");
+        let mut warnings = unenforced::of_template(spec(self).template.as_ref(), "spec");
         for (index, claim) in spec(self).volume_claim_templates.iter().enumerate() {
             let of_claim = claim.warnings().into_iter();
             warnings.extend(of_claim.map(|warning| format!("spec.volumeClaimTemplates[{index}].{warning}")));

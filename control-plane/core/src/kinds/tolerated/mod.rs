@@ -50,7 +50,12 @@ pub(super) fn warnings(object: &Object) -> Vec<String> {
         // These are large or many, and no rule is about them.
         _ if matches!(
             object.kind(),
-            Kind::ConfigMap | Kind::Secret | Kind::Event | Kind::Lease
+            Kind::ConfigMap
+                | Kind::Secret
+                | Kind::Event
+                | Kind::Lease
+                | Kind::Endpoints
+                | Kind::EndpointSlice
         ) => {}
         _ => visit(
             &object.to_json(),

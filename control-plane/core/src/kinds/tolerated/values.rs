@@ -83,6 +83,7 @@ const FORMS: &[(&str, Rule<str>)] = &[
     (".devicePath", |path| {
         names::path_below(path.trim_start_matches('/'))
     }),
+    (".dnsConfig.searches", search_domain),
     (".envFrom.configMapRef.name", names::dns_subdomain),
     (".envFrom.secretRef.name", names::dns_subdomain),
     (".items.path", hidden_file),
@@ -95,6 +96,7 @@ const FORMS: &[(&str, Rule<str>)] = &[
     (".spec.podCIDR", address_range),
     (".spec.podCIDRs", address_range),
     (".spec.runtimeClassName", names::dns_subdomain),
+    (".spec.serviceName", names::dns_label),
     (".hostAliases.ip", address),
     (".status.conditions.type", names::qualified_name),
     (".status.nominatedNodeName", names::dns_subdomain),
@@ -273,4 +275,11 @@ fn data_source(source: &Value) -> Option<String> {
             .then(|| "only the kind PersistentVolumeClaim needs no apiGroup".into()),
         group => names::dns_subdomain(group),
     }
+}
+
+/// A DNS name that may also have underscores and a final dot, or only a dot.
+fn search_domain(text: &str) -> Option<String> {
+    let name = text.strip_suffix('.').unwrap_or(text).replace('_', "x");
+    let is_valid = text == "." || names::dns_subdomain(&name).is_none();
+    names::dns_subdomain(text).filter(|_| !is_valid)
 }

@@ -1,0 +1,88 @@
+//! Refuses CronJobs that could never run as steps of a pipeline, and warns of waits that may never end.
+
+use std::sync::Arc;
+
+use bosun_proto::batch_v1::{CronJob, Job};
+use bosun_proto::{Object, Resource};
+
+use crate::kinds::cron_job::{self, DUE_TIME_ANNOTATION, triggers};
+use crate::kinds::job::{self, AFTER_ANNOTATION, step};
+use crate::pipelines::{Membership, PIPELINES_FORMAT, impossible_graph};
+use crate::refusal::{FieldError, FieldErrorKind};
+use crate::state::Snapshot;
+
+const AFTER_FIELD: &str = "spec.jobTemplate.metadata.annotations[bosun.dev/after]";
+
+/// The error in a new or changed CronJob. An error that the stored CronJob has, too, does not prevent other changes.
+pub(super) fn error(snapshot: &Snapshot, object: &Object) -> Option<FieldError> {
+    let new = CronJob::from_object(object)?;
+    let old = snapshot.find_key::<CronJob>(&object.key());
+    if old.is_none_or(|old| cron_job::predecessors(old) != cron_job::predecessors(new))
+        && let Some(why) = impossible_graph(snapshot, new)
+    {
+        return Some(FieldError::new(FieldErrorKind::Invalid, AFTER_FIELD, why));
+    }
+    if triggers::of(new).len() <= old.map_or(0, |old| triggers::of(old).len()) {
+        return None;
+    }
+    let why = if snapshot.entry_format() < PIPELINES_FORMAT {
+        "a server of an older release is left; upgrade it first".to_owned()
+    } else {
+        obstacle(snapshot, new)?
+    };
+    let field = format!("metadata.annotations[{}]", triggers::TRIGGER_ANNOTATION);
+    Some(FieldError::new(
+        FieldErrorKind::Invalid,
+        field,
+        format!("the CronJob cannot start a run: {why}"),
+    ))
+}
+
+/// The warning about a CronJob that starts no Jobs as things are.
+pub(super) fn warning(snapshot: &Snapshot, object: &Object) -> Option<String> {
+    let why = obstacle(snapshot, CronJob::from_object(object)?)?;
+    Some(format!(
+        "{AFTER_FIELD}: the CronJob starts no Jobs for now: {why}"
+    ))
+}
+
+fn obstacle(snapshot: &Snapshot, cron_job: &Arc<CronJob>) -> Option<String> {
+    match Membership::of(snapshot, cron_job) {
+        Membership::Blocked(why) => Some(why),
+        Membership::Alone | Membership::Step(_) => None,
+    }
+}
+
+/// Prepares a Job that a client creates outside of any run, perhaps from a step's template or as a copy. Returns a warning.
+pub(super) fn prepare_single_job(snapshot: &Snapshot, object: &mut Object) -> Option<String> {
+    let metadata = Job::from_object_mut(object)?.metadata_mut();
+    step::unmark(metadata);
+    let retried = super::job_retry::retried_job(snapshot, metadata);
+    if let Some(due) = retried.and_then(|job| cron_job::due_time(job.metadata())) {
+        metadata.annotations.insert(DUE_TIME_ANNOTATION.to_owned(), due);
+    }
+    let named = job::predecessors(metadata).ok()?.into_iter();
+    let (cron_jobs, jobs): (Vec<_>, Vec<_>) = named.partition(|named| {
+        snapshot
+            .find::<CronJob>(&metadata.namespace, &named.job)
+            .is_some()
+            && snapshot.find::<Job>(&metadata.namespace, &named.job).is_none()
+    });
+    let Some(owner) = snapshot.controller::<CronJob>(metadata) else {
+        let name = &cron_jobs.first()?.job;
+        return Some(format!(
+            "metadata.annotations[{AFTER_ANNOTATION}]: the Job waits until there is a Job called {name}; only a CronJob can wait for the \
+             CronJob {name}"
+        ));
+    };
+    if !cron_jobs.is_empty() {
+        job::set_predecessors(metadata, &jobs);
+    }
+    let name = &owner.metadata().name;
+    let is_step = Membership::of(snapshot, owner).pipeline().is_some();
+    is_step.then(|| {
+        format!(
+            "the Job runs one step of a pipeline by itself; `bosun trigger cronjob/{name}` runs all steps"
+        )
+    })
+}

@@ -1,0 +1,261 @@
+//! Turns the retry of one Job of a pipeline's run into new Jobs for all failed steps and the steps after them, in one transaction.
+//!
+//! The client's Job gives only its name. The work comes from the present templates, because a run could otherwise never get past a
+//! mistake in a manifest.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use bosun_proto::batch_v1::{CronJob, Job};
+use bosun_proto::{Object, Resource};
+
+use super::{Admitted, job_retry};
+use crate::kinds;
+use crate::kinds::cron_job::{self, SCHEDULED_ANNOTATION};
+use crate::kinds::job::retry::{INSTANTIATE, RETRY_OF_ANNOTATION, retry_name, retry_of};
+use crate::kinds::job::{self, step};
+use crate::pipelines::{Membership, Pipeline, RUN_JOBS_MAX, Run, RunLayout, StepState, job_errors, job_for};
+use crate::refusal::Refusal;
+use crate::stamp::Stamp;
+use crate::state::{Snapshot, Write};
+
+/// `None` unless the new object is the retry of a step.
+pub(super) fn admit(
+    snapshot: &Snapshot,
+    asked: &Object,
+    stamp: &mut Stamp<'_>,
+) -> Option<Result<Admitted, Refusal>> {
+    let failed = job_retry::retried_job(snapshot, Job::from_object(asked)?.metadata())?.metadata();
+    let run = Run::find(snapshot, &failed.namespace, step::run_of(failed)?);
+    let owner = snapshot.controller::<CronJob>(failed)?;
+    for step in run
+        .steps
+        .iter()
+        .filter_map(|step| snapshot.find::<CronJob>(&failed.namespace, step.name))
+    {
+        if let Membership::Blocked(why) = Membership::of(snapshot, step) {
+            let why = format!("the step {} cannot start: {why}", step.metadata().name);
+            return Some(Err(Refusal::Forbidden(asked.key(), why)));
+        }
+    }
+    let membership = Membership::of(snapshot, owner);
+    let pipeline = membership.pipeline()?;
+    let retry = RunRetry {
+        snapshot,
+        pipeline,
+        settings: pipeline.with_settings(pipeline.steps[0].as_ref().clone()),
+        repeated: repeated_steps(pipeline, &run),
+        run,
+        due: cron_job::due_time(failed)?,
+        asked_step: &owner.metadata().name,
+        asked,
+    };
+    Some(match retry.obstacle() {
+        Some(why) => Err(Refusal::Forbidden(asked.key(), why)),
+        None => retry.admitted(stamp),
+    })
+}
+
+/// The steps that have failed or lost their Job, and all that come after one of them.
+fn repeated_steps<'a>(pipeline: &Pipeline<'a>, run: &Run<'_>) -> BTreeSet<&'a str> {
+    let mut repeated = BTreeSet::new();
+    for &step in &pipeline.steps {
+        let name = step.metadata().name.as_str();
+        let follows = cron_job::predecessors(step)
+            .iter()
+            .any(|named| repeated.contains(named.job.as_str()));
+        if follows || matches!(run.state_of(name), StepState::Failed | StepState::Deleted) {
+            repeated.insert(name);
+        }
+    }
+    repeated
+}
+
+struct RunRetry<'a> {
+    snapshot: &'a Snapshot,
+    pipeline: &'a Pipeline<'a>,
+    settings: CronJob,
+    run: Run<'a>,
+    due: String,
+    repeated: BTreeSet<&'a str>,
+    /// The client's Job, and its step.
+    asked: &'a Object,
+    asked_step: &'a str,
+}
+
+impl RunRetry<'_> {
+    fn obstacle(&self) -> Option<String> {
+        let (run, pipeline) = (self.run.name, self.pipeline.name());
+        if !self.repeated.contains(self.asked_step) {
+            return Some(format!(
+                "in the run {run}, neither the step {} nor a step before it needs a retry ({})",
+                self.asked_step,
+                StepState::summary(&self.run.states())
+            ));
+        }
+        if self.run.jobs.len() + self.repeated.len() > RUN_JOBS_MAX {
+            return Some(format!(
+                "the run {run} would have more than {RUN_JOBS_MAX} Jobs; delete those of its earlier retries"
+            ));
+        }
+        let is_active = |job: &&Arc<Job>| job::outcome_of(job).is_none();
+        if let Some(active) = self
+            .repeated
+            .iter()
+            .filter_map(|name| self.run.step(name)?.job)
+            .find(is_active)
+        {
+            let name = &active.metadata().name;
+            return Some(format!(
+                "job {name} comes after the failed step, and has not ended; retry when it has, or delete it"
+            ));
+        }
+        let policy = &cron_job::spec(&self.settings).concurrency_policy;
+        let jobs = self
+            .pipeline
+            .steps
+            .iter()
+            .flat_map(|step| self.snapshot.controlled_by::<Job>(&step.metadata().uid));
+        let other = jobs
+            .filter(is_active)
+            .find(|job| step::run_of(job.metadata()) != Some(run))?;
+        (policy != "Allow").then(|| {
+            format!(
+                "job {} of another run has not ended, and the pipeline {pipeline} has concurrencyPolicy {policy}; retry when that run has ended",
+                other.metadata().name
+            )
+        })
+    }
+
+    fn admitted(&self, stamp: &mut Stamp<'_>) -> Result<Admitted, Refusal> {
+        let layout = self.layout();
+        let mut admitted = Admitted {
+            writes: Vec::new(),
+            object: self.asked.clone(),
+            warnings: Vec::new(),
+        };
+        for &step in &self.pipeline.steps {
+            let name = step.metadata().name.as_str();
+            let mut changed = step.as_ref().clone();
+            if self.repeated.contains(name) {
+                let job = self.new_job(step, &layout, stamp)?;
+                let metadata = job.metadata();
+                let active = &mut changed.status.get_or_insert_default().active;
+                active.push(cron_job::active_job(
+                    &metadata.namespace,
+                    &metadata.name,
+                    &metadata.uid,
+                ));
+                if name == self.asked_step {
+                    // The answer to a request is about its first write.
+                    admitted.object = job.clone();
+                    admitted.writes.insert(0, Write::Create(job));
+                } else {
+                    admitted.writes.push(Write::Create(job));
+                }
+            }
+            // Unchanged steps are written too, so that a start or a deletion of a run that was decided on the same state fails.
+            admitted
+                .writes
+                .push(Write::replace(&Object::from(step.clone()), changed));
+        }
+        for ended in self
+            .run
+            .steps
+            .iter()
+            .filter_map(|step| step.job)
+            .filter(|job| job::outcome_of(job).is_some())
+        {
+            let (key, version) = (ended.key(), self.snapshot.version_of(&ended.key()));
+            admitted.writes.push(Write::Expect { key, version });
+        }
+        Ok(admitted)
+    }
+
+    fn layout(&self) -> RunLayout<'_> {
+        let number = self
+            .run
+            .steps
+            .iter()
+            .map(|step| step.retry)
+            .max()
+            .unwrap_or(0)
+            .saturating_add(1);
+        let (asked, suffix) = (
+            self.asked.metadata(),
+            self.run.name.rsplit('-').next().unwrap_or_default(),
+        );
+        let mut jobs = BTreeMap::from([(self.asked_step, asked.name.clone())]);
+        let mut steps = Vec::new();
+        for step in &self.pipeline.steps {
+            let name = step.metadata().name.as_str();
+            let (retry, job) = if self.repeated.contains(name) {
+                // Long names are shortened, so those of two steps may be equal.
+                let is_free = |job: &String| {
+                    self.snapshot.find::<Job>(&asked.namespace, job).is_none()
+                        && !jobs.values().any(|given| given == job)
+                };
+                let mut names = (1..u32::MAX).map(|number| retry_name(&format!("{name}-{suffix}"), number));
+                (number, names.find(is_free))
+            } else {
+                let kept = self.run.step(name);
+                kept.map_or((0, None), |kept| {
+                    (kept.retry, kept.job.map(|job| job.metadata().name.clone()))
+                })
+            };
+            steps.push((name, retry));
+            if let Some(job) = job {
+                jobs.entry(name).or_insert(job);
+            }
+        }
+        RunLayout {
+            name: self.run.name,
+            steps,
+            jobs,
+            settings: &self.settings,
+        }
+    }
+
+    fn new_job(
+        &self,
+        cron_job: &CronJob,
+        layout: &RunLayout<'_>,
+        stamp: &mut Stamp<'_>,
+    ) -> Result<Object, Refusal> {
+        let step = cron_job.metadata().name.as_str();
+        let (name, old) = (&layout.jobs[step], self.run.step(step).and_then(|step| step.job));
+        // The completed part of a failed Job counts only if neither its template nor its input changes.
+        let has_new_input = cron_job::predecessors(cron_job)
+            .iter()
+            .any(|named| self.repeated.contains(named.job.as_str()));
+        let continued = old.filter(|old| {
+            job::status(old).succeeded > 0
+                && !has_new_input
+                && !job_retry::has_newer_template(cron_job, old, stamp.now)
+        });
+        let mut object = Object::from(
+            continued.map_or_else(|| job_for(cron_job, name, &self.due), |old| retry_of(old, name).0),
+        );
+        let annotations = &mut object.metadata_mut().annotations;
+        annotations.insert(SCHEDULED_ANNOTATION.to_owned(), self.due.clone());
+        annotations.insert(INSTANTIATE.0.to_owned(), INSTANTIATE.1.to_owned());
+        annotations.extend(old.map(|old| (RETRY_OF_ANNOTATION.to_owned(), old.metadata().uid.clone())));
+        kinds::fill_defaults(&mut object);
+        stamp.complete(&mut object);
+        kinds::prepare_create(&mut object, stamp.now);
+        layout.link(cron_job, object.metadata_mut());
+        if let (Some(old), Some(new)) = (old, Job::from_object_mut(&mut object)) {
+            let kept = step::results(job::status(old)).filter(|(step, _)| !self.repeated.contains(step));
+            new.status
+                .get_or_insert_default()
+                .conditions
+                .extend(kept.map(|(_, result)| result.clone()));
+        }
+        let wrong = job_errors(self.snapshot, &object);
+        if wrong.is_empty() {
+            Ok(object)
+        } else {
+            Err(Refusal::Invalid(object.key(), wrong))
+        }
+    }
+}

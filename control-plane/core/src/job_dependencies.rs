@@ -20,22 +20,34 @@ pub fn refuse_cycle(snapshot: &Snapshot, object: &Object) -> Option<FieldError> 
 /// Describes the cycle of waiting Jobs that this Job is part of; `None` when there is none.
 pub fn cycle(snapshot: &Snapshot, job: &Job) -> Option<String> {
     let metadata = job.metadata();
-    let awaited_by = |job: &Job| job::predecessors(job.metadata()).unwrap_or_default();
+    let cycle = cycle_from(&metadata.name, |name| {
+        let stored = snapshot.find::<Job>(&metadata.namespace, name).map(AsRef::as_ref);
+        let waiter = if name == metadata.name {
+            Some(job)
+        } else {
+            stored.filter(|other| is_waiting(other))
+        };
+        waiter
+            .and_then(|waiter| job::predecessors(waiter.metadata()).ok())
+            .unwrap_or_default()
+    })?;
+    Some(format!("these Jobs would wait for each other for ever: {cycle}"))
+}
+
+/// A cycle that leads back to `start`, as `a after b after a`.
+pub(crate) fn cycle_from(start: &str, awaited_by: impl Fn(&str) -> Vec<Predecessor>) -> Option<String> {
     let mut waiter_of: BTreeMap<String, String> = BTreeMap::new();
-    let mut to_visit = vec![(metadata.name.clone(), awaited_by(job))];
-    while let Some((waiter, awaited)) = to_visit.pop() {
-        for Predecessor { job: name, .. } in awaited {
+    let mut to_visit = vec![start.to_owned()];
+    while let Some(waiter) = to_visit.pop() {
+        for Predecessor { job: name, .. } in awaited_by(&waiter) {
             if waiter_of.contains_key(&name) {
                 continue;
             }
             waiter_of.insert(name.clone(), waiter.clone());
-            if name == metadata.name {
-                return Some(describe_cycle(&name, &waiter_of));
+            if name == start {
+                return Some(describe_cycle(start, &waiter_of));
             }
-            let other = snapshot.find::<Job>(&metadata.namespace, &name);
-            if let Some(other) = other.filter(|other| is_waiting(other)) {
-                to_visit.push((name, awaited_by(other)));
-            }
+            to_visit.push(name);
         }
     }
     None
@@ -52,8 +64,5 @@ fn describe_cycle(start: &str, waiter_of: &BTreeMap<String, String>) -> String {
         }
     }
     cycle.reverse();
-    format!(
-        "these Jobs would wait for each other for ever: {}",
-        cycle.join(" after ")
-    )
+    cycle.join(" after ")
 }

@@ -14,7 +14,7 @@ use serde_json::Value;
 
 use crate::access::rbac::{AccessRequest, AccessTarget, AccessedObject};
 use crate::kinds::cron_job::SCHEDULED_ANNOTATION;
-use crate::kinds::job::{self, JobOutcome};
+use crate::kinds::job::{self, JobOutcome, step};
 use crate::kinds::{self, Column, age, or_none, pod};
 use crate::state::{Change, Snapshot, TooOld};
 
@@ -130,14 +130,16 @@ pub fn finished_since(snapshot: &Snapshot, version: u64) -> Vec<JobRecord> {
         .collect()
 }
 
-/// The Job that has finished with this change, or that was deleted while it ran.
+/// The Job that has finished with this change, or that was deleted while it ran or waited as a step of a pipeline.
 pub(crate) fn ended_job(change: &Change) -> Option<&Arc<Job>> {
     let old = change.old.as_ref().and_then(Job::from_object);
     let new = change.new.as_ref().and_then(Job::from_object);
     let was_open = old.is_none_or(|old| job::outcome_of(old).is_none());
     match new {
         Some(new) => (was_open && job::outcome_of(new).is_some()).then_some(new),
-        None => old.filter(|old| was_open && job::status(old).start_time.is_some()),
+        None => old.filter(|old| {
+            was_open && (job::status(old).start_time.is_some() || step::run_of(old.metadata()).is_some())
+        }),
     }
 }
 
@@ -146,20 +148,24 @@ fn record_of(job: &Job, version: u64, pod: Option<&Arc<Pod>>) -> JobRecord {
     let owner = kinds::controller_of(metadata).filter(|owner| owner.kind == Kind::CronJob.info().kind);
     let due_time = metadata.annotations.get(SCHEDULED_ANNOTATION);
     let failure = job::condition(status, "Failed").cloned().unwrap_or_default();
+    let mut kept = ObjectMeta {
+        name: metadata.name.clone(),
+        namespace: metadata.namespace.clone(),
+        uid: metadata.uid.clone(),
+        resource_version: version.to_string(),
+        creation_timestamp: metadata.creation_timestamp,
+        ..ObjectMeta::default()
+    };
+    if let Some(run) = step::run_of(metadata) {
+        step::mark(&mut kept, run, step::steps_of(metadata));
+    }
     JobRecord {
-        metadata: Some(ObjectMeta {
-            name: metadata.name.clone(),
-            namespace: metadata.namespace.clone(),
-            uid: metadata.uid.clone(),
-            resource_version: version.to_string(),
-            creation_timestamp: metadata.creation_timestamp,
-            ..ObjectMeta::default()
-        }),
+        metadata: Some(kept),
         cron_job: owner.map_or_else(String::new, |owner| owner.name.clone()),
         due_time: due_time.cloned().unwrap_or_default(),
         start_time: status.start_time,
         end_time: job::finished_at(status).or(metadata.deletion_timestamp),
-        result: job::outcome_of(job).map_or(DELETED, JobOutcome::word).to_owned(),
+        result: job::result_word(job).unwrap_or(DELETED).to_owned(),
         reason: failure.reason,
         message: failure.message.chars().take(MESSAGE_CHARS_MAX).collect(),
         succeeded: status.succeeded,

@@ -7,7 +7,7 @@ use crate::event;
 use crate::state::{Snapshot, Write};
 
 /// The most objects in a plan, which is one transaction. A decision that needs more returns the first part, and is
-/// repeated after that was applied.
+/// repeated after that was applied. Only the binds of a gang may be more: [`crate::kinds::job::gang::PODS_MAX`].
 pub const PLAN_OBJECTS_MAX: usize = 200;
 
 /// The most bytes of all new objects in a plan, so that no transaction delays others in the log for long. A single

@@ -309,6 +309,8 @@ impl From<Rejection> for Refusal {
             Reason::NoRoom { resource } => {
                 Self::Conflict(key, format!("the node has not enough {resource} left"))
             }
+            Reason::NotAllocatable { what } => Self::Conflict(key, format!("{what} is not available")),
+            Reason::OverQuota { why } => Self::Forbidden(key, why),
             Reason::DoneBefore => Self::Conflict(key, "the request was carried out before".into()),
         }
     }

@@ -26,5 +26,9 @@ pub fn writes(snapshot: &Snapshot, certificate: &str) -> Vec<Write> {
         map.data.insert(KEY.into(), certificate.into());
         Write::Create(Object::from(map))
     };
-    lacking.take(PLAN_OBJECTS_MAX).map(create).collect()
+    // One namespace without room would fail the transaction for all.
+    let fitting = lacking
+        .map(create)
+        .filter(|write| snapshot.exceeded_quota([write]).is_none());
+    fitting.take(PLAN_OBJECTS_MAX).collect()
 }

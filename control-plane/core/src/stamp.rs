@@ -160,7 +160,7 @@ pub fn letters_of(content: &[u8]) -> String {
     letters(first) + &letters(last)
 }
 
-fn derived(owner_uid: &str, name: &str) -> Uuid {
+pub(crate) fn derived(owner_uid: &str, name: &str) -> Uuid {
     let space = Uuid::try_parse(owner_uid).unwrap_or(Uuid::NAMESPACE_OID);
     Uuid::new_v5(&space, name.as_bytes())
 }

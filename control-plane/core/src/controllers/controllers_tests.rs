@@ -92,6 +92,20 @@ apiVersion: v1
 kind: PersistentVolume
 metadata: {name: volume}
 spec: {accessModes: [ReadWriteOnce], capacity: {storage: 1Gi}, hostPath: {path: /data}}
+---
+apiVersion: v1
+kind: ResourceQuota
+metadata: {name: quota}
+spec: {hard: {pods: 100}}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: web}
+spec: {type: LoadBalancer, selector: {app: web}, ports: [{port: 22}]}
+---
+apiVersion: v1
+kind: Node
+metadata: {name: n1, annotations: {bosun.dev/wireguard-key: key}}
 ";
 
 /// Panics when a controller decides differently the second time; how many plans had something to write.

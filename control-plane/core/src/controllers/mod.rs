@@ -10,17 +10,21 @@ pub mod daemon_set;
 pub mod deployment;
 pub mod disruption_budget;
 mod early_failure;
+mod endpoints;
 pub mod garbage_collection;
 pub mod job;
+mod load_balancer;
 pub mod namespace;
 pub mod node_lifecycle;
 mod object_limit;
 mod ownership;
 pub mod persistent_volume;
 mod pod_changes;
+mod pod_cidr;
 mod pod_names;
 pub mod queue;
 pub mod replica_set;
+mod resource_quota;
 mod revisions;
 pub mod stateful_set;
 pub mod taint_eviction;
@@ -29,8 +33,10 @@ mod waiting_limit;
 
 use bosun_proto::core_v1::Namespace;
 use bosun_proto::scalars::Time;
-use bosun_proto::{Key, Resource};
+use bosun_proto::{Key, Object, Resource};
 
+use crate::admission::limits;
+use crate::admission::pod_template::REFUSED_SECONDS;
 use crate::notifications::NotificationController;
 use crate::plan::Plan;
 use crate::state::{Change, Snapshot};
@@ -49,6 +55,20 @@ pub trait Controller: Sync {
     /// The writes that bring the object closer to its spec. Empty when nothing is missing, and when the object does
     /// not exist.
     fn reconcile(&self, snapshot: &Snapshot, key: &Key, now: Time) -> Plan;
+
+    /// The plan to carry out: that of [`Controller::reconcile`], or a Warning and a later attempt if the limits of the namespace forbid
+    /// it. A controller that can do a part of its work within the limits checks them itself.
+    fn decide(&self, snapshot: &Snapshot, key: &Key, now: Time) -> Plan {
+        let wanted = self.reconcile(snapshot, key, now);
+        let Some(why) = limits::obstacle(snapshot, wanted.writes.iter()) else {
+            return wanted;
+        };
+        let mut plan = Plan::default();
+        if let Some(object) = snapshot.get(key) {
+            hold_back(&mut plan, snapshot, object, self.name(), why, now);
+        }
+        plan
+    }
 }
 
 /// All controllers.
@@ -57,19 +77,32 @@ pub static CONTROLLERS: &[&dyn Controller] = &[
     &daemon_set::DaemonSetController,
     &deployment::DeploymentController,
     &disruption_budget::DisruptionBudgetController,
+    &endpoints::EndpointsController,
     &garbage_collection::GarbageCollectionController,
     &job::JobController,
+    &load_balancer::LoadBalancerController,
     &namespace::NamespaceController,
     &node_lifecycle::NodeLifecycleController,
     &object_limit::FINISHED_PODS,
     &NotificationController,
     &persistent_volume::PersistentVolumeController,
+    &pod_cidr::PodCidrController,
     &replica_set::ReplicaSetController,
+    &resource_quota::ResourceQuotaController,
     &stateful_set::StatefulSetController,
     &taint_eviction::TaintEvictionController,
     &ttl::TtlController,
     &object_limit::EVENTS,
 ];
+
+/// Says once why an owner cannot create an object, and asks for another attempt.
+fn hold_back(plan: &mut Plan, snapshot: &Snapshot, owner: &Object, component: &str, why: String, now: Time) {
+    if !plan.notes.iter().any(|note| note.message == why) {
+        plan.warn(&owner.key(), &owner.metadata().uid, "FailedCreate", why);
+        plan.drop_last_note_if_recorded(snapshot, component);
+    }
+    plan.requeue_at(now.plus_seconds(REFUSED_SECONDS));
+}
 
 /// A number of pods in the type that status fields have.
 fn as_field(count: usize) -> i32 {

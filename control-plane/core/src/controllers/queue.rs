@@ -117,7 +117,10 @@ impl WorkQueue {
     /// The plan for an item in flight was rejected. An outdated decision is repeated at once; anything else after a
     /// wait that doubles from 5 ms to 30 s.
     pub fn rejected(&mut self, item: &Item, reason: &Reason, now: Time) {
-        let stale = matches!(reason, Reason::Conflict { .. } | Reason::NotFound);
+        let stale = matches!(
+            reason,
+            Reason::Conflict { .. } | Reason::NotFound | Reason::OverQuota { .. }
+        );
         self.finish_decision(item, |entry| {
             if entry.rejections == 0 {
                 entry.rejected_since = Some(now);

@@ -11,6 +11,7 @@ use crate::admission::{Propagation, deletion};
 use crate::kinds::event::last_seen;
 use crate::kinds::wrong_time::is_wrong;
 use crate::kinds::{invitation, job};
+use crate::pipelines::RunState;
 use crate::plan::{PLAN_OBJECTS_MAX, Plan};
 use crate::state::{Change, Snapshot};
 
@@ -72,9 +73,12 @@ impl Controller for TtlController {
 }
 
 /// The condition by which a Job with a TTL has finished; `None` when it has not, has no TTL, or is being deleted
-/// already.
+/// already. For a step of a pipeline, the whole run has to be complete, because a retry needs all of its Jobs.
 fn end(job: &Job) -> Option<&JobCondition> {
     job::spec(job).ttl_seconds_after_finished?;
+    if job::step::run_of(job.metadata()).is_some() && RunState::recorded_in(job) != RunState::Complete {
+        return None;
+    }
     let status = job::status(job);
     let mut conditions = ["Complete", "Failed"]
         .into_iter()

@@ -193,3 +193,27 @@ fn the_jobs_of_a_cron_job_do_not_pile_up_without_a_node() {
         .filter(|pod| !pod::spec(pod).node_name.is_empty());
     assert!(running.count() > 11, "it starts Jobs again");
 }
+
+#[test]
+fn a_full_queue_keeps_out_neither_another_namespace_nor_a_gang() {
+    let mut fixture = Fixture::default();
+    let job = |metadata: &str, spec: &str| {
+        let template = template("x", LARGE, "restartPolicy: Never,");
+        format!("{{apiVersion: batch/v1, kind: Job, metadata: {{{metadata}}}, spec: {{{spec}, {template}}}}}")
+    };
+    for number in 0..6 {
+        fixture.apply(&job(&format!("name: x{number}"), "parallelism: 99"));
+    }
+    fixture.settle();
+    fixture.apply("{apiVersion: v1, kind: Namespace, metadata: {name: b}}");
+    fixture.apply(&job("name: y, namespace: b", "parallelism: 99"));
+    fixture.settle();
+    let waiting = fixture.snapshot().backlogs().get("b").unwrap().count();
+    assert_eq!(waiting, 22);
+    fixture.apply(&job(
+        "name: gang",
+        "parallelism: 4, scheduling: {schedulingPolicy: {gang: {}}}",
+    ));
+    fixture.settle();
+    assert_eq!(fixture.pods_of(Kind::Job, "gang").len(), 4);
+}

@@ -5,6 +5,7 @@ use std::str::FromStr as _;
 
 use chrono::{DateTime, Datelike as _, FixedOffset, TimeDelta, TimeZone as _, Utc};
 
+use super::ScheduleRules;
 use super::error::{FieldName, ScheduleError};
 use super::field::Field;
 use super::zone::Zone;
@@ -13,6 +14,8 @@ use super::zone::Zone;
 const YEARS_SEARCHED_MAX: i32 = 5;
 const HOURS_OF_A_DAY: u32 = 24;
 const SECOND: TimeDelta = TimeDelta::seconds(1);
+/// cron takes a larger clock change for a correction, and follows the new time at once.
+const CLOCK_CHANGE_MAX: TimeDelta = TimeDelta::hours(3);
 
 /// Five parsed fields.
 #[derive(Clone, Debug)]
@@ -22,14 +25,19 @@ pub(super) struct Calendar {
     any_of: Vec<cron::Schedule>,
     never_fires: bool,
     every_hour: bool,
+    /// Clock changes neither skip nor repeat a firing.
+    fires_once: bool,
 }
 
 impl Calendar {
-    pub(super) fn parse(text: &str) -> Result<Self, ScheduleError> {
+    pub(super) fn parse(text: &str, rules: ScheduleRules) -> Result<Self, ScheduleError> {
         let texts: Vec<&str> = text.split_whitespace().collect();
         let [minute, hour, day_of_month, month, day_of_week] = texts.as_slice() else {
             return Err(wrong_count(texts.len()));
         };
+        let is_fixed = |text: &str| !text.starts_with(['*', '?']);
+        let fires_once = rules == ScheduleRules::Cron && is_fixed(minute) && is_fixed(hour);
+        let has_fixed_days = is_fixed(day_of_month) && is_fixed(day_of_week);
         let parse = |name, text: &str| Field::parse(name, text);
         let minute = parse(FieldName::Minute, minute)?;
         let hour = parse(FieldName::Hour, hour)?;
@@ -37,7 +45,10 @@ impl Calendar {
         let month = parse(FieldName::Month, month)?;
         let day_of_week = parse(FieldName::DayOfWeek, day_of_week)?;
 
-        let either_day = !day_of_month.star && !day_of_week.star;
+        let either_day = match rules {
+            ScheduleRules::Kubernetes => !day_of_month.star && !day_of_week.star,
+            ScheduleRules::Cron => has_fixed_days,
+        };
         let days = if either_day {
             vec![(Some(day_of_month), None), (None, Some(day_of_week))]
         } else {
@@ -53,6 +64,7 @@ impl Calendar {
             any_of,
             never_fires,
             every_hour,
+            fires_once,
         })
     }
 
@@ -67,11 +79,33 @@ impl Calendar {
     }
 
     /// The first firing later than `after`, which is a whole second.
+    pub(super) fn next_after(&self, after: DateTime<Utc>, zone: &Zone) -> Option<DateTime<Utc>> {
+        let next = |after: &DateTime<Utc>| self.next_on_clock(*after, zone);
+        let mut found = next(&after);
+        if !self.fires_once || self.never_fires {
+            return found;
+        }
+        while let Some(repeated) = found.filter(|found| is_repeated(*found, zone)) {
+            found = next(&repeated);
+        }
+        // A time that a clock change skips fires at that change.
+        let until = found.or_else(|| end_of_search(after, zone.offset_at(after)))?;
+        let mut changes = std::iter::successors(zone.first_change(after, until), |change| {
+            zone.first_change(*change, until)
+        });
+        let skipping = changes.find(|&change| {
+            let on_old_clock = self.next_at_fixed_offset(change, zone.offset_at(change - SECOND));
+            on_old_clock.is_some_and(|firing| firing - change < jump_at(change, zone))
+        });
+        skipping.or(found)
+    }
+
+    /// The first instant later than `after` at which the clock shows a time of the schedule.
     ///
     /// The crate skips the hour that a clock change repeats. So the search first assumes that the current offset stays for
     /// ever. If the offset changes before the time that was found, the search starts again from the change. As a result, a
     /// local time in a repeated hour fires twice, and one that the change jumps over does not fire.
-    pub(super) fn next_after(&self, after: DateTime<Utc>, zone: &Zone) -> Option<DateTime<Utc>> {
+    fn next_on_clock(&self, after: DateTime<Utc>, zone: &Zone) -> Option<DateTime<Utc>> {
         if self.never_fires {
             return None;
         }
@@ -99,6 +133,24 @@ impl Calendar {
             .iter()
             .filter_map(|schedule| schedule.after(&just_before).next());
         firings.min().map(|found| found.with_timezone(&Utc))
+    }
+}
+
+/// Whether the clock has shown this local time before, because it was set back.
+fn is_repeated(instant: DateTime<Utc>, zone: &Zone) -> bool {
+    let change = zone.first_change(instant - CLOCK_CHANGE_MAX, instant);
+    change.is_some_and(|change| instant - change < -jump_at(change, zone))
+}
+
+/// How far the clock goes forward at a change; zero beyond [`CLOCK_CHANGE_MAX`].
+fn jump_at(change: DateTime<Utc>, zone: &Zone) -> TimeDelta {
+    let seconds =
+        zone.offset_at(change).local_minus_utc() - zone.offset_at(change - SECOND).local_minus_utc();
+    let jump = TimeDelta::seconds(seconds.into());
+    if jump.abs() < CLOCK_CHANGE_MAX {
+        jump
+    } else {
+        TimeDelta::zero()
     }
 }
 

@@ -1,10 +1,10 @@
 //! The `@` words: macros for five fields, and `@every`.
 
 use super::calendar::Calendar;
-use super::{Rule, ScheduleError, duration};
+use super::{Rule, ScheduleError, ScheduleRules, duration};
 
 /// Reads a text that begins with `@`. The words are matched exactly, as Kubernetes does.
-pub(super) fn parse(text: &str) -> Result<Rule, ScheduleError> {
+pub(super) fn parse(text: &str, rules: ScheduleRules) -> Result<Rule, ScheduleError> {
     let fields = match text {
         "@yearly" | "@annually" => "0 0 1 1 *",
         "@monthly" => "0 0 1 * *",
@@ -21,7 +21,7 @@ pub(super) fn parse(text: &str) -> Result<Rule, ScheduleError> {
                 .map_err(|why| ScheduleError::Every { why });
         }
     };
-    Ok(Rule::Calendar(Box::new(Calendar::parse(fields)?)))
+    Ok(Rule::Calendar(Box::new(Calendar::parse(fields, rules)?)))
 }
 
 fn unknown(text: &str) -> ScheduleError {

@@ -22,6 +22,8 @@ mod zone;
 mod firings_tests;
 #[cfg(test)]
 mod oracle_tests;
+#[cfg(test)]
+mod rules_tests;
 
 use chrono::{DateTime, SubsecRound, TimeDelta, Utc};
 
@@ -41,6 +43,16 @@ pub fn duration(text: &str) -> Result<TimeDelta, String> {
     Ok(TimeDelta::nanoseconds(
         i64::try_from(nanoseconds).unwrap_or(i64::MAX),
     ))
+}
+
+/// What five fields mean where Kubernetes and cron differ. The grammar is always that of Kubernetes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ScheduleRules {
+    /// A time that a clock change skips does not fire, and a repeated one fires twice. `*/2` restricts a day field.
+    Kubernetes,
+    /// A fixed time fires once in both cases. If a day field begins with a star, both day fields must match. Source: Debian's cron
+    /// and cronie.
+    Cron,
 }
 
 /// A parsed `spec.schedule`.
@@ -63,12 +75,17 @@ impl Schedule {
     /// # Errors
     /// Names the field that is wrong and says what it may hold.
     pub fn parse(text: &str) -> Result<Self, ScheduleError> {
+        Self::parse_by(text, ScheduleRules::Kubernetes)
+    }
+
+    /// Like [`Self::parse`], with a choice of rules.
+    pub fn parse_by(text: &str, rules: ScheduleRules) -> Result<Self, ScheduleError> {
         if text.contains("TZ") {
             return Err(ScheduleError::ZoneInText);
         }
         let rule = match text.strip_prefix('@') {
-            Some(_) => descriptor::parse(text)?,
-            None => Rule::Calendar(Box::new(Calendar::parse(text)?)),
+            Some(_) => descriptor::parse(text, rules)?,
+            None => Rule::Calendar(Box::new(Calendar::parse(text, rules)?)),
         };
         Ok(Self { rule })
     }

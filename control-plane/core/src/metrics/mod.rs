@@ -6,6 +6,7 @@ mod containers;
 mod deployments;
 mod disruption_budgets;
 mod measured;
+mod network;
 mod nodes;
 mod pods;
 mod sets;
@@ -18,9 +19,11 @@ use std::sync::Arc;
 use bosun_proto::apps_v1::{DaemonSet, Deployment, ReplicaSet, StatefulSet};
 use bosun_proto::batch_v1::{CronJob, Job};
 use bosun_proto::core_v1::{
-    ConfigMap, Namespace, Node, PersistentVolume, PersistentVolumeClaim, Pod, Secret,
+    ConfigMap, Namespace, Node, PersistentVolume, PersistentVolumeClaim, Pod, Secret, Service,
 };
+use bosun_proto::discovery_v1::EndpointSlice;
 use bosun_proto::meta_v1::ObjectMeta;
+use bosun_proto::networking_v1::{Ingress, NetworkPolicy};
 use bosun_proto::policy_v1::PodDisruptionBudget;
 use bosun_proto::storage_v1::StorageClass;
 use bosun_proto::{Resource, Time};
@@ -66,6 +69,10 @@ impl MetricsPieces {
             objects::<PersistentVolume>(snapshot),
             objects::<StorageClass>(snapshot),
             objects::<PodDisruptionBudget>(snapshot),
+            objects::<Service>(snapshot),
+            objects::<EndpointSlice>(snapshot),
+            objects::<Ingress>(snapshot),
+            objects::<NetworkPolicy>(snapshot),
             objects::<ConfigMap>(snapshot),
             objects::<Secret>(snapshot),
             objects::<Namespace>(snapshot),

@@ -1,6 +1,7 @@
 //! What Notifications tell about the runs of CronJobs, and what their watchdogs hear.
 
 use super::*;
+use crate::pipelines::pipelines_tests::{add_chain, end_steps, retry};
 
 #[test]
 fn a_later_run_ends_the_problem_of_its_cron_job() {
@@ -160,4 +161,47 @@ fn a_watchdog_hears_of_each_run() {
     let snapshot = fixture.snapshot();
     assert_eq!(pings::since(&snapshot, None, fixture.now()).len(), 1);
     assert_eq!(pings::since(&snapshot, None, fixture.now().plus_seconds(60)), []);
+}
+
+#[test]
+fn a_pipeline_has_one_problem_until_a_whole_run_is_complete() {
+    let mut fixture = fixture(TEAM);
+    add_chain(&mut fixture, "", "concurrencyPolicy: Replace");
+    fixture.advance(3_600);
+    end_steps(&mut fixture, "a", 1, 1);
+    let expected = "Pipeline default/a has failed\nThe run of 2026-01-01T01:00:00Z has failed at the step a. BackoffLimitExceeded: 1 pod \
+                    has failed, spec.backoffLimit allows 0 (exit code 1). See: bosun logs job/a-29453820 -n default";
+    assert_eq!(messages(&mut fixture, 1), [expected]);
+    retry(&mut fixture, "a", 1).unwrap();
+    end_steps(&mut fixture, "a b", 1, 0);
+    assert_eq!(messages(&mut fixture, 1), [""; 0]);
+    end_steps(&mut fixture, "c", 1, 0);
+    assert!(messages(&mut fixture, 1)[0].starts_with("Pipeline default/a is well again"));
+    fixture.advance(3_600);
+    end_steps(&mut fixture, "a b", 2, 0);
+    fixture.advance(3_600);
+    let expected = "Pipeline default/a has not finished a run\nThe run of 2026-01-01T02:00:00Z was stopped (deleted: c). See: bosun \
+                    history pipeline/a -n default";
+    assert_eq!(messages(&mut fixture, 1), [expected]);
+}
+
+#[test]
+fn the_watchdog_of_the_first_step_hears_of_the_whole_run() {
+    let mut fixture = Fixture::with_node();
+    add_chain(&mut fixture, "", "");
+    fixture.update("a", |first: &mut CronJob| {
+        first
+            .metadata_mut()
+            .annotations
+            .insert("bosun.dev/ping".into(), "https://watchdog.example".into());
+    });
+    fixture.advance(3_600);
+    let started = fixture.snapshot().version();
+    end_steps(&mut fixture, "a", 1, 0);
+    end_steps(&mut fixture, "b", 1, 1);
+    let snapshot = fixture.snapshot();
+    let pings = pings::since(&snapshot, Some(started), fixture.now());
+    let request = pings[0].request(&snapshot).unwrap().unwrap();
+    assert_eq!((pings.len(), &*request.body), (1, "failed: b; skipped: c"));
+    assert!(request.url.contains("/fail?"));
 }

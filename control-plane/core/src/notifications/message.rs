@@ -4,6 +4,7 @@ use bosun_proto::Resource;
 use bosun_proto::notifications_v1::{Notification, NotificationStatus, Problem};
 use bosun_proto::scalars::Time;
 
+use super::pipeline_news::is_about_run;
 use super::servers::DIFFERS;
 use super::subject::SERVER;
 use super::{CENTRAL_NAMESPACE, has_come, problems};
@@ -188,15 +189,19 @@ pub(super) fn is_over_before_told(problem: &Problem) -> bool {
 /// What is wrong with an object, or that nothing is any more.
 pub(super) fn headline(problem: &Problem) -> String {
     let (kind, namespace, name) = (&problem.kind, &problem.namespace, &problem.name);
+    let is_pipeline = is_about_run(&problem.message);
     let (present, past) = match kind.as_str() {
         "Deployment" => ("hangs", "hung"),
         "Node" => ("is not ready", "was not ready"),
         SERVER if problem.message == DIFFERS => ("differs from the others", "differed from the others"),
         SERVER => ("does not answer", "did not answer"),
-        _ if problem.message == REPLACED_MESSAGE => ("has not finished a run", "did not finish a run"),
+        _ if problem.message == REPLACED_MESSAGE || (is_pipeline && problem.job_name.is_empty()) => {
+            ("has not finished a run", "did not finish a run")
+        }
         _ if problem.job_name.is_empty() => ("has missed a run", "missed a run"),
         _ => ("has failed", "failed"),
     };
+    let kind = if is_pipeline { "Pipeline" } else { kind };
     let slash = if namespace.is_empty() { "" } else { "/" };
     let subject = format!("{kind} {namespace}{slash}{name}");
     match problem.end_time {
@@ -218,6 +223,7 @@ pub(super) fn detail(problem: &Problem) -> String {
         ("Node", _) => format!("describe node {name}"),
         (SERVER, _) => "servers".to_owned(),
         _ if problem.message == REPLACED_MESSAGE => format!("history cronjob/{name} -n {namespace}"),
+        (_, "") if is_about_run(message) => format!("history pipeline/{name} -n {namespace}"),
         (_, "") => format!("describe cronjob {name} -n {namespace}"),
         (_, job) => format!("logs job/{job} -n {namespace}"),
     };

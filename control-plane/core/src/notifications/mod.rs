@@ -12,6 +12,7 @@ mod message;
 mod message_job;
 mod news;
 pub mod pings;
+mod pipeline_news;
 pub mod post;
 mod problems;
 pub mod servers;

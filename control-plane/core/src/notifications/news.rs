@@ -9,6 +9,7 @@ use bosun_proto::notifications_v1::NotificationStatus;
 use bosun_proto::scalars::Time;
 use bosun_proto::{Kind, Object, Resource};
 
+use super::pipeline_news;
 use super::subject::ProblemSubject;
 use crate::job_records;
 use crate::kinds::cron_job;
@@ -55,6 +56,9 @@ pub(super) enum NewsKind {
 /// The news in one change, if there is any.
 pub(super) fn of_change(snapshot: &Snapshot, old: Option<&Object>, new: &Object) -> Option<News> {
     let (time, kind) = match new {
+        Object::Job(job) if job::step::run_of(job.metadata()).is_some() => {
+            pipeline_news::of_change(snapshot, old.and_then(Job::from_object).map(AsRef::as_ref), job)?
+        }
         Object::Job(job) => {
             let had_ended = old
                 .and_then(Job::from_object)
@@ -187,7 +191,11 @@ fn is_old(snapshot: &Snapshot, status: &NotificationStatus, news: &News) -> bool
     let observed = status
         .observed_time
         .map(|time| time.plus_seconds(-CLOCKS_DIFFER_SECONDS));
-    match news.kind {
+    match &news.kind {
+        // The success of the first step says nothing about the run.
+        NewsKind::Problem { message, .. } if pipeline_news::is_about_run(message) => {
+            known.max(observed) >= Some(news.time)
+        }
         NewsKind::Problem { .. } => known.max(succeeded).max(observed) >= Some(news.time),
         NewsKind::Success => false,
     }

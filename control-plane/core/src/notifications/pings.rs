@@ -12,7 +12,8 @@ use super::news;
 use super::webhook::WebhookRequest;
 use crate::kinds;
 use crate::kinds::cron_job::PING_ANNOTATION;
-use crate::kinds::job::{self, JobOutcome};
+use crate::kinds::job::{self, JobOutcome, step};
+use crate::pipelines::RunState;
 use crate::state::Snapshot;
 
 /// A new leader repeats the pings of this time, because the previous one may not have sent them.
@@ -73,9 +74,19 @@ fn recent(snapshot: &Snapshot, now: Time) -> Vec<Ping> {
     .collect()
 }
 
-/// The latest sign of life of a Job, and its time. `None` before it starts.
+/// The latest sign of life of a Job, and its time. `None` before it starts. The first step of a pipeline reports the whole run.
 fn signal_of(job: &Job) -> Option<(Signal, Time)> {
     let status = job::status(job);
+    if step::pipeline_of(job.metadata())
+        .is_some_and(|first| kinds::cron_job::owner_name(job.metadata()) == Some(first))
+    {
+        let end = step::run_end(job).and_then(|end| end.last_transition_time);
+        return Some(match RunState::recorded_in(job) {
+            RunState::Running => (Signal::Start, status.start_time?),
+            RunState::Complete => (Signal::Success, end?),
+            RunState::Failed | RunState::Stopped => (Signal::Failure, end?),
+        });
+    }
     Some(match job::outcome_of(job) {
         Some(JobOutcome::Complete) => (Signal::Success, job::finished_at(status)?),
         Some(JobOutcome::Failed) => (Signal::Failure, job::finished_at(status)?),
@@ -93,7 +104,10 @@ fn ping(snapshot: &Snapshot, job: &Job, signal: Signal) -> Option<Ping> {
         cron_job: cron_job.key(),
         job_uid: metadata.uid.clone(),
         signal,
-        text: news::failure_of(snapshot, job).unwrap_or_default(),
+        text: step::run_end(job)
+            .map(|end| end.message.clone())
+            .or_else(|| news::failure_of(snapshot, job))
+            .unwrap_or_default(),
     })
 }
 

@@ -30,11 +30,10 @@ impl ProblemSubject {
     pub(super) fn of(snapshot: &Snapshot, object: &Object) -> Option<Self> {
         let metadata = object.metadata();
         let (kind, name) = match object {
-            Object::Job(_) => {
-                let owner = kinds::controller_of(metadata);
-                let owner = owner.filter(|owner| owner.kind == Kind::CronJob.info().kind);
-                match owner {
-                    Some(owner) => (Kind::CronJob, owner.name.as_str()),
+            Object::Job(job) => {
+                match super::pipeline_news::pipeline_of(job).or_else(|| kinds::cron_job::owner_name(metadata))
+                {
+                    Some(cron_job) => (Kind::CronJob, cron_job),
                     None => (Kind::Job, first_name(first_job(snapshot, metadata))),
                 }
             }

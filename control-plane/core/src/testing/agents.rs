@@ -67,6 +67,23 @@ impl Fixture {
         });
     }
 
+    /// The pod has succeeded with this termination message.
+    pub(crate) fn succeed_with(&mut self, name: &str, message: &str) {
+        let mut state = terminated(0, None, self.now());
+        state.terminated.get_or_insert_default().message = message.into();
+        self.report(name, true, |pod, status| {
+            status.phase = pod::phase::SUCCEEDED.into();
+            status.container_statuses = containers(pod, |_| state.clone());
+        });
+    }
+
+    /// The pod has this address, on a node with the address 192.0.2.1.
+    pub(crate) fn give_address(&mut self, name: &str, address: &str) {
+        self.report(name, false, |_, status| {
+            (status.pod_ip, status.host_ip) = (address.into(), "192.0.2.1".into());
+        });
+    }
+
     /// The pod has failed with code 1.
     pub(crate) fn fail(&mut self, name: &str) {
         self.finish(name, 1);
@@ -104,8 +121,9 @@ impl Fixture {
 
     fn report(&mut self, name: &str, stopped: bool, change: impl FnOnce(&Pod, &mut PodStatus)) {
         let snapshot = self.snapshot();
+        let (namespace, name) = name.split_once('/').unwrap_or((NAMESPACE, name));
         let stored = snapshot
-            .find::<Pod>(NAMESPACE, name)
+            .find::<Pod>(namespace, name)
             .unwrap_or_else(|| panic!("no pod {name}"));
         assert!(
             !pod::spec(stored).node_name.is_empty(),

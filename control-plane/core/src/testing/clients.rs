@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use bosun_proto::core_v1::{Node, NodeCondition, NodeStatus};
 use bosun_proto::meta_v1::{DeleteOptions, ObjectMeta};
+use bosun_proto::network::Ranges;
 use bosun_proto::scalars::{Quantity, Time};
 use bosun_proto::{Key, Kind, Object, Resource};
 use serde_json::Value;
@@ -51,11 +52,22 @@ impl Fixture {
 
     /// Creates, as a client does: with defaults and checks.
     pub(crate) fn try_create(&mut self, object: impl Into<Object>) -> Result<Object, Refusal> {
-        let snapshot = self.snapshot();
         let object = object.into();
+        if object.kind() == Kind::Service && self.snapshot().ranges().is_none() {
+            self.record_ranges(Ranges::DEFAULT);
+        }
+        let snapshot = self.snapshot();
         let admitted = self.stamp(|stamp| admission::create(&snapshot, object, stamp))?;
         self.try_execute(admitted.writes)?;
         Ok(admitted.object)
+    }
+
+    /// Records the ranges as the leader does, but without the Service of the API.
+    pub(crate) fn record_ranges(&mut self, ranges: Ranges) {
+        self.apply("{apiVersion: v1, kind: Namespace, metadata: {name: kube-system}}");
+        let mut writes = crate::network::writes(&self.snapshot(), ranges, &[]);
+        writes.retain(|write| write.kind() == Kind::Namespace);
+        self.must(writes);
     }
 
     /// Creates an object that must be accepted.

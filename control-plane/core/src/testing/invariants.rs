@@ -232,7 +232,7 @@ fn index_of(pod: &Pod) -> Option<i32> {
 
 fn timetable(cron_job: &CronJob, time_zones: &TimeZones) -> Result<(Schedule, Zone), String> {
     let spec = kinds::cron_job::spec(cron_job);
-    let schedule = Schedule::parse(&spec.schedule).map_err(|error| error.to_string())?;
+    let schedule = kinds::cron_job::schedule(cron_job).map_err(|error| error.to_string())?;
     let zone = time_zones
         .find(spec.time_zone.as_deref())
         .map_err(|error| error.to_string())?;

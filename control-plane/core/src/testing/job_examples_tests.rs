@@ -89,6 +89,20 @@ fn pipeline() {
 }
 
 #[test]
+fn pipeline_nightly() {
+    let steps = ["extract", "transform", "load", "report"];
+    let mut expected = vec![(Kind::PersistentVolumeClaim, "nightly")];
+    expected.extend(steps.map(|step| (Kind::CronJob, step)));
+    let mut fixture = apply(
+        include_str!("../../../../examples/pipeline-nightly.yaml"),
+        &expected,
+    );
+    fixture.advance(3 * 3_600);
+    let waits = |step| crate::kinds::job::is_waiting(&fixture.job(&format!("{step}-{}", START_MINUTE + 180)));
+    assert_eq!(steps.map(waits), [false, true, true, true]);
+}
+
+#[test]
 fn cronjob() {
     let mut fixture = apply(
         include_str!("../../../../examples/cronjob.yaml"),

@@ -141,7 +141,7 @@ impl Fixture {
         let items = self.queue.take(self.now, snapshot.version(), limit);
         let decided = !items.is_empty();
         for item in items {
-            let plan = CONTROLLERS[item.controller].reconcile(&snapshot, &item.key, self.now);
+            let plan = CONTROLLERS[item.controller].decide(&snapshot, &item.key, self.now);
             self.in_flight.push(PlanInFlight::Controlled(item, plan));
         }
         decided
@@ -192,8 +192,13 @@ impl Fixture {
         let snapshot = self.snapshot();
         self.stamp(|stamp| stamp.complete_plan(&mut plan, &snapshot));
         let writes = plan.writes.len();
+        let binds = plan
+            .writes
+            .iter()
+            .filter(|write| matches!(write, crate::state::Write::Bind { .. }))
+            .count();
         assert!(
-            writes <= PLAN_OBJECTS_MAX,
+            writes - binds <= PLAN_OBJECTS_MAX && binds <= crate::kinds::job::gang::PODS_MAX,
             "{component} plans {writes} writes at once"
         );
         let allowed = fields::check(&self.snapshot(), component, &plan.writes);

@@ -11,6 +11,7 @@ mod fixture;
 mod invariants;
 mod job_examples_tests;
 mod leader;
+mod limits_tests;
 mod manifests;
 mod placement;
 mod properties;

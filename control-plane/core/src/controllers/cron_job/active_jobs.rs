@@ -51,7 +51,7 @@ pub(super) fn update(context: &mut CronJobContext<'_>) {
 }
 
 /// Whether a person or a Notification has started the Job, which is nothing to warn of.
-fn is_manual(found: &Job) -> bool {
+pub(super) fn is_manual(found: &Job) -> bool {
     let (annotation, manual) = INSTANTIATE;
     let value = found.metadata().annotations.get(annotation);
     value.is_some_and(|value| value == manual)

@@ -47,7 +47,7 @@ pub(super) fn start_due_jobs(context: &mut CronJobContext<'_>) {
     if context.spec().suspend == Some(true) {
         return;
     }
-    let options = Options::of(context.cron_job);
+    let options = Options::of(context.settings);
     let expected = cron_job::status(context.cron_job).next_schedule_time;
     let table = Timetable {
         schedule,
@@ -193,9 +193,9 @@ fn note_skipped(context: &mut CronJobContext<'_>, message: String, is_missed: bo
 }
 
 /// The schedule and the zone; `None`, with a warning, when a stored text cannot be read.
-fn readable(context: &mut CronJobContext<'_>) -> Option<(Schedule, Zone)> {
+pub(super) fn readable(context: &mut CronJobContext<'_>) -> Option<(Schedule, Zone)> {
     let spec = context.spec();
-    let schedule = Schedule::parse(&spec.schedule);
+    let schedule = cron_job::schedule(context.cron_job);
     let zone = context.snapshot.time_zones().find(spec.time_zone.as_deref());
     match (schedule, zone) {
         (Ok(schedule), Ok(zone)) => Some((schedule, zone)),
@@ -237,10 +237,15 @@ fn start_of_search(
     };
     since::record(&mut context.wanted, &time);
     let recorded = since::search_start(&time, schedule, zone);
-    let last = cron_job::status(context.cron_job).last_schedule_time;
+    // A step may have run by itself before it joined the pipeline.
+    let last = context
+        .steps
+        .iter()
+        .filter_map(|step| cron_job::status(step).last_schedule_time);
     let last = last
         .map(DateTime::<Utc>::from)
-        .filter(|last| *last <= last_possible);
+        .filter(|last| *last <= last_possible)
+        .max();
     // Older releases recorded no local time. The last Job's annotation has it.
     let unrecorded = last.filter(|last| Some(*last) >= recorded);
     let mut due_times = context.jobs.iter().filter_map(|job| create_job::due_time_of(job));

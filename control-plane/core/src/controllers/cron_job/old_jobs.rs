@@ -1,5 +1,5 @@
 //! Deletes old finished Jobs, oldest first, above the numbers that `successfulJobsHistoryLimit` and
-//! `failedJobsHistoryLimit` allow.
+//! `failedJobsHistoryLimit` allow. Leaves the Jobs of pipelines to [`super::ended_runs`].
 
 use std::sync::Arc;
 
@@ -26,7 +26,9 @@ pub(super) fn delete(context: &mut CronJobContext<'_>) {
 
 fn prune(context: &mut CronJobContext<'_>, outcome: JobOutcome, kept: i32) {
     let ended = |found: &&Arc<Job>| {
-        job::outcome_of(found) == Some(outcome) && found.metadata().deletion_timestamp.is_none()
+        job::outcome_of(found) == Some(outcome)
+            && found.metadata().deletion_timestamp.is_none()
+            && job::step::run_of(found.metadata()).is_none()
     };
     let mut jobs: Vec<&Arc<Job>> = context.jobs.iter().copied().filter(ended).collect();
     // A Job that never started counts as the newest. Source: Kubernetes' CronJob controller.

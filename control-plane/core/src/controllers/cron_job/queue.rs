@@ -24,7 +24,7 @@ pub(super) fn update(
     let waited = waiting.len();
     waiting.extend(due);
     let mut started = 0;
-    if context.status().active.is_empty() {
+    if !context.has_active_jobs() {
         while let Some(first) = waiting.pop_front() {
             started += 1;
             if !is_late(context, table, first) {

@@ -13,11 +13,11 @@ use prost::Message as _;
 
 use super::node_pods::{Eligibility, NodePods, add_tolerations, nodes_with_pods};
 use super::{NAME, status};
-use crate::admission::pod_template::REFUSED_SECONDS;
+use crate::admission::pod_template::{self, REFUSED_SECONDS};
 use crate::controllers::early_failure::delays_replacement_until;
 use crate::controllers::pod_names::{self, NewNames};
 use crate::controllers::revisions::{self, RevisionOwner, Revisions, revision_of};
-use crate::controllers::{availability, pod_changes, waiting_limit};
+use crate::controllers::{availability, hold_back, pod_changes, waiting_limit};
 use crate::kinds::controller_revision::REVISION_LABEL;
 use crate::kinds::daemon_set::{self, DaemonSetBudget, update_budget};
 use crate::kinds::{named_node, pod};
@@ -164,6 +164,18 @@ impl<'a> DaemonSetDecision<'a> {
         let most = objects_in_plan(bytes_each).min(room);
         if self.plan.room() == 0 || self.names.given().len() >= most {
             return;
+        }
+        if let Some(room) = pod_template::quota_room(self.snapshot, &metadata.namespace, template)
+            && room.count <= self.names.given().len()
+        {
+            return hold_back(
+                &mut self.plan,
+                self.snapshot,
+                &self.set.clone().into(),
+                NAME,
+                room.message(1),
+                self.now,
+            );
         }
         let generate_name = format!("{}-", metadata.name);
         let mut pod = pod::from_template(template, &generate_name, &metadata.namespace, self.now);

@@ -35,7 +35,7 @@ pub fn releases_after_upgrade(snapshot: &Snapshot) -> Vec<Write> {
 }
 
 /// Whether the cluster has had no object of this kind yet. An upgrade brings all kinds of an entry format together, and the
-/// leader creates an object of one of them as soon as all servers know it: the default roles, the first StorageClass.
+/// leader creates an object of one of them as soon as all servers know it: the default roles, the first StorageClass, the Service of the API.
 fn is_new(snapshot: &Snapshot, kind: Kind) -> bool {
     let format = kind.info().entry_format;
     let mut together = Kind::ALL

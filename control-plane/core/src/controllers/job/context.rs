@@ -127,6 +127,9 @@ impl<'a> JobContext<'a> {
             ready,
             terminating,
         } = draft;
+        if let Some(deadline) = super::pipeline_step::deadline(self).filter(|deadline| *deadline > self.now) {
+            plan.requeue_at(deadline);
+        }
         let observed = [active, ready, terminating].map(|count| i32::try_from(count).unwrap_or(i32::MAX));
         // The write to the Job is also the precondition for new pods, which have no version themselves: the plan
         // fails if the Job was deleted or changed.

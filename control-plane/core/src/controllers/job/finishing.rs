@@ -10,7 +10,7 @@ use super::PODS_PER_PLAN;
 use super::context::{Draft, JobContext};
 use super::pod_deletion::{self, Counted};
 use super::result::JobResult;
-use super::start_after;
+use super::{pipeline_step, quota, start_after};
 use crate::kinds::job::pods::has_tracking_finalizer;
 use crate::kinds::job::{self, JobOutcome};
 use crate::kinds::wrong_time::is_wrong;
@@ -24,6 +24,7 @@ pub(super) fn plan(context: &JobContext<'_>, result: &JobResult) -> Plan {
     let start = draft.status.start_time.unwrap_or(context.now);
     draft.status.start_time = Some(start.min(context.now));
     start_after::stop_waiting(context, &mut draft.status);
+    quota::stop_waiting(&mut draft.status);
     let announcement = if result.success {
         "SuccessCriteriaMet"
     } else {
@@ -32,6 +33,9 @@ pub(super) fn plan(context: &JobContext<'_>, result: &JobResult) -> Plan {
     let is_announced = job::has_condition(&context.status, announcement);
     if !is_announced {
         set(context, &mut draft, announcement, result);
+        if result.success {
+            pipeline_step::record_result(context, &mut draft.status);
+        }
     }
     // Pods that still run add to the failures of a Job that fails. They do not count for a Job that has succeeded.
     let counted = if result.success { Counted::No } else { Counted::Yes };
@@ -97,9 +101,15 @@ fn finish(context: &JobContext<'_>, draft: &mut Draft, result: &JobResult) {
         draft.plan.note(&key, uid, "Completed", "the Job is complete");
     } else {
         set(context, draft, "Failed", result);
-        draft
-            .plan
-            .warn(&key, uid, &result.reason, result.message.as_str());
+        if result.reason == job::step::SKIPPED {
+            draft
+                .plan
+                .note(&key, uid, &result.reason, result.message.as_str());
+        } else {
+            draft
+                .plan
+                .warn(&key, uid, &result.reason, result.message.as_str());
+        }
     }
 }
 

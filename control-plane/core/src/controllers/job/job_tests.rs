@@ -444,7 +444,10 @@ fn the_end_of_a_job_reaches_any_number_of_those_that_wait_for_it() {
         ));
     }
     fixture.settle();
-    assert_eq!(fixture.snapshot().jobs_after(&key()).count(), PODS_PER_PLAN * 2);
+    assert_eq!(
+        fixture.snapshot().successors_of::<Job>(&key()).count(),
+        PODS_PER_PLAN * 2
+    );
     let pod = fixture.pods()[0].metadata().name.clone();
     fixture.finish(&pod, 0);
     fixture.settle();

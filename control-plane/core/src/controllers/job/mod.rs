@@ -14,10 +14,14 @@ mod adoption;
 mod backoff;
 mod context;
 mod finishing;
+mod gang_quota;
+mod gang_restart;
 mod indexes;
 mod lost_pods;
 mod new_pods;
+mod pipeline_step;
 mod pod_deletion;
+mod quota;
 mod result;
 mod running;
 mod start_after;
@@ -70,7 +74,7 @@ impl Controller for JobController {
     }
 
     fn touched_by(&self, change: &Change, snapshot: &Snapshot) -> Vec<Key> {
-        match change.object() {
+        let mut keys = match change.object() {
             Object::Job(job) => {
                 let mut keys = start_after::touched_by(change, snapshot);
                 if change.new.is_none() {
@@ -110,7 +114,13 @@ impl Controller for JobController {
                 keys
             }
             _ => Vec::new(),
+        };
+        // Jobs that have waited for a quota decide first, so the oldest gets the room.
+        let waiting = quota::touched_by(change, snapshot);
+        if !waiting.is_empty() {
+            keys.splice(..0, waiting);
         }
+        keys
     }
 
     fn reconcile(&self, snapshot: &Snapshot, key: &Key, now: Time) -> Plan {

@@ -1,11 +1,15 @@
 //! Builds the new pods of a Job.
 
-use bosun_proto::core_v1::{EnvVar, EnvVarSource, ObjectFieldSelector, Pod, PodTemplateSpec};
+use bosun_proto::core_v1::{
+    EnvVar, EnvVarSource, ObjectFieldSelector, Pod, PodSchedulingGroup, PodTemplateSpec,
+};
 use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::{Kind, Resource, Shared};
 
 use super::context::JobContext;
+use super::gang_restart;
 use super::indexes::MissingIndex;
+use super::pipeline_step;
 use crate::controllers::attempt;
 use crate::controllers::pod_names::NewNames;
 use crate::kinds::job::pods::{
@@ -24,6 +28,13 @@ pub(super) fn prepare(context: &JobContext<'_>, template: &mut PodTemplateSpec) 
     if job::is_indexed(context.spec) {
         attempt::add_variable(spec, &index_variable());
     }
+    pipeline_step::add_variables(context, spec);
+    if job::gang::is_gang(context.spec) {
+        spec.scheduling_group = Some(PodSchedulingGroup {
+            pod_group_name: Some(context.job.metadata().name.clone()),
+        });
+    }
+    gang_restart::mark(context, template);
     attempt::number(context.snapshot, template);
     pod::set_controller(template, controller_reference(Kind::Job, context.job.metadata()));
 }

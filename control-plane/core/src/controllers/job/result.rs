@@ -3,7 +3,7 @@
 use bosun_proto::scalars::Time;
 
 use super::context::JobContext;
-use super::{lost_pods, start_deadline};
+use super::{lost_pods, pipeline_step, start_deadline};
 use crate::kinds::job::failure_policy::{self, Action};
 use crate::kinds::job::{self, Indexes, node_losses};
 use crate::kinds::pod;
@@ -47,6 +47,7 @@ pub(super) fn decide(context: &JobContext<'_>) -> Option<JobResult> {
         .or_else(|| too_many_failed_indexes(context))
         .or_else(|| success_policy_met(context))
         .or_else(|| completed(context))
+        .or_else(|| pipeline_step::deadline_passed(context))
 }
 
 /// When `activeDeadlineSeconds` runs out; `None` without it, before the start and while the Job is suspended.

@@ -7,7 +7,8 @@ use prost::Message;
 use super::context::{Draft, JobContext};
 use super::pod_deletion::{self, Counted};
 use super::{
-    NAME, PODS_PER_PLAN, backoff, indexes, lost_pods, new_pods, result, start_after, start_deadline,
+    NAME, PODS_PER_PLAN, backoff, gang_restart, indexes, lost_pods, new_pods, quota, result, start_after,
+    start_deadline,
 };
 use crate::admission::pod_template;
 use crate::controllers::pod_names::{self, NewNames};
@@ -22,6 +23,7 @@ const NAMED_PODS_MAX: usize = 25;
 /// Creates or deletes pods until as many run as should.
 pub(super) fn plan(context: &JobContext<'_>) -> Plan {
     let mut draft = context.draft();
+    quota::stop_waiting(&mut draft.status);
     lost_pods::tell(context, &mut draft.plan);
     if context.is_suspended() {
         suspend(context, &mut draft);
@@ -29,7 +31,9 @@ pub(super) fn plan(context: &JobContext<'_>) -> Plan {
         start(context, &mut draft);
         let surplus = pod_deletion::surplus(context, wanted(context));
         if surplus.is_empty() {
-            add(context, &mut draft);
+            if !gang_restart::holds_back(context, &mut draft) {
+                add(context, &mut draft);
+            }
         } else {
             let victims = &surplus[..surplus.len().min(PODS_PER_PLAN)];
             pod_deletion::delete(context, &mut draft, victims, Counted::No);
@@ -47,7 +51,9 @@ pub(super) fn plan(context: &JobContext<'_>) -> Plan {
 /// Only updates the numbers of pods in the status: for a Job that is being deleted, or whose namespace is, and so
 /// creates no pods.
 pub(super) fn update_counts(context: &JobContext<'_>) -> Plan {
-    context.close(context.draft())
+    let mut draft = context.draft();
+    quota::stop_waiting(&mut draft.status);
+    context.close(draft)
 }
 
 fn suspend(context: &JobContext<'_>, draft: &mut Draft) {
@@ -111,8 +117,15 @@ fn add(context: &JobContext<'_>, draft: &mut Draft) {
         return;
     }
     let bytes_each = context.spec.template.as_ref().map_or(0, Message::encoded_len);
-    let room = waiting_limit::room(context.snapshot, context.job.metadata(), bytes_each);
+    let together = job::gang::size(context.job).saturating_sub(context.active.len() + waits);
+    let room = waiting_limit::room_for(context.snapshot, context.job.metadata(), bytes_each, together);
     if room == 0 {
+        if together > 0 {
+            // No pod of an incomplete gang gets a node, which would wake the Job.
+            draft
+                .plan
+                .requeue_at(context.now.plus_seconds(pod_template::REFUSED_SECONDS));
+        }
         return waiting_limit::tell(&mut draft.plan, context.snapshot, context.job.as_ref(), NAME);
     }
     let missing = missing
@@ -143,15 +156,22 @@ fn add(context: &JobContext<'_>, draft: &mut Draft) {
         if let Some(until) = until {
             draft.plan.requeue_at(until);
         }
+        let allowed = quota::allowed(context, draft, &template, needed.len(), together.max(1));
         let pods = needed
             .iter()
+            .take(allowed)
             .map(|needed| new_pods::numbered(context, &template, needed, &mut names));
         draft.plan.writes.extend(pods);
     } else {
-        let pods = (0..missing).map(|_| new_pods::unnumbered(context, &template, &mut names));
+        let allowed = quota::allowed(context, draft, &template, missing, together.max(1));
+        let pods = (0..allowed).map(|_| new_pods::unnumbered(context, &template, &mut names));
         draft.plan.writes.extend(pods);
     }
     draft.active += names.given().len();
+    note_created(context, draft, &names);
+}
+
+fn note_created(context: &JobContext<'_>, draft: &mut Draft, names: &NewNames<'_>) {
     // Later Events have no names, so that they are equal and one Event counts them.
     let before = count(context.status.succeeded) + count(context.status.failed) + context.active.len();
     let message = if before < NAMED_PODS_MAX {

@@ -3,24 +3,31 @@
 //! The rule: the first time that a named Job succeeds or fails after the waiting Job was created counts, even if that
 //! Job is deleted or recreated afterwards. So the transaction that finishes the named Job also writes the result into
 //! a condition of each waiting Job. If there is no Job of that name, or it was deleted before it finished, the next
-//! Job of that name counts.
+//! Job of that name counts. The Jobs of a pipeline's run are created together, so there a missing Job fails the waiting one.
 
-use bosun_proto::batch_v1::{Job, JobCondition, JobStatus};
+use bosun_proto::batch_v1::{CronJob, Job, JobCondition, JobStatus};
 use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Object, Resource};
 
 use super::context::JobContext;
 use super::result::JobResult;
-use super::{PODS_PER_PLAN, finishing, running};
+use super::{PODS_PER_PLAN, finishing, pipeline_step, running};
 use crate::job_dependencies;
-use crate::kinds::job::{self, AFTER_ANNOTATION, JobOutcome, Predecessor, is_waiting};
+use crate::kinds::cron_job;
+use crate::kinds::job::{self, AFTER_ANNOTATION, JobOutcome, Predecessor, is_waiting, step};
 use crate::plan::Plan;
 use crate::state::{Change, Snapshot, Write};
+
+/// The reason of a Job whose wait cannot end as it should.
+const NOT_MET: &str = "AfterNotMet";
 
 /// Starts the Job, fails it, or writes into its conditions what it waits for.
 pub(super) fn plan(context: &JobContext<'_>) -> Plan {
     if context.is_being_deleted() {
         return running::update_counts(context);
+    }
+    if let Some(result) = pipeline_step::deadline_passed(context) {
+        return finishing::plan(context, &result);
     }
     if context.is_suspended() {
         return running::plan(context);
@@ -28,7 +35,7 @@ pub(super) fn plan(context: &JobContext<'_>) -> Plan {
     let mut draft = context.draft();
     let awaited = match check_predecessors(context, &mut draft.status) {
         Ok(awaited) => awaited,
-        Err(message) => return finishing::plan(context, &JobResult::failure("AfterNotMet", message)),
+        Err(result) => return finishing::plan(context, &result),
     };
     let (status, reason, message) = if awaited.is_empty() {
         (
@@ -63,11 +70,11 @@ pub(super) fn stop_waiting(context: &JobContext<'_>, status: &mut JobStatus) {
 
 /// What the Job still waits for; as an error, why it can never start. Records the results of named Jobs in the
 /// status.
-fn check_predecessors(context: &JobContext<'_>, status: &mut JobStatus) -> Result<Vec<String>, String> {
+fn check_predecessors(context: &JobContext<'_>, status: &mut JobStatus) -> Result<Vec<String>, JobResult> {
     let metadata = context.job.metadata();
-    let predecessors = job::predecessors(metadata)?;
+    let predecessors = job::predecessors(metadata).map_err(|why| JobResult::failure(NOT_MET, why))?;
     if let Some(cycle) = job_dependencies::cycle(context.snapshot, context.job) {
-        return Err(cycle);
+        return Err(JobResult::failure(NOT_MET, cycle));
     }
     let mut awaited = Vec::new();
     for Predecessor { job: name, wanted } in predecessors {
@@ -75,37 +82,63 @@ fn check_predecessors(context: &JobContext<'_>, status: &mut JobStatus) -> Resul
         let end = noted_end(status, &name).or_else(|| {
             let end = job::outcome_of(other?)?;
             put(status, note_of(&name, end, context.now));
+            pipeline_step::pass_results(job::status(other?), status);
             Some(end)
         });
         match end {
             Some(end) if wanted.is_met_by(end) => {}
             Some(end) => {
                 let (wanted, end) = (wanted.words(), words(end));
-                return Err(format!(
-                    "it was to start once job {name} {wanted}, and that {end}"
+                let run = step::run_of(metadata);
+                let is_in_run =
+                    run.is_some() && other.is_some_and(|other| step::run_of(other.metadata()) == run);
+                let reason = if is_in_run { step::SKIPPED } else { NOT_MET };
+                return Err(JobResult::failure(
+                    reason,
+                    format!("it was to start once job {name} {wanted}, and that {end}"),
                 ));
             }
             None if other.is_some() => awaited.push(format!("job {name} {}", wanted.words())),
-            None => awaited.push(format!("job {name} {} (there is none yet)", wanted.words())),
+            None => {
+                check_may_come(context, &name)?;
+                awaited.push(format!("job {name} {} (there is none yet)", wanted.words()));
+            }
         }
     }
     Ok(awaited)
+}
+
+/// Fails the waiting Job if nothing will create the missing Job of this name.
+fn check_may_come(context: &JobContext<'_>, name: &str) -> Result<(), JobResult> {
+    let metadata = context.job.metadata();
+    let why = if step::run_of(metadata).is_some() {
+        format!("it was to start after job {name}, which was deleted before it ended")
+    } else if cron_job::owner_name(metadata).is_some()
+        && context
+            .snapshot
+            .find::<CronJob>(&metadata.namespace, name)
+            .is_some()
+    {
+        format!("it was to start after the CronJob {name}, but belongs to no run of their pipeline")
+    } else {
+        return Ok(());
+    };
+    Err(JobResult::failure(NOT_MET, why))
 }
 
 /// The writes that record the Job's result in the Jobs that wait for it, and whether these are all: a plan may be too
 /// small for them.
 pub(super) fn note_end(context: &JobContext<'_>, end: JobOutcome) -> (Vec<Write>, bool) {
     let name = &context.job.metadata().name;
-    let waiting = context.snapshot.jobs_after(&context.key());
+    let waiting = context.snapshot.successors_of::<Job>(&context.key());
     let untold = waiting.filter(|job| is_waiting(job) && noted_end(job::status(job), name).is_none());
     let mut writes: Vec<Write> = untold
         .take(PODS_PER_PLAN + 1)
         .map(|job| {
             let mut told = job.as_ref().clone();
-            put(
-                told.status.get_or_insert_default(),
-                note_of(name, end, context.now),
-            );
+            let status = told.status.get_or_insert_default();
+            put(status, note_of(name, end, context.now));
+            pipeline_step::pass_results(&context.status, status);
             Write::replace(&Object::from(job.clone()), told)
         })
         .collect();
@@ -123,7 +156,10 @@ pub(super) fn touched_by(change: &Change, snapshot: &Snapshot) -> Vec<Key> {
     if state(&change.old) == state(&change.new) {
         return Vec::new();
     }
-    snapshot.jobs_after(&change.key).map(|job| job.key()).collect()
+    snapshot
+        .successors_of::<Job>(&change.key)
+        .map(|job| job.key())
+        .collect()
 }
 
 /// The type of the condition that records the result of a named Job.
@@ -155,7 +191,7 @@ fn words(end: JobOutcome) -> &'static str {
     }
 }
 
-fn condition(name: &str, status: &str, reason: &str, message: String, now: Time) -> JobCondition {
+pub(super) fn condition(name: &str, status: &str, reason: &str, message: String, now: Time) -> JobCondition {
     JobCondition {
         r#type: name.to_owned(),
         status: status.to_owned(),

@@ -12,7 +12,7 @@ use crate::kinds::{job, pod};
 /// When the deadline runs out; `None` while a pod of the Job runs, and without the annotation.
 ///
 /// Counts from the end of the last finished pod, or else from the creation of the oldest waiting one: pods that wait
-/// for others of the same Job do not mean that it cannot start.
+/// for others of the same Job do not mean that it cannot start. A wait for a quota counts like a waiting pod.
 pub(super) fn deadline(context: &JobContext<'_>) -> Option<Time> {
     let seconds = seconds(context)?;
     if context.is_suspended() || context.active.iter().any(|pod| has_begun(pod)) {
@@ -22,6 +22,7 @@ pub(super) fn deadline(context: &JobContext<'_>) -> Option<Time> {
         .active
         .iter()
         .filter_map(|pod| pod.metadata().creation_timestamp)
+        .chain(job::condition(&context.status, job::OVER_QUOTA).and_then(|said| said.last_transition_time))
         .min()?;
     let all = context.snapshot.controlled_by::<Pod>(&context.job.metadata().uid);
     let last_end = all
@@ -41,12 +42,14 @@ pub(super) fn deadline_passed(context: &JobContext<'_>) -> Option<JobResult> {
     let oldest = context
         .active
         .iter()
-        .min_by_key(|pod| pod.metadata().creation_timestamp)?;
+        .min_by_key(|pod| pod.metadata().creation_timestamp);
+    let why = match oldest {
+        Some(oldest) => format!("pod {} {}", oldest.metadata().name, obstacle(oldest)),
+        None => job::condition(&context.status, job::OVER_QUOTA)?.message.clone(),
+    };
     let message = format!(
-        "no pod of the Job could start for {}: pod {} {}",
-        age::duration(seconds(context)?),
-        oldest.metadata().name,
-        obstacle(oldest)
+        "no pod of the Job could start for {}: {why}",
+        age::duration(seconds(context)?)
     );
     Some(JobResult::failure("StartDeadlineExceeded", message))
 }

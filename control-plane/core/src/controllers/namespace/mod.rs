@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bosun_proto::core_v1::Namespace;
 use bosun_proto::meta_v1::ObjectMeta;
+use bosun_proto::network::SETTINGS_NAMESPACE;
 use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Kind, Object, Resource};
 
@@ -88,7 +89,19 @@ pub fn bootstrap(snapshot: &Snapshot, now: Time) -> Vec<Write> {
     let missing = BUILT_IN
         .iter()
         .filter(|name| snapshot.find::<Namespace>("", name).is_none());
-    missing.map(|name| create(name, now)).collect()
+    let mut writes: Vec<Write> = missing.map(|name| create(name, now)).collect();
+    // Nobody can delete this namespace, so only a new cluster lacks it.
+    for write in &mut writes {
+        if let Write::Create(settings) = write
+            && settings.metadata().name == SETTINGS_NAMESPACE
+        {
+            settings.metadata_mut().annotations.insert(
+                kinds::namespace::PRIORITY_SCOPE_ANNOTATION.into(),
+                "namespace".into(),
+            );
+        }
+    }
+    writes
 }
 
 fn create(name: &str, now: Time) -> Write {

@@ -223,6 +223,9 @@ fn the_built_in_ones_are_made_once() {
         ["default", "kube-node-lease", "kube-public", "kube-system"]
     );
     assert_eq!(bootstrap(&fixture.snapshot(), now), []);
+    assert!(crate::admission::priority::is_scoped_to_namespaces(
+        &fixture.snapshot()
+    ));
     let system = fixture.get::<Namespace>("kube-system");
     assert_eq!(namespace::status(&system).phase, "Active");
     assert_eq!(namespace::spec(&system).finalizers, [FINALIZER]);

@@ -51,6 +51,16 @@ impl Controller for ReplicaSetController {
             .filter_map(|pod| controller_key(Kind::ReplicaSet, pod.metadata()))
             .collect();
         keys.dedup();
+        // Under a full quota, each step of a rollout waits for the end of a pod of another ReplicaSet.
+        let namespace = Some(&*change.key.namespace);
+        if snapshot.list(Kind::ResourceQuota, namespace).next().is_some() && change.may_free_pod_quota() {
+            let held = snapshot.all::<ReplicaSet>(namespace).filter(|set| {
+                set.status
+                    .as_ref()
+                    .is_some_and(|status| !status.conditions.is_empty())
+            });
+            keys.extend(held.map(|set| set.key()));
+        }
         if let Some(pod) = new
             && may_be_new_orphan(old.map(|old| old.metadata()), pod.metadata())
             && adoption::adopter(snapshot, pod).is_some()

@@ -10,10 +10,11 @@ use prost::Message as _;
 
 use super::status::{self, ReplicaCounts};
 use super::{NAME, adoption, ranking};
-use crate::admission::pod_template::REFUSED_SECONDS;
+use crate::admission::deferred_eviction;
+use crate::admission::pod_template::{self, REFUSED_SECONDS};
 use crate::controllers::early_failure::delays_replacement_until;
 use crate::controllers::pod_names::{self, NewNames};
-use crate::controllers::{ownership, pod_changes, waiting_limit};
+use crate::controllers::{hold_back, ownership, pod_changes, waiting_limit};
 use crate::kinds::{deployment, pod, replica_set};
 use crate::plan::{Plan, objects_in_plan};
 use crate::state::{Snapshot, Write};
@@ -29,6 +30,7 @@ pub(super) fn reconcile(snapshot: &Snapshot, set: &Arc<ReplicaSet>, now: Time) -
         decision.balance();
         decision.delete_finished();
     }
+    decision.finish_evictions();
     decision.finish()
 }
 
@@ -47,6 +49,8 @@ struct ReplicaSetDecision<'a> {
     now: Time,
     counts: ReplicaCounts<'a>,
     finished: Vec<&'a Arc<Pod>>,
+    /// Evicted pods that serve on until they are replaced: see [`deferred_eviction`].
+    evicted: Vec<&'a Arc<Pod>>,
     /// Pods that it controls and that no longer match.
     unmatched: Vec<&'a Arc<Pod>>,
     /// How many pods keep their place although they are being deleted: see [`keeps_place`].
@@ -64,12 +68,14 @@ impl<'a> ReplicaSetDecision<'a> {
             terminating: 0,
             obstacle: None,
         };
-        let (mut finished, mut unmatched) = (Vec::new(), Vec::new());
+        let (mut finished, mut evicted, mut unmatched) = (Vec::new(), Vec::new(), Vec::new());
         let mut unconfirmed = 0;
         let selector = adoption::selector(set);
         for pod in snapshot.controlled_by::<Pod>(&set.metadata().uid) {
             if !adoption::matches(selector.as_ref(), pod) {
                 unmatched.push(pod);
+            } else if pod::is_active(pod) && pod::evicted_at(pod).is_some() {
+                evicted.push(pod);
             } else if pod::is_active(pod) {
                 counts.active.push(pod);
             } else if pod::is_finished(pod) {
@@ -85,6 +91,7 @@ impl<'a> ReplicaSetDecision<'a> {
             now,
             counts,
             finished,
+            evicted,
             unmatched,
             unconfirmed,
             created: Vec::new(),
@@ -148,10 +155,24 @@ impl<'a> ReplicaSetDecision<'a> {
             waiting_limit::tell(&mut self.plan, self.snapshot, self.set.as_ref(), NAME);
             self.counts.obstacle = Some(waiting_limit::MESSAGE.to_owned());
         }
-        let count = missing
+        let mut count = missing
             .min(room)
             .min(self.plan.room())
             .min(objects_in_plan(template.encoded_len()));
+        if let Some(room) = pod_template::quota_room(self.snapshot, &metadata.namespace, &template)
+            && room.count < count
+        {
+            count = room.count;
+            self.counts.obstacle = Some(room.message(1));
+            hold_back(
+                &mut self.plan,
+                self.snapshot,
+                &self.set.clone().into(),
+                NAME,
+                room.message(1),
+                self.now,
+            );
+        }
         let generate_name = format!("{}-", metadata.name);
         let mut names = NewNames::new(self.snapshot, metadata);
         for _ in 0..count {
@@ -171,6 +192,32 @@ impl<'a> ReplicaSetDecision<'a> {
             let terminating = pod_changes::delete(&mut self.plan, pod, self.now);
             self.counts.terminating += usize::from(terminating.is_some());
             self.deleted.push(pod.metadata().name.clone());
+        }
+    }
+
+    /// Deletes evicted pods once a replacement is ready, or none is on its way.
+    fn finish_evictions(&mut self) {
+        if self.evicted.is_empty() {
+            return;
+        }
+        let has_no_node = |pod: &&Arc<Pod>| {
+            pod::condition(pod, "PodScheduled").is_some_and(|scheduled| scheduled.status == "False")
+        };
+        let others = &self.counts.active;
+        let is_wait_over = others.iter().any(|pod| pod::is_ready(pod))
+            || (self.counts.created == 0 && others.iter().all(has_no_node));
+        for pod in &self.evicted {
+            match deferred_eviction::serves_until(pod, self.now).filter(|_| !is_wait_over) {
+                None if self.plan.room() > 0 => {
+                    let write = deferred_eviction::finish(pod, self.now);
+                    self.counts.terminating += usize::from(matches!(write, Some(Write::Replace { .. })));
+                    self.plan.writes.extend(write);
+                }
+                until => {
+                    self.counts.active.push(pod);
+                    self.plan.requeue_at(until.unwrap_or(self.now));
+                }
+            }
         }
     }
 

@@ -14,6 +14,7 @@ use bosun_proto::{Kind, Object, Resource};
 
 use super::new_pods::NewPods;
 use super::{NAME, claims, status, update};
+use crate::admission::limits;
 use crate::admission::pod_template::REFUSED_SECONDS;
 use crate::controllers::early_failure::delays_replacement_until;
 use crate::controllers::revisions::{RevisionOwner, Revisions, revision_of};
@@ -185,8 +186,17 @@ impl<'a> StatefulSetDecision<'a> {
             self.hold_back(ordinal);
             return false;
         }
+        let create = Write::Create(pod.clone().into());
+        if let Some(why) = limits::obstacle(
+            self.snapshot,
+            self.plan.writes.iter().chain(&claims).chain([&create]),
+        ) {
+            self.tell_obstacle(why);
+            self.plan.requeue_at(self.now.plus_seconds(REFUSED_SECONDS));
+            return false;
+        }
         self.plan.writes.extend(claims);
-        self.plan.writes.push(Write::Create(pod.clone().into()));
+        self.plan.writes.push(create);
         self.pods.insert(ordinal, pod);
         self.created.push(name);
         self.created.len() < most

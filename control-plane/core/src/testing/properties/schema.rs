@@ -10,9 +10,10 @@ use prost_types::{DescriptorProto, FieldDescriptorProto, FileDescriptorSet, Mess
 use serde_json::{Map, Value, json};
 
 /// Fields whose message stands inline in JSON; the descriptors say so in an option that is not read here.
-const INLINE: [&str; 5] = [
+const INLINE: [&str; 6] = [
     "ephemeralContainerCommon",
     "handler",
+    "ingressRuleValue",
     "localObjectReference",
     "persistentVolumeSource",
     "volumeSource",

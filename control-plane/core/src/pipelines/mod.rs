@@ -1,0 +1,83 @@
+//! Pipelines: CronJobs whose Job templates name each other in `bosun.dev/after`. Each such CronJob is a step.
+//!
+//! A pipeline is not stored: `graph` derives it from the CronJobs. The CronJob controller decides for the whole pipeline when it
+//! reconciles the first step, and creates the Jobs of all steps in one transaction. So no step of a run is missed or doubled. From then on,
+//! the Jobs wait for each other like any Jobs with `bosun.dev/after`. `run` says how far they are.
+
+mod graph;
+mod new_jobs;
+mod run;
+
+use std::sync::Arc;
+
+use bosun_proto::Resource;
+use bosun_proto::batch_v1::CronJob;
+
+pub(crate) use graph::{Membership, connected, impossible_graph, is_linked};
+pub(crate) use new_jobs::{RunLayout, job_errors, job_for};
+pub(crate) use run::{RUN_JOBS_MAX, Run};
+pub use run::{RunState, StepState};
+
+use crate::kinds::cron_job::{self, FAILED_JOBS_KEPT, RUN_OPTIONS, SUCCESSFUL_JOBS_KEPT};
+
+/// The entry format from which all servers know pipelines and triggers. An older leader would start each step by itself.
+pub(crate) const PIPELINES_FORMAT: u32 = 6;
+
+/// Two or more CronJobs that run together.
+#[derive(Debug)]
+pub(crate) struct Pipeline<'a> {
+    /// Each step comes after those that it waits for. The first one gives the pipeline its name.
+    pub(crate) steps: Vec<&'a Arc<CronJob>>,
+}
+
+impl Pipeline<'_> {
+    /// The name of the first step.
+    pub(crate) fn name(&self) -> &str {
+        &self.steps[0].metadata().name
+    }
+
+    /// The first step with the settings of the whole run: each comes from the earliest step that does not have the default.
+    pub(crate) fn with_settings(&self, mut first: CronJob) -> CronJob {
+        fn inherit<T: Clone + PartialEq>(setting: &mut T, default: &T, later: &T) {
+            if setting == default {
+                setting.clone_from(later);
+            }
+        }
+        for step in &self.steps[1..] {
+            let (spec, later) = (first.spec.get_or_insert_default(), cron_job::spec(step));
+            inherit(&mut spec.suspend, &Some(false), &later.suspend);
+            inherit(
+                &mut spec.concurrency_policy,
+                &"Allow".to_owned(),
+                &later.concurrency_policy,
+            );
+            inherit(
+                &mut spec.starting_deadline_seconds,
+                &None,
+                &later.starting_deadline_seconds,
+            );
+            inherit(
+                &mut spec.successful_jobs_history_limit,
+                &Some(SUCCESSFUL_JOBS_KEPT),
+                &later.successful_jobs_history_limit,
+            );
+            inherit(
+                &mut spec.failed_jobs_history_limit,
+                &Some(FAILED_JOBS_KEPT),
+                &later.failed_jobs_history_limit,
+            );
+            for option in RUN_OPTIONS {
+                if let Some(value) = step.metadata().annotations.get(option) {
+                    let annotations = &mut first.metadata_mut().annotations;
+                    annotations
+                        .entry(option.to_owned())
+                        .or_insert_with(|| value.clone());
+                }
+            }
+        }
+        first
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod pipelines_tests;

@@ -1,0 +1,192 @@
+//! The Jobs of one run of a pipeline, and how far the run is.
+
+use std::sync::Arc;
+
+use bosun_proto::Resource;
+use bosun_proto::batch_v1::Job;
+use bosun_proto::records_v1::JobRecord;
+
+use crate::kinds::cron_job::owner_name;
+use crate::kinds::job::{self, JobOutcome, step};
+use crate::plan::PLAN_OBJECTS_MAX;
+use crate::state::Snapshot;
+
+/// The most Jobs of a run with all its retries. One transaction records the end in all of them.
+pub(crate) const RUN_JOBS_MAX: usize = PLAN_OBJECTS_MAX - 1;
+
+/// The Jobs that exist of one run.
+#[derive(Debug)]
+pub(crate) struct Run<'a> {
+    pub(crate) name: &'a str,
+    /// Includes those that a retry has superseded.
+    pub(crate) jobs: Vec<&'a Arc<Job>>,
+    pub(crate) steps: Vec<RunStep<'a>>,
+}
+
+/// One step in one run.
+#[derive(Debug)]
+pub(crate) struct RunStep<'a> {
+    pub(crate) name: &'a str,
+    /// The number of the last retry that ran the step.
+    pub(crate) retry: u32,
+    /// The Job of that retry, unless it was deleted.
+    pub(crate) job: Option<&'a Arc<Job>>,
+}
+
+impl<'a> Run<'a> {
+    pub(crate) fn find(snapshot: &'a Snapshot, namespace: &str, name: &'a str) -> Self {
+        let jobs: Vec<_> = snapshot.jobs_of_run(namespace, name).take(RUN_JOBS_MAX).collect();
+        let newest = jobs
+            .iter()
+            .copied()
+            .max_by_key(|job| step::retry_of(job.metadata()));
+        let listed = newest.into_iter().flat_map(|job| step::steps_of(job.metadata()));
+        let steps = listed.take(RUN_JOBS_MAX).map(|(name, retry)| {
+            let is_current = |job: &&Arc<Job>| {
+                owner_name(job.metadata()) == Some(name) && step::retry_of(job.metadata()) == retry
+            };
+            let job = jobs.iter().copied().find(is_current);
+            RunStep { name, retry, job }
+        });
+        let steps = steps.collect();
+        Self { name, jobs, steps }
+    }
+
+    pub(crate) fn step(&self, name: &str) -> Option<&RunStep<'a>> {
+        self.steps.iter().find(|step| step.name == name)
+    }
+
+    /// A step whose Job was deleted still counts as complete if another step has its result.
+    pub(crate) fn state_of(&self, name: &str) -> StepState {
+        if let Some(job) = self.step(name).and_then(|step| step.job) {
+            return StepState::of_job(job);
+        }
+        let current = self.steps.iter().filter_map(|step| step.job);
+        let mut results = current.flat_map(|job| step::results(job::status(job)));
+        if results.any(|(step, _)| step == name) {
+            StepState::Complete
+        } else {
+            StepState::Deleted
+        }
+    }
+
+    /// The state of each step, in order.
+    pub(crate) fn states(&self) -> Vec<(&'a str, StepState)> {
+        self.steps
+            .iter()
+            .map(|step| (step.name, self.state_of(step.name)))
+            .collect()
+    }
+}
+
+/// How far a step of a run is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StepState {
+    /// It waits for earlier steps.
+    Waiting,
+    /// It may have pods.
+    Running,
+    /// It has succeeded.
+    Complete,
+    /// It has failed.
+    Failed,
+    /// An earlier step has ended the other way.
+    Skipped,
+    /// Its Job was deleted, and no success is known.
+    Deleted,
+}
+
+impl StepState {
+    /// The state of a step whose Job exists.
+    pub fn of_job(job: &Job) -> Self {
+        match job::outcome_of(job) {
+            Some(JobOutcome::Complete) => Self::Complete,
+            Some(JobOutcome::Failed) if step::is_skipped(job) => Self::Skipped,
+            Some(JobOutcome::Failed) => Self::Failed,
+            None if job::is_waiting(job) => Self::Waiting,
+            None => Self::Running,
+        }
+    }
+
+    /// The state of a step whose Job has ended.
+    pub fn of_record(record: &JobRecord) -> Self {
+        match record.result.as_str() {
+            "Complete" => Self::Complete,
+            "Failed" => Self::Failed,
+            step::SKIPPED => Self::Skipped,
+            _ => Self::Deleted,
+        }
+    }
+
+    /// Names the steps that have not succeeded: `failed: load; skipped: report, mail`.
+    pub fn summary(steps: &[(&str, Self)]) -> String {
+        let words = [
+            (Self::Failed, "failed"),
+            (Self::Deleted, "deleted"),
+            (Self::Running, "running"),
+            (Self::Waiting, "waiting"),
+            (Self::Skipped, "skipped"),
+        ];
+        let parts = words.into_iter().filter_map(|(wanted, word)| {
+            let names: Vec<&str> = steps
+                .iter()
+                .filter(|(_, state)| *state == wanted)
+                .map(|(name, _)| *name)
+                .collect();
+            (!names.is_empty()).then(|| format!("{word}: {}", names.join(", ")))
+        });
+        let parts: Vec<String> = parts.collect();
+        if parts.is_empty() {
+            format!("all {} steps have succeeded", steps.len())
+        } else {
+            parts.join("; ")
+        }
+    }
+}
+
+/// How far a whole run is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RunState {
+    /// A step has not ended.
+    Running,
+    /// Each step has succeeded, or was not needed.
+    Complete,
+    /// A step has failed.
+    Failed,
+    /// A person or `concurrencyPolicy: Replace` has deleted the Job of a step.
+    Stopped,
+}
+
+impl RunState {
+    /// The state of a run with these steps.
+    pub fn of(steps: &[(&str, StepState)]) -> Self {
+        let has = |wanted| steps.iter().any(|(_, state)| *state == wanted);
+        if has(StepState::Waiting) || has(StepState::Running) {
+            Self::Running
+        } else if has(StepState::Deleted) || steps.is_empty() {
+            Self::Stopped
+        } else if has(StepState::Failed) {
+            Self::Failed
+        } else {
+            Self::Complete
+        }
+    }
+
+    /// The state that the condition [`step::RUN_ENDED`] of a Job records.
+    pub fn recorded_in(job: &Job) -> Self {
+        let reason = step::run_end(job).map(|end| end.reason.as_str());
+        let mut ends = [Self::Complete, Self::Failed, Self::Stopped].into_iter();
+        ends.find(|end| Some(end.word()) == reason)
+            .unwrap_or(Self::Running)
+    }
+
+    /// For tables and conditions.
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Running => "Running",
+            Self::Complete => "Complete",
+            Self::Failed => "Failed",
+            Self::Stopped => "Stopped",
+        }
+    }
+}

@@ -12,6 +12,7 @@ interface Metadata {
   name: string;
   namespace?: string;
   uid: string;
+  resourceVersion?: string;
   creationTimestamp: string;
   deletionTimestamp?: string;
   labels?: Record<string, string>;
@@ -20,6 +21,33 @@ interface Metadata {
 
 interface ApiObject {
   metadata: Metadata;
+}
+
+interface QueueReport {
+  namespaces: NamespaceShare[];
+  waiting: QueueEntry[];
+  omitted: number;
+}
+
+interface NamespaceShare {
+  name: string;
+  weight: number;
+  sharePercent: number;
+  dominantResource: string;
+  requests: Quantities;
+  runningPods: number;
+  waitingPods: number;
+}
+
+interface QueueEntry {
+  position: number|null;
+  namespace: string;
+  kind: string;
+  name: string;
+  pods: number;
+  requests: Quantities;
+  since: string;
+  reason: string;
 }
 
 interface Container {
@@ -53,6 +81,40 @@ interface Pod extends ApiObject {
 interface Claim extends ApiObject {
   spec: {accessModes?: string[], resources?: Resources, storageClassName?: string, volumeName?: string};
   status: {phase?: string, capacity?: Quantities};
+}
+
+interface CronJob extends ApiObject {
+  spec: {suspend?: boolean, jobTemplate: {metadata?: {annotations?: Record<string, string>}}};
+}
+
+interface JobCondition {
+  type: string;
+  reason?: string;
+  message?: string;
+}
+
+interface Job extends ApiObject {
+  status?: {conditions?: JobCondition[]};
+}
+
+/** A CronJob in the graph of its pipeline. */
+interface Step {
+  name: string;
+  /** The name of each step that it waits for, and perhaps how that has to end. */
+  after: string[][];
+  column: number;
+  row: number;
+}
+
+interface PipelineRun {
+  name: string;
+  /** The latest Job of each step, unless it is deleted. */
+  jobs: Map<string, Job | undefined>;
+  failed: Job[];
+  created: number;
+  due: number;
+  retries: number;
+  state: State;
 }
 
 /** A Deployment, a StatefulSet or a DaemonSet. */

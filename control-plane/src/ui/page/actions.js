@@ -3,11 +3,13 @@
 import {operate, patch, post, remove} from './api.js';
 import {h, render} from './dom.js';
 import {count, now} from './format.js';
+import {live} from './live.js';
 import {apiPath, KINDS, pageOf} from './parts.js';
 import {lastRetry, retryOf, runNow} from './retry.js';
 import {goingBack} from './revisions.js';
 import {may} from './rights.js';
-import {jobState} from './state.js';
+import {jobState, jobTimes} from './state.js';
+import {stepsOf, triggered} from './steps.js';
 
 /** A button that is there only if the person may do this. Dots at the end say that it asks first. */
 const button = (isAllowed, text, act, props) =>
@@ -33,7 +35,7 @@ export function buttonsFor(kind, object, context = {}) {
   ],
     job: () =>
       [retryButton(object, context.jobs ?? []),
-       jobState(object).level !== 'good' && jobState(object).level !== 'bad' &&
+       jobTimes(object).end === undefined &&
          (spec.suspend ?
             button(mayPatch, 'Resume', change('resume', 'goes on', {suspend: false})) :
             button(
@@ -51,6 +53,7 @@ export function buttonsFor(kind, object, context = {}) {
     daemonset: () => [restartSet],
     persistentvolumeclaim: () => [],
     pod: () => [],
+    service: () => [],
     node: () =>
       [spec?.unschedulable ?
          button(mayPatch, 'Uncordon', change('uncordon', 'takes new pods again', {unschedulable: null})) :
@@ -88,6 +91,14 @@ export function goBackButton(kind, workload, revision) {
 
 export function runButton(cronJob) {
   const {namespace, name} = cronJob.metadata;
+  const cronJobs = live(apiPath('cronjob', {namespace}));
+  if (!cronJobs.isLoaded && !cronJobs.error) return false;
+  if (stepsOf(name, cronJobs.items).length > 1) {
+    const trigger = () => patch(apiPath('cronjob', cronJob.metadata), triggered(cronJob, now()));
+    return button(
+      may('patch', 'cronjob', namespace), 'Run all steps', () => attempt('A run is triggered', trigger, 'start')
+    );
+  }
   return button(
     may('create', 'job', namespace), 'Run now', () => create(runNow(cronJob, now()), `${name} has started`)
   );
@@ -97,14 +108,14 @@ export function runButton(cronJob) {
  * For a Job that has failed, and whose last retry, if there is one, has failed, too. `jobs` are the others, whose names
  * are taken.
  */
-export function retryButton(job, jobs) {
+export function retryButton(job, jobs, text = 'Retry') {
   const {namespace} = job.metadata;
   const others = jobs.filter(({metadata}) => metadata.namespace === namespace);
   const last = lastRetry(job, others);
   const names = others.map(({metadata}) => metadata.name);
   return jobState(last).level === 'bad' &&
     button(may('create', 'job', namespace),
-           'Retry',
+           text,
            () => create(retryOf(last, names), `${last.metadata.name} is tried again`));
 }
 
@@ -123,6 +134,7 @@ const CONSEQUENCES = {
   persistentvolumeclaim:
     'Its data is deleted as soon as no pod uses it, unless its volume has the reclaim policy Retain.',
   pod: 'It is ended. If it has a controller that still needs it, a new pod takes its place.',
+  service: 'Its name and address stop working. Its pods go on running.',
   node: 'The cluster forgets this machine, and its agent has to be invited again.',
 };
 

@@ -25,8 +25,8 @@ const UNITS = {
 /** More marks than this would run together. */
 const TIMES_MAX = 300;
 
-/** The times from `next`, which the server has told, to `end`. */
-export function upcoming(schedule, zone, jitters, next, end) {
+/** The times from `next`, which the server has told, to `end`. `rules` is the annotation bosun.dev/schedule-rules. */
+export function upcoming(schedule, zone, jitters, next, end, rules = 'kubernetes') {
   const times = [next];
   const every = period(schedule);
   if (every) {
@@ -34,7 +34,7 @@ export function upcoming(schedule, zone, jitters, next, end) {
     return times;
   }
   const fields = parse(schedule);
-  const isDue = fields && localMatcher(fields, zone);
+  const isDue = fields && localMatcher(fields, zone, rules);
   if (!isDue) return times;
   // With a jitter, each run starts the same time after it is due.
   let first = Math.floor(next / MINUTE) * MINUTE;
@@ -73,11 +73,11 @@ function field(text, low, high, names = []) {
     for (let at = first; at <= end; at += Number(step ?? 1) || Infinity) values.add(at);
     isStar ||= isAll && Number(step ?? 1) === 1;
   }
-  return {values, isStar};
+  return {values, isStar, isFixed: !/^[*?]/.test(text)};
 }
 
 /** Whether a schedule names the minute that begins at a time. Undefined if this browser does not know the zone. */
-function localMatcher([minute, hour, day, month, weekday], zone) {
+function localMatcher([minute, hour, day, month, weekday], zone, rules) {
   let format;
   try {
     format = new Intl.DateTimeFormat('en-US', {
@@ -92,20 +92,31 @@ function localMatcher([minute, hour, day, month, weekday], zone) {
   } catch {
     return undefined;
   }
-  let quarter;
-  let offset;
-  return (at) => {
-    if (quarter !== Math.floor(at / QUARTER)) {
-      quarter = Math.floor(at / QUARTER);
-      const part =
-        Object.fromEntries(format.formatToParts(quarter * QUARTER).map(({type, value}) => [type, Number(value)]));
-      offset = Date.UTC(part.year, part.month - 1, part.day, part.hour, part.minute) - quarter * QUARTER;
+  const offsets = new Map();
+  const onClock = (at) => {
+    const quarter = Math.floor(at / QUARTER) * QUARTER;
+    if (!offsets.has(quarter)) {
+      const part = Object.fromEntries(format.formatToParts(quarter).map(({type, value}) => [type, Number(value)]));
+      offsets.set(quarter, Date.UTC(part.year, part.month - 1, part.day, part.hour, part.minute) - quarter);
     }
-    const local = new Date(at + offset);
+    return at + offsets.get(quarter);
+  };
+  const isEitherDay = rules === 'cron' ? day.isFixed && weekday.isFixed : !day.isStar && !weekday.isStar;
+  const isNamed = (clock) => {
+    const local = new Date(clock);
     const isDay = day.values.has(local.getUTCDate());
     const isWeekday = weekday.values.has(local.getUTCDay());
     return minute.values.has(local.getUTCMinutes()) && hour.values.has(local.getUTCHours()) &&
-      month.values.has(local.getUTCMonth() + 1) &&
-      (day.isStar || weekday.isStar ? isDay && isWeekday : isDay || isWeekday);
+      month.values.has(local.getUTCMonth() + 1) && (isEitherDay ? isDay || isWeekday : isDay && isWeekday);
+  };
+  if (rules !== 'cron' || !minute.isFixed || !hour.isFixed) return (at) => isNamed(onClock(at));
+  // cron runs a fixed time when the clock first reaches or passes it.
+  return (at) => {
+    const setBack = onClock(at - 3 * HOUR) + 3 * HOUR - onClock(at);
+    if (setBack > 0 && onClock(at - setBack) === onClock(at)) return false;
+    for (let clock = onClock(at); clock > onClock(at - MINUTE); clock -= MINUTE) {
+      if (isNamed(clock)) return true;
+    }
+    return false;
   };
 }

@@ -22,6 +22,7 @@ import {
   when,
   whenAgo
 } from './parts.js';
+import {pipelineOf} from './pipeline.js';
 import {allRuns} from './runs.js';
 import {cronJobState, jobFailure, jobState, jobTimes, ownedBy, schedule} from './state.js';
 import {rangeChoice, runsOf} from './timeline.js';
@@ -62,11 +63,13 @@ export const cronJobPage = (namespace, name) => one('cronjob', {namespace, name}
   const pending = pendingPods(namespace);
   const state = cronJobState(cronJob, found, pending);
   const {last, next, runs} = found;
+  const pipeline = pipelineOf(namespace, name);
   const hasFailed = last && jobState(last).level === 'bad';
   return [
     h('div', {class: 'head'}, h('h1', {}, name), buttonsFor('cronjob', cronJob)),
     h('p',
       {class: 'state'},
+      pipeline && 'This step:',
       sign(state),
       state.level === 'warn' && ` ${state.detail}`,
       hasFailed &&
@@ -81,9 +84,11 @@ export const cronJobPage = (namespace, name) => one('cronjob', {namespace, name}
       [
         'If a run takes too long',
         {Forbid: 'the next one waits', Replace: 'the next one replaces it'}[spec.concurrencyPolicy] ??
-          'the next one runs beside it'
+          // Another step may have the policy of a pipeline.
+          (!pipeline && 'the next one runs beside it')
       ],
     ]),
+    pipeline,
     section('Timeline', choice.buttons(), runsOf(cronJob, found, pending, since, choice.range())),
     containersOf(spec.jobTemplate.spec.template),
     section(

@@ -10,10 +10,12 @@ import {containersOf} from './manifest.js';
 import {selectedNamespace} from './namespace.js';
 import {one} from './one.js';
 import {apiPath, facts, linkTo, NAMESPACE_COLUMN, note, searchable, section, sign, table, when} from './parts.js';
+import {pipelineOf} from './pipeline.js';
 import {outputOf, podDuration} from './pods.js';
 import {lastRetry} from './retry.js';
 import {jobOf, recordOf} from './runs.js';
 import {jobDuration, jobFailure, jobState, jobTimes, ownedBy, owner, podState} from './state.js';
+import {RUN} from './steps.js';
 
 const INDEX = 'batch.kubernetes.io/job-completion-index';
 /** Attempts that are listed. Those that need attention come first if there are more. */
@@ -95,6 +97,7 @@ export const jobPage = (namespace, name) => one(
         ['Ended', when(end)],
         ['Time', jobDuration(job)],
       ]),
+      by && job.metadata.labels?.[RUN] && pipelineOf(namespace, by.name, job.metadata.labels[RUN]),
       progress(job, own),
       section(
         'Attempts',

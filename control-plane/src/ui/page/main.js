@@ -12,7 +12,9 @@ import {nodePage, nodesPage} from './nodes.js';
 import {overview} from './overview.js';
 import {note} from './parts.js';
 import {podPage, podsPage} from './pods.js';
+import {queuePage} from './queue.js';
 import {replicaSetPage, replicaSetsPage} from './replicasets.js';
+import {servicePage, servicesPage} from './services.js';
 import {setPage, setsPage} from './sets.js';
 
 /** The pages: what leads to them, and what draws a list or a single object. */
@@ -20,11 +22,13 @@ const PAGES = {
   '': {text: 'Overview', list: overview},
   cronjobs: {text: 'CronJobs', list: cronJobsPage, one: cronJobPage},
   jobs: {text: 'Jobs', list: jobsPage, one: jobPage},
+  queue: {text: 'Queue', list: queuePage},
   deployments: {text: 'Deployments', list: deploymentsPage, one: deploymentPage},
   statefulsets: {text: 'StatefulSets', list: setsPage('statefulset'), one: setPage('statefulset')},
   daemonsets: {text: 'DaemonSets', list: setsPage('daemonset'), one: setPage('daemonset')},
   replicasets: {text: 'ReplicaSets', list: replicaSetsPage, one: replicaSetPage},
   pods: {text: 'Pods', list: podsPage, one: podPage},
+  services: {text: 'Services', list: servicesPage, one: servicePage},
   persistentvolumeclaims: {text: 'Claims', list: claimsPage, one: claimPage},
   nodes: {text: 'Nodes', list: nodesPage, one: nodePage},
 };

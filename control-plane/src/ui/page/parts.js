@@ -34,6 +34,7 @@ export const KINDS = {
   daemonset: {path: 'daemonsets', api: '/apis/apps/v1', group: 'apps', word: 'DaemonSet'},
   persistentvolumeclaim: {path: 'persistentvolumeclaims', api: '/api/v1', group: '', word: 'PersistentVolumeClaim'},
   pod: {path: 'pods', api: '/api/v1', group: '', word: 'Pod'},
+  service: {path: 'services', api: '/api/v1', group: '', word: 'Service'},
   node: {path: 'nodes', api: '/api/v1', group: '', word: 'Node'},
 };
 

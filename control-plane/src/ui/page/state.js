@@ -34,6 +34,7 @@ export function jobState(job, pods = []) {
   const waits = condition(job, 'bosun.dev/Waiting');
   if (job.record?.result === 'Deleted') return state('quiet', 'Deleted', 'while it ran');
   if (condition(job, 'Complete')) return state('good', 'Succeeded');
+  if (failed?.reason === 'Skipped') return state('quiet', 'Skipped', failed.message);
   if (failed) return state('bad', 'Failed', failed.message);
   if (job.metadata.deletionTimestamp) return state('quiet', 'Being deleted');
   if (condition(job, 'Suspended')) return state('quiet', 'Suspended');
@@ -277,10 +278,11 @@ export function schedule(cronJob, jobs) {
 }
 
 /** The state of a CronJob: how its last run has ended, unless it does not run any more. `pods` are as for a Job. */
-export function cronJobState(cronJob, {last, running}, pods = []) {
+export function cronJobState(cronJob, {last, running, runs}, pods = []) {
   const states = running.map((job) => jobState(job, pods));
   if (states.length && states.every(({level}) => level === 'warn')) return states[0];
   if (running.length) return state('busy', running.length > 1 ? count(running.length, 'run') : 'Running');
+  if (runs.some((job) => condition(job, 'bosun.dev/Waiting'))) return state('quiet', 'Waiting');
   if (cronJob.spec.suspend) return state('quiet', 'Suspended');
   return last ? jobState(last) : state('quiet', 'No run yet');
 }

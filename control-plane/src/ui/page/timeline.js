@@ -109,9 +109,10 @@ function track(cronJob, {runs, next}, pods, range) {
   const {spec, metadata} = cronJob;
   const zone = spec.timeZone;
   const jitters = metadata.annotations?.['bosun.dev/jitter'] !== undefined;
+  const rules = metadata.annotations?.['bosun.dev/schedule-rules'];
   const coming = next === undefined ?
     [] :
-    upcoming(spec.schedule, zone, jitters, next, range.end).filter((at) => at < range.end && at > now());
+    upcoming(spec.schedule, zone, jitters, next, range.end, rules).filter((at) => at < range.end && at > now());
   const known = range.since ?? keptSince(cronJob, runs);
   const midnights = [];
   for (let at = midnight(range.end); at > range.start; at = midnight(at - HOUR)) midnights.push(at);

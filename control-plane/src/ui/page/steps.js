@@ -1,0 +1,112 @@
+// The steps of a pipeline, their places in its graph, and the state of its runs. Pure.
+// @ts-check
+
+import {jobState, jobTimes, owner} from './state.js';
+
+/** The label of a step's Job, with the name of its run. */
+export const RUN = 'bosun.dev/pipeline-run';
+const STEPS = 'bosun.dev/pipeline-steps';
+const TRIGGER = 'bosun.dev/trigger';
+
+/** @type {(text?: string) => string[][]} Splits a list such as `a, b=c`. */
+const entries = (text = '') => text.split(',').filter(Boolean).map((part) => part.split('=').map((word) => word.trim()));
+
+/** @param {CronJob} cronJob */
+const after = ({spec}) => entries(spec.jobTemplate.metadata?.annotations?.['bosun.dev/after']);
+
+/**
+ * The CronJobs that are linked with the one of this name, each in a column behind those that it waits for.
+ * @param {string} name
+ * @param {CronJob[]} cronJobs Those of one namespace.
+ * @returns {Step[]}
+ */
+export function stepsOf(name, cronJobs) {
+  const known = new Set(cronJobs.map(({metadata}) => metadata.name));
+  const all = cronJobs.map((cronJob) => ({name: cronJob.metadata.name, after: after(cronJob).filter(([other]) => known.has(other))}));
+  const links = all.flatMap((step) => step.after.map(([other]) => [step.name, other]));
+  const linked = new Set([name]);
+  for (const found of linked)
+    for (const other of links.filter((link) => link.includes(found)).flat()) linked.add(other);
+  /** @type {Step[]} */
+  const steps = [];
+  let rest = all.filter((step) => linked.has(step.name));
+  for (let column = 0; rest.length; column += 1) {
+    const ready = rest.filter((step) => step.after.every(([other]) => steps.some((placed) => placed.name === other)));
+    // An older release may have stored a cycle.
+    const next = ready.length ? ready : rest;
+    // The steps for failures go below the others.
+    next.sort((a, b) => Number(isForFailure(a)) - Number(isForFailure(b)));
+    steps.push(...next.map((step, row) => ({...step, column, row})));
+    rest = rest.filter((step) => !next.includes(step));
+  }
+  return steps;
+}
+
+/** @param {{after: string[][]}} step */
+const isForFailure = (step) => step.after.some(([, end]) => end === 'failed');
+
+/**
+ * The runs that still have a Job of one of these steps, the latest first.
+ * @param {Step[]} steps
+ * @param {Job[]} jobs Those of one namespace.
+ * @returns {PipelineRun[]}
+ */
+export function pipelineRuns(steps, jobs) {
+  /** @type {Map<string, Job[]>} */
+  const runs = new Map();
+  for (const job of jobs) {
+    const name = job.metadata.labels?.[RUN];
+    if (name) runs.set(name, [...(runs.get(name) ?? []), job]);
+  }
+  return [...runs]
+    .filter(([, own]) => own.some((job) => steps.some(({name}) => name === owner(job)?.name)))
+    .map(([name, own]) => runOf(name, own))
+    .sort((a, b) => b.created - a.created || b.due - a.due);
+}
+
+/** @param {Job} job */
+const listedSteps = ({metadata}) =>
+  entries(metadata.annotations?.[STEPS]).map(([step, retry]) => ({step, retry: Number(retry ?? 0)}));
+/** @param {Job} job */
+const retryNumber = (job) => Math.max(0, ...listedSteps(job).map(({retry}) => retry));
+/** @type {(job: Job | undefined, type: string) => JobCondition | undefined} */
+const condition = (job, type) => job?.status?.conditions?.find((found) => found.type === type);
+
+/** @type {(job: Job | undefined, step: string) => string | undefined} What a step has passed on. */
+export const resultOf = (job, step) => condition(job, `bosun.dev/result.${step}`)?.message;
+
+/** @type {Record<string, State>} By the reason of the condition `bosun.dev/RunEnded`. */
+const ENDS = {
+  Complete: {level: 'good', word: 'Succeeded'},
+  Failed: {level: 'bad', word: 'Failed'},
+  Stopped: {level: 'warn', word: 'Stopped'},
+};
+
+/** @type {(name: string, all: Job[]) => PipelineRun} */
+function runOf(name, all) {
+  const newest = all.reduce((a, b) => (retryNumber(b) > retryNumber(a) ? b : a));
+  const jobs = new Map(listedSteps(newest).map(
+    ({step, retry}) => [step, all.find((job) => owner(job)?.name === step && retryNumber(job) === retry)]
+  ));
+  const end = condition(newest, 'bosun.dev/RunEnded');
+  const created = Math.min(...all.map(({metadata}) => Date.parse(metadata.creationTimestamp)));
+  return {
+    name,
+    jobs,
+    created,
+    due: jobTimes(newest).due ?? created,
+    retries: retryNumber(newest),
+    failed: [...jobs.values()].filter((job) => job !== undefined).filter((job) => jobState(job).level === 'bad'),
+    state: {...(ENDS[end?.reason ?? ''] ?? {level: 'busy', word: 'Running'}), detail: end?.message},
+  };
+}
+
+/** @param {CronJob} cronJob The runs that were asked for and have not started. */
+export const triggersOf = ({metadata}) => metadata.annotations?.[TRIGGER]?.split(' ').filter(Boolean) ?? [];
+
+/** @type {(cronJob: CronJob, now: number) => object} The merge patch that asks for a run, as `bosun trigger` does. */
+export function triggered(cronJob, now) {
+  const entry = `${new Date(now).toISOString()}/t${Math.floor(now).toString(36)}`;
+  const annotations = {[TRIGGER]: [...triggersOf(cronJob), entry].join(' ')};
+  return {metadata: {resourceVersion: cronJob.metadata.resourceVersion, annotations}};
+}

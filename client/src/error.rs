@@ -96,7 +96,10 @@ impl ApiError {
 
     /// Whether the server is older than the kind in the request, and so has no objects of it.
     pub fn is_unknown_kind(&self) -> bool {
+        // Servers of 5a823d95 give no cause.
         self.has_cause("UnknownKind")
+            || (self.reason() == Some("BadRequest")
+                && self.to_string().contains("is none of the known kinds"))
     }
 
     /// Whether the object does not exist.

@@ -119,7 +119,7 @@ async fn a_watch_cut_within_the_present_state_starts_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn patience_ends() {
+async fn the_retry_timeout_ends() {
     let refusals = (0..100).map(|_| ScriptedAnswer::Refused(Status::unavailable("no leader")));
     let (client, script) = client(refusals.collect());
     let error = client

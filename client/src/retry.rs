@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn pauses_grow_until_patience_ends() {
+    async fn pauses_grow_until_the_retry_timeout_ends() {
         let start = Instant::now();
         let mut attempts = Attempts::new(RetryTimeout(Duration::from_secs(2)).into());
         let mut elapsed = Duration::ZERO;

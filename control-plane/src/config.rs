@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bosun_client::endpoint::is_loopback;
+use bosun_core::network::RangeSettings;
 use bosun_host::DataDirectoryError;
 
 use crate::nodes::heartbeats::TimeoutSettings;
@@ -53,6 +54,8 @@ pub struct Config {
     pub traces: Option<TraceSettings>,
     /// The times in the protocol with agents, as far as they are set.
     pub nodes: TimeoutSettings,
+    /// The address ranges for pods and Services, as far as they are set.
+    pub ranges: RangeSettings,
 }
 
 impl Config {
@@ -76,6 +79,7 @@ impl Config {
             webhooks: None,
             traces: None,
             nodes: TimeoutSettings::default(),
+            ranges: RangeSettings::default(),
         }
     }
 

@@ -282,6 +282,7 @@ async fn load_keyring(
 /// Refuses settings that would fail later.
 async fn check(config: &Config) -> Result<(), ServerError> {
     config.nodes.for_nodes(0).check().map_err(ServerError::Config)?;
+    config.ranges.for_new_cluster().map_err(ServerError::Config)?;
     if let Some(archive) = &config.archive {
         let tried = archive.try_out().await;
         tried.map_err(|why| {
@@ -305,7 +306,7 @@ fn lead(
         replica.clone(),
         sessions,
         host,
-        config.nodes,
+        (config.nodes, config.ranges),
         from_keyring,
         config.webhooks.clone(),
         stop.clone(),

@@ -15,6 +15,13 @@ use crate::certified_key::{CertifiedKey, certificate_params, new_key, sha256};
 /// A name that the certificate of every server has. Our own clients ask for it, so that no server is refused because its
 /// address has changed; kubeconfigs name it as `tls-server-name`.
 pub const COMMON_SERVER_NAME: &str = "bosun.internal";
+/// The names by which pods find the Service of the API. The certificate of every server has them.
+pub const API_SERVICE_NAMES: [&str; 4] = [
+    "kubernetes",
+    "kubernetes.default",
+    "kubernetes.default.svc",
+    "kubernetes.default.svc.cluster.local",
+];
 /// The subject of the authority's certificate. It is part of each certificate that the authority signs, so it must stay.
 const SUBJECT: &str = "bosun authority";
 
@@ -65,6 +72,7 @@ impl Authority {
             .cloned()
             .collect();
         names.extend([COMMON_SERVER_NAME, "localhost", "127.0.0.1", "::1"].map(str::to_owned));
+        names.extend(API_SERVICE_NAMES.map(str::to_owned));
         names.push(numbered_name(number));
         names.sort_unstable();
         names.dedup();

@@ -25,7 +25,7 @@ mod tls_tests;
 mod token_key;
 mod unverified_tls;
 
-pub use authority::{Authority, AuthorityDigest, COMMON_SERVER_NAME};
+pub use authority::{API_SERVICE_NAMES, Authority, AuthorityDigest, COMMON_SERVER_NAME};
 pub use backup_key::BackupKey;
 pub use bosun_host::{KeyDigest, MalformedDigest};
 pub use certified_key::sha256;

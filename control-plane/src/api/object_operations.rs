@@ -400,7 +400,10 @@ fn named(done: &CompletedRequest) -> Result<Object, Refusal> {
 /// Admission may have read an older state than `apply`. What the client wants may still be possible. If its own
 /// preconditions no longer hold, the next decision says so.
 fn is_stale(reason: &Reason) -> bool {
-    matches!(reason, Reason::Conflict { .. } | Reason::NotFound)
+    matches!(
+        reason,
+        Reason::Conflict { .. } | Reason::NotFound | Reason::NotAllocatable { .. }
+    )
 }
 
 fn removes(writes: &[Write], key: &Key) -> bool {

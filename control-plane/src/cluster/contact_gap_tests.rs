@@ -31,6 +31,7 @@ async fn a_gap_in_the_leaders_contact_with_its_majority_ends_no_session() {
     let joined = agent.join(join).await.unwrap().into_inner();
     let session_id = joined.session_id;
     let request = LastingSessionRequest {
+        knows_network: false,
         node_name: "n1".into(),
         session_id: session_id.clone(),
         origin: Some(SessionOrigin {

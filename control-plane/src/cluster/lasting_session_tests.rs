@@ -59,6 +59,7 @@ impl Agent {
             .map_err(|status| status.code())?
             .into_inner();
         let request = LastingSessionRequest {
+            knows_network: false,
             node_name: NODE.into(),
             session_id: joined.session_id.clone(),
             origin: Some(SessionOrigin {

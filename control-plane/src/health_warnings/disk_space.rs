@@ -21,10 +21,6 @@ use crate::caller::{Caller, CallsFor, Requester};
 const CHECK_INTERVAL: Duration = Duration::from_mins(1);
 /// How often a warning is repeated. Events are deleted after as long.
 const REPEAT_INTERVAL: Duration = Duration::from_hours(1);
-/// A disk is nearly full if less than one part in this many is free ...
-const PARTS: u64 = 10;
-/// ... and that is also less than this, because a tenth of a large disk is enough for years.
-const ENOUGH_BYTES: u64 = 10 << 30;
 
 impl HealthWarnings {
     /// Starts to watch the disk with the data directory, until `end`. `objects` stores the Event.
@@ -40,7 +36,7 @@ impl HealthWarnings {
                 () = sleep(CHECK_INTERVAL) => {}
             }
             let is_due = warned_at.is_none_or(|at| at.elapsed() >= REPEAT_INTERVAL);
-            if is_due && let Some(space) = self.disk_space().await.filter(is_nearly_full) {
+            if is_due && let Some(space) = self.disk_space().await.filter(Space::is_nearly_full) {
                 warned_at = Some(Instant::now());
                 self.warn(space, objects.clone()).await;
             }
@@ -85,32 +81,5 @@ impl HealthWarnings {
         if let Err(status) = Box::pin(objects.create(request)).await {
             tracing::debug!(%status, reason, "the warning is only in the log");
         }
-    }
-}
-
-fn is_nearly_full(space: &Space) -> bool {
-    space.free < space.total / PARTS && space.free < ENOUGH_BYTES
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_tenth_of_a_large_disk_is_enough() {
-        for (total, free, expected) in [
-            (100, 11, false),
-            (100, 9, true),
-            (1_000, 11, false),
-            (1_000, 9, true),
-        ] {
-            let space = Space {
-                total: total << 30,
-                free: free << 30,
-                ..Space::default()
-            };
-            assert_eq!(is_nearly_full(&space), expected, "{free} of {total} GiB");
-        }
-        assert!(!is_nearly_full(&Space::default()));
     }
 }

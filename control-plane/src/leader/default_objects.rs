@@ -49,7 +49,11 @@ async fn create_once(replica: &Replica, host: &Host) {
 }
 
 /// Writes the missing objects. False if that has to be tried again.
-async fn are_stored(replica: &Replica, host: &Host, missing: impl FnOnce(&Snapshot) -> Vec<Write>) -> bool {
+pub(super) async fn are_stored(
+    replica: &Replica,
+    host: &Host,
+    missing: impl FnOnce(&Snapshot) -> Vec<Write>,
+) -> bool {
     let mut plan = Plan {
         writes: missing(&replica.snapshot()),
         ..Plan::default()

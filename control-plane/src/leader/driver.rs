@@ -228,7 +228,7 @@ impl Driver {
                 self.queue.settled(&item, None);
                 continue;
             }
-            let plan = controller.reconcile(snapshot, &item.key, now);
+            let plan = controller.decide(snapshot, &item.key, now);
             let requeue_at = plan.requeue_at;
             if plan.is_empty() {
                 self.queue.settled(&item, requeue_at);

@@ -4,6 +4,7 @@
 mod default_objects;
 mod driver;
 mod execute_plan;
+mod network;
 mod pace;
 mod routine_events;
 mod wrong_clock;
@@ -11,6 +12,7 @@ mod wrong_clock;
 use std::sync::Arc;
 
 use bosun_core::controllers::node_lifecycle;
+use bosun_core::network::RangeSettings;
 use bosun_host::Host;
 use bosun_proto::access_v1::Invitation;
 use futures::FutureExt;
@@ -37,7 +39,7 @@ pub(crate) async fn run(
     replica: Replica,
     sessions: Sessions,
     host: Host,
-    settings: TimeoutSettings,
+    (settings, ranges): (TimeoutSettings, RangeSettings),
     from_keyring: FromKeyring,
     webhooks: Option<Arc<dyn WebhookClient>>,
     stop: CancellationToken,
@@ -75,6 +77,7 @@ pub(crate) async fn run(
             () = recording => {}
             () = wrong_clock::hand_over(&replica) => {}
             () = default_objects::run(&replica, &host, from_keyring.authority_certificate.as_deref()) => {}
+            () = network::run(&replica, &host, ranges) => {}
             () = notifications::run(&replica, &host, webhooks.as_ref()) => {}
         }
         // The new leader takes the sessions over, or their agents join it.

@@ -2,6 +2,7 @@
 //!
 //! [`service`] is the gRPC service. [`agent_caller`] refuses what agents say about other nodes. [`heartbeats`] answers heartbeats.
 //! [`node_changes`] finds the sessions that a change concerns, and [`session_events`] sends their agents the assignments.
+//! [`network_feed`] has what all agents hear about Services and each other.
 //! [`report`] processes the status of pods, [`log_relay`] passes container output to clients, and [`rendezvous`] connects
 //! clients with pods. The leader has the sessions, and each server the [`session_streams`] of its own agents; [`agent_requests`] leads
 //! from the former to the latter.
@@ -13,6 +14,8 @@ mod assignments;
 mod claimed_volumes;
 pub mod heartbeats;
 mod log_relay;
+mod network_feed;
+mod network_records;
 mod node_changes;
 mod pod_tokens;
 mod rendezvous;

@@ -10,15 +10,17 @@ use std::sync::Arc;
 use bosun_core::kinds::{persistent_volume, pod};
 use bosun_core::state::{Change, Snapshot};
 use bosun_proto::core_v1::PersistentVolume;
+use bosun_proto::node::NetworkChanges;
 use bosun_proto::{Key, Kind, Resource};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
 
 use super::assignments::{AssignmentChange, assignment_change, has_ended_by_itself};
+use super::network_feed::NetworkFeed;
 use crate::replica::HistoryMark;
 use crate::shared_value::SharedValue;
 
-/// The most changes of pods that wait for a session while its agent reads slowly. Beyond that, they are dropped and the
+/// The most changes of pods and of the network that wait for a session while its agent reads slowly. Beyond that, they are dropped and the
 /// session sends the full set again.
 const CHANGES_WAITING_MAX: usize = 5_000;
 
@@ -82,6 +84,8 @@ pub(super) struct Changes {
     pub(super) has_followed: bool,
     /// Whether a directory of a volume has to be removed on the node.
     pub(super) has_removals: bool,
+    /// The keys of records about the network.
+    network: BTreeSet<String>,
 }
 
 /// The changes for one session.
@@ -100,20 +104,32 @@ impl Subscription {
         self.wake.notified().await;
     }
 
-    /// What the agent does not have yet, and the newest snapshot, up to which this is complete. `None` when the server
-    /// stops.
+    /// What the agent does not have yet, the messages about the network that come first, and the newest snapshot,
+    /// up to which this is complete. `None` when the server stops.
     ///
     /// Reading the history and emptying the inbox is one atomic step. So no change is lost between the full set and the
     /// first changes, and none comes twice.
-    pub(super) fn take(&self) -> Option<(SharedValue<Snapshot>, Unsent)> {
+    pub(super) fn take(&self) -> Option<(SharedValue<Snapshot>, Unsent, Vec<NetworkChanges>)> {
         let mut subscriptions = lock(&self.subscriptions);
         if subscriptions.snapshots.has_changed().is_err() {
             return None;
         }
         let snapshot = subscriptions.catch_up();
         let inbox = subscriptions.inboxes.get_mut(&self.number)?;
-        let unsent = mem::replace(&mut inbox.unsent, Unsent::Changes(Changes::default()));
-        Some((snapshot, unsent))
+        let mut unsent = mem::replace(&mut inbox.unsent, Unsent::Changes(Changes::default()));
+        let network = match &mut unsent {
+            _ if !inbox.follows_network => Vec::new(),
+            Unsent::FullSet => subscriptions.network.everything(),
+            Unsent::Changes(changes) => subscriptions.network.changes(mem::take(&mut changes.network)),
+        };
+        Some((snapshot, unsent, network))
+    }
+
+    /// Lets the session hear about the network. Call this before it takes its full set.
+    pub(super) fn follow_network(&self) {
+        if let Some(inbox) = lock(&self.subscriptions).inboxes.get_mut(&self.number) {
+            inbox.follows_network = true;
+        }
     }
 
     /// From now on, the changes of these objects concern the session, and of no others but pods.
@@ -166,6 +182,7 @@ struct Subscriptions {
     /// A node has two for a moment while a new session replaces the old one.
     by_node: BTreeMap<String, BTreeSet<u64>>,
     by_followed: BTreeMap<Key, BTreeSet<u64>>,
+    network: NetworkFeed,
 }
 
 impl Subscriptions {
@@ -179,6 +196,7 @@ impl Subscriptions {
             inboxes: BTreeMap::new(),
             by_node: BTreeMap::new(),
             by_followed: BTreeMap::new(),
+            network: NetworkFeed::default(),
         }
     }
 
@@ -188,7 +206,14 @@ impl Subscriptions {
         self.latest_number += 1;
         let number = self.latest_number;
         let unsent = Unsent::FullSet;
-        self.inboxes.insert(number, Inbox { wake, unsent });
+        self.inboxes.insert(
+            number,
+            Inbox {
+                wake,
+                unsent,
+                follows_network: false,
+            },
+        );
         self.by_node.entry(node.to_owned()).or_default().insert(number);
         self.mark.set(Some(self.reached));
         number
@@ -201,6 +226,7 @@ impl Subscriptions {
         // No agent is connected to this server.
         if self.inboxes.is_empty() {
             self.mark.set(None);
+            self.network.note_gap();
             return snapshot;
         }
         self.mark.set(Some(self.reached));
@@ -217,12 +243,20 @@ impl Subscriptions {
                     "every agent gets its full set again: the history is too short"
                 );
                 self.inboxes.values_mut().for_each(Inbox::start_again);
+                self.network.note_gap();
+            }
+        }
+        let changed = self.network.update(&snapshot);
+        if !changed.is_empty() {
+            for inbox in self.inboxes.values_mut().filter(|inbox| inbox.follows_network) {
+                inbox.add(|changes| changes.network.extend(changed.iter().cloned()));
             }
         }
         snapshot
     }
 
     fn distribute(&mut self, change: &Change) {
+        self.network.note(change);
         match change.key.kind {
             Kind::Pod => {
                 let Some((node, assignment)) = assignment_change(change) else {
@@ -274,6 +308,7 @@ fn node_with_removal(change: &Change) -> Option<&str> {
 struct Inbox {
     wake: Arc<Notify>,
     unsent: Unsent,
+    follows_network: bool,
 }
 
 impl Inbox {
@@ -282,7 +317,7 @@ impl Inbox {
         // Otherwise the change will be in the full set.
         if let Unsent::Changes(changes) = &mut self.unsent {
             add(changes);
-            if changes.pods.len() + changes.removed_uids.len() > CHANGES_WAITING_MAX {
+            if changes.pods.len() + changes.removed_uids.len() + changes.network.len() > CHANGES_WAITING_MAX {
                 self.unsent = Unsent::FullSet;
             }
             self.wake.notify_one();

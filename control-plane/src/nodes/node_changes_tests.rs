@@ -4,10 +4,11 @@ use bosun_core::controllers::node_lifecycle;
 use bosun_core::node_health::NodeHealth;
 use bosun_core::state::{Command, Machine, NO_REQUEST, Outcome, Write, encode_snapshot};
 use bosun_host::WallTime;
-use bosun_proto::node::SessionEvent;
 use bosun_proto::node::session_event::Event;
+use bosun_proto::node::{NetworkRecord, SessionEvent};
 use bosun_proto::{Object, Resource, Time};
 use futures::FutureExt;
+use prost::Message;
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
@@ -120,6 +121,15 @@ fn describe(events: Option<Vec<SessionEvent>>) -> String {
     };
     let events = events.expect("the session goes on").into_iter();
     let events = events.map(|event| match event.event.unwrap() {
+        Event::Network(changes) => {
+            let records = changes
+                .records
+                .into_iter()
+                .map(|record| NetworkRecord::decode(record).unwrap());
+            let keys =
+                records.map(|record| if record.value.is_some() { "+" } else { "-" }.to_owned() + &record.key);
+            keys.collect::<Vec<_>>().join(" ")
+        }
         Event::FullSet(part) if part.complete => "complete".to_owned(),
         Event::FullSet(part) => format!("full set {}", uids(&part.pods).join(" ")),
         Event::Assignments(part) if part.pods.is_empty() => {
@@ -242,13 +252,13 @@ async fn a_config_map_wakes_the_sessions_whose_pods_use_it() {
 async fn a_change_before_a_session_follows_the_object_is_not_lost() {
     let mut world = World::new();
     let mut subscription = world.changes.subscribe("n");
-    let (snapshot, _) = subscription.take().unwrap();
+    let (snapshot, _, _) = subscription.take().unwrap();
     world.store(config_map("c"));
     world.publish();
     lock(&world.changes.0).catch_up();
     let key = Key::new(Kind::ConfigMap, "default", "c");
     subscription.follow(BTreeSet::from([key]), &snapshot);
-    let (_, unsent) = subscription.take().unwrap();
+    let (_, unsent, _) = subscription.take().unwrap();
     let expected = Changes {
         has_followed: true,
         ..Changes::default()
@@ -268,6 +278,7 @@ async fn a_session_that_is_too_far_behind_sends_the_full_set_again() {
     assert_eq!(world.news(&mut session), "asleep");
 
     let mut inbox = Inbox {
+        follows_network: false,
         wake: Arc::new(Notify::new()),
         unsent: Unsent::Changes(Changes::default()),
     };
@@ -345,5 +356,55 @@ async fn a_server_that_is_behind_does_not_call_a_paused_pod_replaced() {
     assert_eq!(
         crate::nodes::assignments::replaced_pods(&snapshot, "n", paused.into()),
         ["failed", "gone"]
+    );
+}
+
+#[tokio::test]
+async fn agents_hear_about_the_network_only_while_it_is_used_and_only_what_they_need() {
+    let mut world = World::new();
+    let ranges = json!({"bosun.dev/pod-cidr": "10.192.0.0/11", "bosun.dev/service-cidr": "10.96.0.0/16"});
+    world.store(json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "kube-system", "annotations": ranges}}));
+    let object = |version: &str, kind: &str, name: &str, label: &str| {
+        let metadata =
+            json!({"name": name, "namespace": "default", "labels": {"kubernetes.io/service-name": label}});
+        json!({"apiVersion": version, "kind": kind, "metadata": metadata, "spec": {}, "endpoints": [{"addresses": ["10.0.0.1"]}]})
+    };
+    let (mut session, mut older) = (world.session("n"), world.session("m"));
+    session.follow_network();
+    world.news(&mut session);
+    world.news(&mut older);
+    for (object, expected) in [
+        (object("v1", "Service", "kubernetes", ""), "asleep"),
+        (
+            object("v1", "Service", "web", ""),
+            "+services/default/kubernetes +services/default/web +settings",
+        ),
+        (object("v1", "Service", "web", "relabelled"), "asleep"),
+        (
+            object("discovery.k8s.io/v1", "EndpointSlice", "s", "web"),
+            "+services/default/web",
+        ),
+        (
+            object("discovery.k8s.io/v1", "EndpointSlice", "s", "none"),
+            "+services/default/web",
+        ),
+        (
+            object("networking.k8s.io/v1", "NetworkPolicy", "p", ""),
+            "+namespaces//default +namespaces//kube-system +networkpolicies/default/p",
+        ),
+    ] {
+        world.store(object);
+        assert_eq!(world.news(&mut session), expected);
+        assert_eq!(world.news(&mut older), "asleep");
+    }
+    let snapshot = world.machine.snapshot();
+    world.write(Write::delete(
+        snapshot.list(Kind::NetworkPolicy, None).next().unwrap(),
+    ));
+    world.forget_history();
+    assert!(
+        world
+            .news(&mut session)
+            .starts_with("+services/default/kubernetes +services/default/web +settings")
     );
 }

@@ -7,7 +7,7 @@ use bosun_core::plan::Note;
 use bosun_core::refusal::Refusal;
 use bosun_core::state::{Outcome, Snapshot, Write};
 use bosun_proto::core_v1::{NodeCondition, Pod};
-use bosun_proto::node::{EventReport, PodReport, ReportRequest, VolumeReport};
+use bosun_proto::node::{EventReport, NetworkWarning, PodReport, ReportRequest, VolumeReport};
 use bosun_proto::{Key, Kind, Resource, Time};
 use futures::future::try_join_all;
 use futures::{StreamExt, stream};
@@ -47,12 +47,17 @@ pub(super) async fn process(
         .map(|report| process_pod(replica, node, report, &check_session));
     let events =
         stream::iter(events).for_each_concurrent(EVENTS_AT_ONCE_MAX, |report| record(replica, node, report));
+    let warnings = stream::iter(request.network_warnings)
+        .for_each_concurrent(EVENTS_AT_ONCE_MAX, |warning| {
+            record_warning(replica, node, warning)
+        });
     let conditions = process_pressure(replica, node, &request.conditions, &check_session);
     let volumes = request.volumes.iter();
     let volumes = volumes.map(|report| process_volume(replica, node, report, &check_session));
     let (unknown, (), _, ()) =
         futures::try_join!(try_join_all(pods), conditions, try_join_all(volumes), async {
             events.await;
+            warnings.await;
             Ok(())
         })?;
     if request.surplus_stopped {
@@ -182,6 +187,31 @@ async fn record(replica: &Replica, node: &str, report: EventReport) {
         .map_or(now, |time| reported_times::corrected(time, created, now));
     drop(snapshot);
     record_note(replica, node, &note, time).await;
+}
+
+/// Records why a Service or NetworkPolicy does not work on the node.
+async fn record_warning(replica: &Replica, node: &str, warning: NetworkWarning) {
+    let (kind, reason) = if warning.is_policy {
+        (Kind::NetworkPolicy, "NotEnforced")
+    } else {
+        (Kind::Service, "NotServed")
+    };
+    let about = Key::new(kind, &warning.namespace, &warning.name);
+    let uid = replica
+        .snapshot()
+        .get(&about)
+        .map(|object| object.metadata().uid.clone());
+    if let Some(uid) = uid {
+        let (reason, message) = (reason.to_owned(), format!("on node {node}, {}", warning.message));
+        let note = Note {
+            about,
+            uid,
+            reason,
+            message,
+            warning: true,
+        };
+        record_note(replica, node, &note, replica.now()).await;
+    }
 }
 
 /// After repeated conflicts, the event is dropped.

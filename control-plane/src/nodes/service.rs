@@ -231,6 +231,7 @@ impl NodeAgents for NodeAgentsService {
             node_name,
             session_id,
             origin,
+            knows_network,
         } = request;
         let origin = origin.filter(|origin| origin.boot_id.len() <= BOOT_ID_BYTES_MAX);
         let origin = origin.ok_or_else(|| {
@@ -257,6 +258,9 @@ impl NodeAgents for NodeAgentsService {
         let (open, requests) = self.streams.open(&node_name, session_id, origin);
         let tokens = SentTokens::new(self.pod_keys.clone(), self.host.clone());
         let events = SessionEvents::new(node_name, &self.node_changes, requests, tokens);
+        if knows_network {
+            events.follow_network();
+        }
         Ok(Response::new(events.into_stream(open)))
     }
 

@@ -50,6 +50,11 @@ impl SessionEvents {
         }
     }
 
+    /// See [`Subscription::follow_network`].
+    pub(super) fn follow_network(&self) {
+        self.changes.follow_network();
+    }
+
     /// The events as the response to a call. It keeps `held` for as long as it is open.
     pub(super) fn into_stream(
         self,
@@ -76,7 +81,7 @@ impl SessionEvents {
                 () = self.sent_tokens.renewal() => are_tokens_due = true,
             }
         }
-        let (snapshot, unsent) = self.changes.take()?;
+        let (snapshot, unsent, network) = self.changes.take()?;
         let (assignments, may_need_settings, may_remove_volumes): (Vec<Event>, bool, bool) = match unsent {
             Unsent::FullSet => {
                 let parts = assignments::full_set(&snapshot, &self.node);
@@ -106,7 +111,10 @@ impl SessionEvents {
         };
         let removals = (!removals.is_empty()).then_some(RemoveVolumes { volumes: removals });
         // Pods come after what they need.
-        let events = settings.into_iter().map(Event::Settings).chain(assignments);
+        let events = network.into_iter().map(Event::Network);
+        let events = events
+            .chain(settings.into_iter().map(Event::Settings))
+            .chain(assignments);
         let events = events.chain(removals.map(Event::RemoveVolumes));
         Some(
             events

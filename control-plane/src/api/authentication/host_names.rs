@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bosun_host::Encryption;
-use bosun_identity::COMMON_SERVER_NAME;
+use bosun_identity::{API_SERVICE_NAMES, COMMON_SERVER_NAME};
 
 use super::rules::host_name_of;
 use crate::config::Config;
@@ -44,10 +44,11 @@ impl HostNames {
         }
     }
 
-    /// Whether `name`, in lower case, is one of them on a connection with this encryption. The name that all certificates have
+    /// Whether `name`, in lower case, is one of them on a connection with this encryption. A name that all certificates have
     /// counts only by TLS: in plain text, a network whose DNS knows that name could give it to a web page.
     pub(super) fn has(&self, name: &str, encryption: Encryption) -> bool {
-        if name == COMMON_SERVER_NAME && encryption == Encryption::Tls {
+        if (name == COMMON_SERVER_NAME || API_SERVICE_NAMES.contains(&name)) && encryption == Encryption::Tls
+        {
             return true;
         }
         let is_member = |replica: &Replica| {

@@ -241,7 +241,12 @@ impl Follower {
                     (status.active, status.succeeded, status.failed);
                 progress.completions = job::spec(job).completions.unwrap_or(0);
                 let mut pods = snapshot.open_pods_of(self.cursor.job_uid()).take(OBSTACLES_MAX);
-                progress.obstacle = pods.find_map(|pod| pod::obstacle(pod)).unwrap_or_default();
+                let over_quota =
+                    job::condition(status, job::OVER_QUOTA).filter(|condition| condition.status == "True");
+                progress.obstacle = pods
+                    .find_map(|pod| pod::obstacle(pod))
+                    .or_else(|| Some(over_quota?.message.clone()))
+                    .unwrap_or_default();
             }
             None if self.progress.is_some() => return,
             None => {}

@@ -61,7 +61,9 @@ pub(super) async fn result(
     };
     let outcome = match record.result.as_str() {
         word if word == JobOutcome::Complete.word() => Outcome::Complete,
-        word if word == JobOutcome::Failed.word() => Outcome::Failed,
+        word if word == JobOutcome::Failed.word() || word == bosun_core::kinds::job::step::SKIPPED => {
+            Outcome::Failed
+        }
         _ => Outcome::Deleted,
     };
     Ok(Some(JobResult {

@@ -207,24 +207,27 @@ mod tests {
     #[test]
     fn paths_of_absent_kinds_are_told_from_others() {
         for (path, expected) in [
-            ("/api/v1/services", Some(("Service", ""))),
-            ("/api/v1/namespaces/a/services/b", Some(("Service", "b"))),
-            ("/api/v1/namespaces/a/services/b/proxy/c", Some(("Service", "b"))),
+            ("/api/v1/podtemplates", Some(("PodTemplate", ""))),
+            ("/api/v1/namespaces/a/podtemplates/b", Some(("PodTemplate", "b"))),
             (
-                "/apis/networking.k8s.io/v1/namespaces/a/ingresses",
-                Some(("Ingress", "")),
+                "/api/v1/namespaces/a/podtemplates/b/proxy/c",
+                Some(("PodTemplate", "b")),
+            ),
+            (
+                "/apis/resource.k8s.io/v1/namespaces/a/resourceclaims",
+                Some(("ResourceClaim", "")),
             ),
             (
                 "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/b",
                 Some(("CustomResourceDefinition", "b")),
             ),
-            ("/api/v1/services/b", None),
+            ("/api/v1/podtemplates/b", None),
             (
                 "/apis/apiextensions.k8s.io/v1/namespaces/a/customresourcedefinitions",
                 None,
             ),
-            ("/api/v1/namespaces/services", None),
-            ("/apis/apps/v1/services", None),
+            ("/api/v1/namespaces/podtemplates", None),
+            ("/apis/apps/v1/podtemplates", None),
             ("/apis/apps/v1/replicasets", None),
             ("/api/v1", None),
         ] {

@@ -10,6 +10,7 @@ use super::metrics::MetricsPath;
 use super::page::PagePath;
 use super::prometheus;
 use super::query::Query;
+use super::queue::QueuePath;
 use super::resource_path::{ResourcePath, Subresource};
 
 /// What a path names.
@@ -28,6 +29,8 @@ pub(super) enum Route<'a> {
     Metrics(MetricsPath<'a>),
     /// Jobs that have ended.
     JobRecords(JobRecordsPath<'a>),
+    /// The scheduler's queue.
+    Queue(QueuePath<'a>),
     /// Stored objects.
     Objects(ResourcePath),
 }
@@ -50,6 +53,9 @@ impl<'a> Route<'a> {
         if let Some(records) = JobRecordsPath::parse(path) {
             return Self::JobRecords(records);
         }
+        if let Some(queue) = QueuePath::parse(path) {
+            return Self::Queue(queue);
+        }
         if path == prometheus::PATH {
             return Self::Prometheus;
         }
@@ -70,6 +76,7 @@ impl<'a> Route<'a> {
             Self::Absent(absent) => absent.target(),
             Self::Metrics(metrics) => metrics.target(),
             Self::JobRecords(records) => records.target(),
+            Self::Queue(queue) => return queue.access(),
             Self::Objects(resource) => resource.target(),
         };
         let verb = match &mut target {
@@ -154,6 +161,8 @@ GET /apis/bosun.dev/v1/namespaces/shop/jobrecords => list jobrecords.bosun.dev
 GET /apis/apps/v1/namespaces/shop/deployments => list deployments.apps
 GET /apis/networking.k8s.io/v1/namespaces/shop/ingresses => list ingresses.networking.k8s.io
 POST /apis/authorization.k8s.io/v1/namespaces/shop/localsubjectaccessreviews => create localsubjectaccessreviews.authorization.k8s.io
+GET /apis/bosun.dev/v1/queue => list pods
+GET /apis/bosun.dev/v1/namespaces/shop/queue?fieldSelector=metadata.name%3Da => list pods
 GET /version => get /version
 GET /metrics => get /metrics
 POST /api/v1 => post /api/v1

@@ -97,22 +97,27 @@ pub(super) fn other_name(request: &ObjectRequest, name: &str) -> Option<String> 
 }
 
 /// The kinds that a PUT creates if the object is missing. Source: Kubernetes.
-const CREATED_BY_PUT: [Kind; 6] = [
+const CREATED_BY_PUT: [Kind; 9] = [
     Kind::ClusterRole,
     Kind::ClusterRoleBinding,
+    Kind::Endpoints,
     Kind::Event,
     Kind::Lease,
+    Kind::LimitRange,
     Kind::Role,
     Kind::RoleBinding,
+    Kind::Service,
 ];
 /// The kinds that Kubernetes replaces only if the request has a version.
 const NEED_VERSION: [Kind; 2] = [Kind::Lease, Kind::PodDisruptionBudget];
 const NO_VERSION: &str = "metadata.resourceVersion: Kubernetes would refuse this: set it, or the update overwrites changes that you have not read";
 /// The kinds whose objects are in the answer to their deletion. Source: Kubernetes.
-const RETURNED_WHEN_GONE: [Kind; 5] = [
+const RETURNED_WHEN_GONE: [Kind; 7] = [
     Kind::PersistentVolume,
     Kind::PersistentVolumeClaim,
     Kind::Pod,
+    Kind::ResourceQuota,
+    Kind::Service,
     Kind::ServiceAccount,
     Kind::StorageClass,
 ];

@@ -4,10 +4,10 @@
 //! ([`PeerSilence`]), so that nothing waits for one that a partition has cut. Heartbeats and snapshots have connections of their own.
 
 pub(super) mod cluster_id;
+mod flow_control;
 pub(super) mod log_check;
 pub(super) mod log_evidence;
 mod own_calls;
-mod pacing;
 mod peer_silence;
 mod progress_timeout;
 pub(super) mod rpc_messages;
@@ -42,9 +42,9 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Channel;
 
 use self::cluster_id::SendClusterId;
+use self::flow_control::{FollowerProgress, one_at_a_time};
 use self::log_evidence::LogEvidence;
 pub(super) use self::own_calls::PeerAnswer;
-use self::pacing::{FollowerProgress, one_at_a_time};
 use self::peer_silence::PeerSilence;
 use self::progress_timeout::with_progress_timeout;
 use super::election::leadership::Leader;

@@ -33,6 +33,13 @@ pub struct Space {
     pub free_names: u64,
 }
 
+impl Space {
+    /// True if less than a tenth and less than 10 GiB is free. A tenth of a large disk can be enough for years.
+    pub fn is_nearly_full(&self) -> bool {
+        self.free < (self.total / 10).min(10 << 30)
+    }
+}
+
 /// The disk of one host. Paths are used as given; a name becomes durable only by [`Disk::sync_directory`].
 pub trait Disk: Send + Sync + 'static {
     /// Opens one file.
@@ -159,4 +166,27 @@ pub fn read_fully(file: &dyn DiskFile, offset: u64, buffer: &mut [u8]) -> io::Re
         }
     }
     Ok(filled)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_tenth_of_a_large_disk_is_enough() {
+        for (total, free, expected) in [
+            (100, 11, false),
+            (100, 9, true),
+            (1_000, 11, false),
+            (1_000, 9, true),
+        ] {
+            let space = Space {
+                total: total << 30,
+                free: free << 30,
+                ..Space::default()
+            };
+            assert_eq!(space.is_nearly_full(), expected, "{free} of {total} GiB");
+        }
+        assert!(!Space::default().is_nearly_full());
+    }
 }

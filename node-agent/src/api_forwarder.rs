@@ -2,7 +2,7 @@
 //! connection to a server that answers. So they need not know the servers, and go on when one of them fails.
 //!
 //! The agent does not read what it forwards: program and server speak TLS with each other. Servers know these connections by their
-//! source ([`crate::pod_network`]), and want a token in each request.
+//! source ([`crate::pod_connections`]), and want a token in each request.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -118,7 +118,8 @@ impl ApiForwarder {
         }
     }
 
-    async fn listen_at(&self, address: IpAddr) {
+    /// Also listens at this address of the node.
+    pub(crate) async fn listen_at(&self, address: IpAddr) {
         let Some(port) = self.port else {
             return;
         };
@@ -214,7 +215,7 @@ mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     use super::*;
-    use crate::pod_network::host_for_pods;
+    use crate::pod_connections::host_for_pods;
     use crate::session::known_servers::KnownServers;
 
     #[tokio::test]

@@ -9,7 +9,7 @@ use bosun_proto::api::InvitationProof;
 use bosun_proto::core_v1::Taint;
 use bosun_proto::scalars::Amount;
 
-use crate::{AgentError, Shutdown};
+use crate::{AgentError, ResourceOption, Shutdown};
 
 /// How many pods a node runs by default. Source: Kubernetes.
 pub const PODS_DEFAULT: u32 = 110;
@@ -39,6 +39,8 @@ pub struct Config {
     pub taints: Vec<Taint>,
     /// Replaces the detected capacity, by resource name (`cpu`, `memory`, `ephemeral-storage`).
     pub capacity: BTreeMap<String, Amount>,
+    /// Selects among the devices of the machine, or defines others.
+    pub resources: Vec<ResourceOption>,
     /// How many pods the node runs at most.
     pub pods_max: u32,
     /// How many processes and threads each container may have at once. By default, containers in an engine may have
@@ -47,8 +49,26 @@ pub struct Config {
     /// The servers shut down together with this agent, so no other node could take its pods over. Pods that may be restarted stay on the
     /// node then, for the next agent.
     pub is_embedded: bool,
+    /// How pods reach Services.
+    pub network: NetworkMode,
     /// Ends the agent.
     pub shutdown: Shutdown,
+}
+
+/// How the pods of a node reach Services (docs/operate/network.md).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NetworkMode {
+    /// They do not.
+    Off,
+    /// By hosts files and relays in the agent. Routes and firewall stay as they are.
+    Relay,
+    /// By the network of pods, or by relays if the node cannot be in it. Only the program `bosun` can start the daemon for this.
+    Routed {
+        /// The UDP port of the tunnel.
+        port: u16,
+        /// The MTU of pods. `None` takes what the node's interface leaves.
+        mtu: Option<u32>,
+    },
 }
 
 impl Config {
@@ -69,9 +89,11 @@ impl Config {
             labels: BTreeMap::new(),
             taints: Vec::new(),
             capacity: BTreeMap::new(),
+            resources: Vec::new(),
             pods_max: PODS_DEFAULT,
             pids_limit: None,
             is_embedded: false,
+            network: NetworkMode::Off,
             shutdown: Shutdown::default(),
         }
     }
@@ -117,7 +139,7 @@ impl Config {
     }
 }
 
-fn is_dns_subdomain(name: &str) -> bool {
+pub(crate) fn is_dns_subdomain(name: &str) -> bool {
     let is_label = |label: &str| {
         let inner = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
         label.bytes().all(|byte| inner(byte) || byte == b'-')

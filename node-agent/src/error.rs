@@ -1,5 +1,7 @@
 //! Why an agent cannot run, or why it stopped.
 
+use std::path::PathBuf;
+
 use bosun_host::DataDirectoryError;
 
 use crate::runtime::RuntimeError;
@@ -18,6 +20,14 @@ pub enum AgentError {
     /// The data directory cannot be used, for example because another agent uses it.
     #[error(transparent)]
     DataDirectory(#[from] DataDirectoryError),
+    /// The file that says which pod has which devices is damaged.
+    #[error("cannot read {}, which says which devices are in use; stop the containers that have devices, then remove the file", path.display())]
+    DeviceAssignments {
+        /// The file.
+        path: PathBuf,
+        /// Why it cannot be read.
+        source: std::io::Error,
+    },
     /// The runtime cannot be used.
     #[error(transparent)]
     Runtime(#[from] RuntimeError),

@@ -24,6 +24,8 @@ pub struct Pods {
     recovered: BTreeMap<Arc<str>, Vec<(ContainerId, RunState)>>,
     /// The assignments of a new session that have arrived so far.
     arriving: Arriving,
+    /// All assignments have arrived at least once, so a pod without a record is not wanted.
+    knows_all: bool,
 }
 
 #[derive(Debug, Default)]
@@ -85,18 +87,28 @@ impl Pods {
         !self.recovered.is_empty()
     }
 
-    /// Handles an event of a pod that was not assigned again yet.
-    pub fn observe_recovered(&mut self, event: &RuntimeEvent) {
+    /// Whether a pod has containers, or may start some.
+    pub fn may_run(&self, uid: &str) -> bool {
+        self.recovered.contains_key(uid) || self.records.get(uid).is_some_and(|record| !record.stopped)
+    }
+
+    /// Handles an event of a pod that has no record or has stopped. The container need not be in the inventory: an engine may
+    /// still have been starting it for the previous agent.
+    pub fn observe_recovered(&mut self, event: &RuntimeEvent) -> Changes {
         let (id, found) = (event.id(), event.state());
-        let Some(containers) = self.recovered.get_mut(&id.pod_uid) else {
-            return;
-        };
+        let mut changes = Changes::default();
+        if self.knows_all {
+            changes.to_kill.extend(found.is_alive().then(|| id.clone()));
+            return changes;
+        }
+        let containers = self.recovered.entry(Arc::clone(&id.pod_uid)).or_default();
         match containers.iter_mut().find(|(known, _)| known == id) {
             // An end is final.
             Some((_, known @ (RunState::Running { .. } | RunState::Paused { .. }))) => *known = found,
             Some((_, RunState::Ended(_))) => {}
             None => containers.push((id.clone(), found)),
         }
+        changes
     }
 
     /// The paused pods, each with a version of the state that has it on this node. That is unknown for a pod that was not assigned again yet.
@@ -340,6 +352,7 @@ impl Pods {
         // Removed pods keep everything until their containers have ended.
         known.extend(self.records.keys().cloned());
         changes.all_known = Some(known);
+        self.knows_all = true;
     }
 }
 

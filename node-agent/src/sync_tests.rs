@@ -282,3 +282,49 @@ fn a_pod_marked_as_finished_is_stopped_and_keeps_its_output() {
     assert_eq!(pods.assignments(declared("c"), at(1)), Changes::default());
     assert_eq!(pods.assignments(added(&["c"], &[]), at(1)), Changes::default());
 }
+
+/// The start of a container that the previous agent requested, and that was not in the inventory.
+fn late_start(run: u32) -> RuntimeEvent {
+    let id = ContainerId {
+        pod_uid: "a".into(),
+        container: "a".into(),
+        run,
+    };
+    RuntimeEvent::Started { id, at: at(0) }
+}
+
+/// The pod stayed Pending while its container ran.
+#[test]
+fn a_late_start_counts_before_and_after_the_pod_is_assigned_again() {
+    let running_run = |pods: &Pods| {
+        let container = &pods.records["a"].containers[0];
+        container.reported_running_since().map(|_| container.run)
+    };
+    let mut pods = Pods::default();
+    pods.observe_recovered(&late_start(0));
+    pods.full_set(full(&["a"], &[], true), at(1));
+    assert_eq!(running_run(&pods), Some(0));
+
+    let mut pods = Pods::default();
+    pods.full_set(full(&["a"], &[], true), at(0));
+    for run in [0, 1] {
+        let start = late_start(run);
+        pods.records.get_mut("a").unwrap().observe(&start, at(1));
+        assert_eq!(running_run(&pods), Some(run));
+        let end = RuntimeEvent::Ended {
+            id: start.id().clone(),
+            ended: ended(1, "Error"),
+        };
+        pods.records.get_mut("a").unwrap().observe(&end, at(1));
+    }
+}
+
+/// The container ran for ever.
+#[test]
+fn a_late_start_of_a_removed_pod_is_killed() {
+    let (mut pods, start) = (Pods::default(), late_start(0));
+    let killed = [start.id().clone()];
+    assert_eq!(pods.observe_recovered(&start), Changes::default());
+    assert_eq!(pods.full_set(full(&[], &[], true), at(1)).to_kill, killed);
+    assert_eq!(pods.observe_recovered(&start).to_kill, killed);
+}

@@ -19,6 +19,7 @@ impl<R: Runtime> Agent<R> {
     /// Advances one pod as far as possible, and reports its status.
     pub(super) fn advance(&mut self, uid: &Arc<str>, now: WallTime) {
         self.stop_for_shutdown(uid, now);
+        let devices_retry_at = self.assign_devices(uid, now);
         let resume_until = self.resume_until();
         let is_held = self
             .pods
@@ -29,13 +30,16 @@ impl<R: Runtime> Agent<R> {
             return;
         };
         self.log_uploads.take(record, &self.node.name);
-        record.held = is_held;
+        record.held = self.network.holds(&mut self.node, record) || is_held;
         record.after_pause = match resume_until {
             _ if self.after_restore.kills_paused => AfterPause::Kill,
             Some(_) => AfterPause::Resume,
             None => AfterPause::Wait,
         };
         let mut advance = lifecycle::advance(record, &self.node, now);
+        if let Some(time) = devices_retry_at.filter(|_| !record.stopped) {
+            advance.requeue_no_later_than(time);
+        }
         if record.waits_for_something() {
             let exports = exports_for(&record.pod, &self.node.settings);
             self.claimed_volumes.mount(exports, &mut self.request_tasks);
@@ -49,9 +53,12 @@ impl<R: Runtime> Agent<R> {
                     Ok(()) => self.container_tasks.check_paths(id, mounts),
                     Err(problem) => advance.postpone(record, &id, problem, now),
                 },
-                Step::Start(spec) => match &written {
+                Step::Start(mut spec) => match written
+                    .clone()
+                    .and_then(|()| self.network.mount_name_files(&self.node, record, &mut spec))
+                {
                     Ok(()) => self.runtime.start(*spec),
-                    Err(problem) => advance.postpone(record, &spec.id, problem, now),
+                    Err(problem) => advance.postpone(record, &spec.id, &problem, now),
                 },
                 Step::Signal(id, signal) => self.runtime.signal(&id, signal),
                 Step::Resume(id) => {
@@ -65,24 +72,28 @@ impl<R: Runtime> Agent<R> {
         }
         self.requeue.set(uid, advance.requeue_at);
         if record.stopped {
+            self.network.forget(&mut self.node, uid);
             // An image may still be pulled for it.
             for container in &record.containers {
                 self.container_tasks.abort(&record.container_id(container));
             }
         }
         if is_removed(record) {
-            self.outbox.forget(uid);
-            match self.pods.drop_if_removed(uid) {
-                ToCleanUp::Nothing => {}
-                ToCleanUp::AllButOutput => self.runtime.clean_up(Cleanup::AllButOutput(Arc::clone(uid))),
-                ToCleanUp::Everything => self.log_uploads.remove(uid),
-            }
-            return;
+            return self.drop_removed(uid);
         }
         for note in advance.notes {
             report_event(&self.outbox, record, note, now);
         }
         self.report_status(uid, now);
+    }
+
+    fn drop_removed(&mut self, uid: &Arc<str>) {
+        self.outbox.forget(uid);
+        match self.pods.drop_if_removed(uid) {
+            ToCleanUp::Nothing => {}
+            ToCleanUp::AllButOutput => self.runtime.clean_up(Cleanup::AllButOutput(Arc::clone(uid))),
+            ToCleanUp::Everything => self.log_uploads.remove(uid),
+        }
     }
 
     fn report_status(&mut self, uid: &Arc<str>, now: WallTime) {

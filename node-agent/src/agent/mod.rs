@@ -4,6 +4,7 @@
 mod advance;
 mod after_restore;
 mod claimed_volumes;
+mod devices;
 mod disk_checks;
 mod eviction;
 mod lease_check;
@@ -12,6 +13,7 @@ mod start;
 mod stopping;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -33,6 +35,7 @@ use crate::agent::requeue::RequeueTimes;
 use crate::container_tasks::{ContainerTasks, TaskResult};
 use crate::logs::requests::{self, log_request};
 use crate::logs::uploads::LogUploads;
+use crate::network::Network;
 use crate::node::pressure::Shortage;
 use crate::pod::{NodeFacts, PodRecord, lifecycle};
 use crate::reports::outbox::Outbox;
@@ -54,6 +57,7 @@ const IDLE: Duration = Duration::from_hours(1);
 /// The state of the main loop.
 struct Agent<R> {
     host: Host,
+    data_directory: PathBuf,
     node: NodeFacts,
     runtime: Arc<R>,
     container_tasks: ContainerTasks<R>,
@@ -61,6 +65,7 @@ struct Agent<R> {
     volumes: VolumeWriter,
     claimed_volumes: ClaimedVolumes,
     disk_checks: DiskChecks,
+    network: Network,
     pods: Pods,
     /// Since when images and output are being removed to free disk space.
     freeing_disk_since: Option<WallTime>,
@@ -133,6 +138,7 @@ impl<R: Runtime> Agent<R> {
                 Some(done) = acknowledged.recv() => Input::Acknowledged(done),
                 Some(shortage) = shortages.recv() => Input::Shortage(shortage),
                 Some(result) = self.claimed_volumes.results.recv() => Input::Directory(result),
+                () = self.network.next(&self.node) => Input::Timer,
                 check = self.disk_checks.next() => Input::DiskCheck(check),
                 changed = self.lease.changed() => {
                     if changed.is_err() {
@@ -166,13 +172,25 @@ impl<R: Runtime> Agent<R> {
             for uid in to_advance {
                 self.advance(&uid, now);
             }
-            if self.after_restore.take_report(&self.pods) {
-                self.outbox.put_surplus_stopped();
-            }
-            self.remove_volumes();
-            self.remove_old_outputs(now);
-            while self.request_tasks.try_join_next().is_some() {}
+            self.finish_turn(now).await;
         }
+    }
+
+    /// Does what follows from all inputs of a turn together.
+    async fn finish_turn(&mut self, now: WallTime) {
+        for uid in self
+            .network
+            .settle(&mut self.node, &self.pods, &self.outbox)
+            .await
+        {
+            self.requeue.set(&uid, Some(now));
+        }
+        if self.after_restore.take_report(&self.pods) {
+            self.outbox.put_surplus_stopped();
+        }
+        self.remove_volumes();
+        self.remove_old_outputs(now);
+        while self.request_tasks.try_join_next().is_some() {}
     }
 
     /// Handles one message or event. Returns the pods to advance.
@@ -187,6 +205,7 @@ impl<R: Runtime> Agent<R> {
                 self.node.settings.session_opened();
                 self.claimed_volumes.session_opened();
                 self.pods.session_opened();
+                self.network.session_opened();
                 if self.stops_pods() {
                     self.report_shutdown(STOPPING_PODS);
                 }
@@ -201,6 +220,10 @@ impl<R: Runtime> Agent<R> {
                 return BTreeSet::new();
             }
             Input::Server(ServerMessage::Settings(settings)) => return self.handle_settings(settings),
+            Input::Server(ServerMessage::Network(changes)) => {
+                self.network.receive(&mut self.node, changes);
+                return BTreeSet::new();
+            }
             Input::Server(ServerMessage::RemoveVolumes(removals)) => {
                 self.note_removals(removals.volumes);
                 return BTreeSet::new();
@@ -211,6 +234,7 @@ impl<R: Runtime> Agent<R> {
                 if part.complete {
                     self.fencing.completed(self.session);
                     self.node.settings.session_complete();
+                    self.network.session_complete();
                 }
                 self.pods.full_set(part, now)
             }
@@ -278,9 +302,14 @@ impl<R: Runtime> Agent<R> {
                 self.after_restore.dying.remove(id);
             }
         }
-        let Some(record) = self.pods.records.get_mut(&id.pod_uid) else {
-            self.pods.observe_recovered(event);
-            return BTreeSet::new();
+        let Some(record) = self
+            .pods
+            .records
+            .get_mut(&id.pod_uid)
+            .filter(|record| !record.stopped)
+        else {
+            let changes = self.pods.observe_recovered(event);
+            return self.apply(changes);
         };
         if let Some(note) = record.observe(event, now) {
             report_event(&self.outbox, record, note, now);
@@ -293,6 +322,7 @@ impl<R: Runtime> Agent<R> {
         let Some(record) = self.pods.records.get_mut(&uid) else {
             return BTreeSet::new();
         };
+        let has_sandbox = matches!(result, TaskResult::Prepared { result: Ok(_), .. });
         let note = match result {
             TaskResult::Prepared { id, result } => record.prepared(&id, result, now),
             TaskResult::Pulling { id } => record.pulling(&id),
@@ -304,7 +334,20 @@ impl<R: Runtime> Agent<R> {
         if let Some(note) = note {
             report_event(&self.outbox, record, note, now);
         }
-        BTreeSet::from([uid])
+        let mut to_advance = BTreeSet::from([Arc::clone(&uid)]);
+        if let Some(address) = record.own_address().filter(|_| has_sandbox) {
+            // After a reboot, a pod that has not started again may still claim this address, and would lend it its policies.
+            let others = self
+                .pods
+                .records
+                .values_mut()
+                .filter(|other| other.uid != uid && !other.stopped);
+            for other in others.filter(|other| other.own_address() == Some(address)) {
+                other.pod.status.get_or_insert_default().pod_ip.clear();
+                to_advance.insert(Arc::clone(&other.uid));
+            }
+        }
+        to_advance
     }
 
     fn open_logs(&mut self, open: OpenLogs, now: WallTime) {

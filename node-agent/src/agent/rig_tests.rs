@@ -24,6 +24,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::*;
 use crate::Config;
 use crate::pod::testing::pod;
+use crate::runtime::StreamError;
 use crate::runtime::{
     ContainerId, ContainerSpec, Ended, LogRequest, LogStream, Recovery, RuntimeError, StopSignal,
 };
@@ -324,8 +325,8 @@ impl Runtime for Instantly {
 
     fn clean_up(&self, _: Cleanup) {}
 
-    async fn logs(&self, _: LogRequest) -> Result<LogStream, String> {
-        Err("no output here".to_owned())
+    async fn logs(&self, _: LogRequest) -> Result<LogStream, StreamError> {
+        Err(StreamError::Unsupported)
     }
 
     async fn stop_all(&self) {}

@@ -19,13 +19,15 @@ use super::{Agent, Inputs};
 use crate::agent::requeue::RequeueTimes;
 use crate::api_forwarder::ApiForwarder;
 use crate::container_tasks::{ContainerTasks, TaskResult};
+use crate::devices::discover;
 use crate::logs::requests::LOG_READERS_MAX;
 use crate::logs::uploads::LogUploads;
+use crate::network::Network;
 use crate::node::meter::meter;
 use crate::node::object::{MachineInfo, facts, node_object};
 use crate::node::own_address::OwnAddress;
 use crate::node::pressure;
-use crate::pod_network::host_for_pods;
+use crate::pod_connections::host_for_pods;
 use crate::reports::outbox::Outbox;
 use crate::reports::sender::report;
 use crate::runtime::supervisor::SupervisedRuntime;
@@ -38,7 +40,7 @@ use crate::session::server_user::host_for_servers;
 use crate::streams::STREAMS_MAX;
 use crate::sync::Pods;
 use crate::volumes::files::VolumeWriter;
-use crate::{AgentError, Config};
+use crate::{AgentError, Config, NetworkMode};
 
 /// How many messages of the control plane may wait for the agent.
 const INBOX_MAX: usize = 256;
@@ -57,11 +59,15 @@ const ACKNOWLEDGED_MAX: usize = 16;
 pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(), AgentError> {
     config.check()?;
     let directory = DataDirectory::claim(&*host.disk, &config.data_directory).await?;
+    let devices = discover(&*host.disk, &config.resources, directory.path())?;
     let (host, server_user) = host_for_servers(host, directory.path());
     let (events_sender, events) = mpsc::channel(EVENTS_MAX);
     let mut recovery = runtime.recover(events_sender).await?;
     mark_stopped(&*host.disk, directory.path(), &mut recovery.inventory);
-    let machine = MachineInfo::inspect(&*host.disk, directory.path());
+    let machine = MachineInfo {
+        devices,
+        ..MachineInfo::inspect(&*host.disk, directory.path())
+    };
     let (sessions_sender, sessions) = watch::channel(None);
     let (inbox_sender, inbox) = mpsc::channel(INBOX_MAX);
     let (acknowledged_sender, acknowledged) = mpsc::channel(ACKNOWLEDGED_MAX);
@@ -71,7 +77,7 @@ pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(
     let lease = shared_lease(&mut tasks, &host, &runtime);
     let servers = KnownServers::new(config.servers.clone(), config.may_leave_machine());
     let outbox = Arc::new(Outbox::default());
-    let join = JoinRequest {
+    let mut join = JoinRequest {
         node: Some(node_object(&config, &machine, &recovery.version, isolates_pods)),
         boot_id: host.entropy.uuid().to_string(),
         proof: config.invitation.clone(),
@@ -81,9 +87,19 @@ pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(
     let (log_uploads, uploading) = LogUploads::new(&host, directory.path(), &runtime, &sessions);
     let measured = meter(&mut tasks, host.clone(), Arc::clone(&runtime));
     let (shortages, watching) = pressure::watch(&host, directory.path(), &runtime, (&outbox, &sessions));
+    let api = container_tasks.api();
+    let mut node = facts(&config, &machine, &recovery, api.port());
     let agent = Agent {
-        node: facts(&config, &machine, &recovery, container_tasks.api_port()),
+        network: Network::new(
+            &config,
+            container_tasks.host(),
+            api,
+            &mut node,
+            join.node.get_or_insert_default(),
+        ),
+        node,
         host: host.clone(),
+        data_directory: directory.path().to_owned(),
         runtime,
         container_tasks,
         log_uploads,
@@ -114,6 +130,7 @@ pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(
         server_user,
         lease,
         join,
+        knows_network: config.network != NetworkMode::Off,
         address: OwnAddress::new(config.address),
         measured,
         counts: Arc::clone(&agent.fencing_counts),
@@ -134,7 +151,7 @@ pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(
         acknowledged,
         shortages,
     };
-    agent.serve(inputs, session_client.run()).await
+    Box::pin(agent.serve(inputs, session_client.run())).await
 }
 
 /// Runs the agent with the runtime of the program `bosun`. The future is boxed, so that the agent is compiled with this

@@ -187,6 +187,7 @@ impl<R: Runtime> Agent<R> {
                 }
             }
         }
+        self.network.stop().await;
         while let Ok(event) = events.try_recv() {
             last_events.push(event);
         }

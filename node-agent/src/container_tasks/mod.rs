@@ -103,9 +103,9 @@ impl<R: Runtime> ContainerTasks<R> {
         &self.host
     }
 
-    /// The port on which programs in pods find the API; `None` if they cannot.
-    pub(crate) fn api_port(&self) -> Option<u16> {
-        self.api.port()
+    /// What leads programs in pods to the API.
+    pub(crate) fn api(&self) -> Arc<ApiForwarder> {
+        Arc::clone(&self.api)
     }
 
     /// Prepares a container for its start.
@@ -138,7 +138,11 @@ impl<R: Runtime> ContainerTasks<R> {
         for mount in mounts {
             if let MountSource::Host { path, kind } = mount.source {
                 let (turn, runtime) = (self.path_checks.turn_at(&path), Arc::clone(&runtime));
-                let check = move || runtime.check_host_path(Path::new(&path), kind);
+                let check = move || {
+                    runtime
+                        .check_host_path(Path::new(&path), kind)
+                        .map_err(|error| error.to_string())
+                };
                 turns.push((turn, check, mount.path));
             }
         }
@@ -265,6 +269,7 @@ mod tests {
     use std::sync::mpsc as blocking;
 
     use super::*;
+    use crate::runtime::StreamError;
     use crate::runtime::{
         Cleanup, ContainerSpec, LogRequest, LogStream, Recovery, RuntimeError, RuntimeEvent, StopSignal,
     };
@@ -295,8 +300,8 @@ mod tests {
 
         async fn stop_all(&self) {}
 
-        async fn logs(&self, _: LogRequest) -> Result<LogStream, String> {
-            Err("there is none".to_owned())
+        async fn logs(&self, _: LogRequest) -> Result<LogStream, StreamError> {
+            Err(StreamError::Unsupported)
         }
     }
 

@@ -28,19 +28,19 @@ pub(super) enum ActionError {
     Unknown(String),
 }
 
-/// Like [`act`], but an action that takes longer than `patience` has failed.
+/// Like [`act`], but an action that takes longer than `action_timeout` has failed.
 pub(super) async fn act_in_time<R: Runtime>(
     host: &Host,
     runtime: &R,
     id: &ContainerId,
     action: &Action,
-    patience: Duration,
+    action_timeout: Duration,
 ) -> Result<(), ActionError> {
-    match timeout(patience, act(host, runtime, id, action)).await {
+    match timeout(action_timeout, act(host, runtime, id, action)).await {
         Ok(result) => result,
         Err(_) => Err(ActionError::Failed(format!(
             "it took longer than {} s",
-            patience.as_secs()
+            action_timeout.as_secs()
         ))),
     }
 }
@@ -77,7 +77,9 @@ async fn exec<R: Runtime>(runtime: &R, id: &ContainerId, command: &[OsString]) -
         ..ExecRequest::default()
     };
     let exec = runtime.connect(StreamRequest::Exec(request)).await;
-    let mut pieces = exec.map_err(ActionError::Unknown)?.output;
+    let mut pieces = exec
+        .map_err(|error| ActionError::Unknown(error.to_string()))?
+        .output;
     let mut output = Vec::new();
     while let Some(piece) = pieces.recv().await {
         match piece.map_err(ActionError::Unknown)? {

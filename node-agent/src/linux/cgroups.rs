@@ -1,6 +1,6 @@
 //! Control groups, version 1 and 2: finds out which ones this process can create, creates them with limits, reads
 //! and removes them. A container without limits gets none: it would cost 5 to 8 % of a pod, and still let some
-//! processes escape (docs/reference/benchmarks.md has the figures).
+//! processes escape.
 //!
 //! [`Join`] starts a process inside the groups.
 

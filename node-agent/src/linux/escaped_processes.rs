@@ -10,6 +10,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use bosun_host::Backoff;
 use bosun_host::Disk;
 use rustix::process::{Signal, getpid, set_child_subreaper};
 use tokio::time::{Instant, sleep};
@@ -44,7 +45,7 @@ pub(crate) async fn kill_of_previous_run(disk: &dyn Disk, root: &Path) {
 
 async fn kill_all(disk: &dyn Disk, candidates: impl Fn() -> Vec<i32>, is_wanted: impl Fn(&Path) -> bool) {
     let deadline = Instant::now() + END_MAX;
-    let mut pause = Duration::from_micros(500);
+    let mut pauses = Backoff::new(Duration::from_micros(500), Duration::from_millis(50));
     loop {
         let mut escaped = candidates();
         // The environment of a process that has exited cannot be read any more.
@@ -61,8 +62,7 @@ async fn kill_all(disk: &dyn Disk, candidates: impl Fn() -> Vec<i32>, is_wanted:
         }
         signal_all(disk, &escaped, &[Signal::KILL]);
         // What they had started is a child of this process now, and is found in the next pass.
-        sleep(pause).await;
-        pause = (pause * 2).min(Duration::from_millis(50));
+        sleep(pauses.next()).await;
     }
 }
 

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use bosun_host::Backoff;
 use bosun_host::{Disk, WallTime};
 use rustix::process::{Pid, Signal, kill_process_group};
 use serde::{Deserialize, Serialize};
@@ -44,7 +45,7 @@ pub(crate) async fn kill_leftovers(
         return;
     }
     let deadline = Instant::now() + LEFTOVER_END_MAX;
-    let mut pause = Duration::from_millis(1);
+    let mut pauses = Backoff::new(Duration::from_millis(1), Duration::from_millis(100));
     loop {
         let processes = all_processes(disk);
         let mut groups = leftover_groups(&processes, marks);
@@ -68,8 +69,7 @@ pub(crate) async fn kill_leftovers(
                 tracing::info!(group, ?killed, "killed a leftover process group");
             }
         }
-        sleep(pause).await;
-        pause = (pause * 2).min(Duration::from_millis(100));
+        sleep(pauses.next()).await;
     }
 }
 

@@ -89,7 +89,7 @@ pub(crate) async fn serve<R: Runtime>(
             "this node's agent serves {LOG_READERS_MAX} readers already; try again later"
         )),
         (Ok(_), Err(message)) => Err(message),
-        (Ok(_), Ok(request)) => runtime.logs(request).await,
+        (Ok(_), Ok(request)) => runtime.logs(request).await.map_err(|error| error.to_string()),
     };
     let (sender, receiver) = mpsc::channel(RELAYS_WAITING_MAX);
     let feed = async move {

@@ -13,11 +13,13 @@ use bosun_proto::volumes::CLAIMED_VOLUMES;
 use bosun_proto::{KUBERNETES_RELEASE, POD_ISOLATION};
 
 use crate::config::Config;
+use crate::devices::Devices;
 use crate::linux::machine::{kernel_release, memory, possible_processes};
 use crate::linux::proc::{boot_id, read_proc};
 use crate::node::own_address::OwnAddress;
 use crate::node::pressure;
 use crate::pod::NodeFacts;
+use crate::pod::network::Reach;
 use crate::pod::settings::KnownSettings;
 use crate::runtime::Recovery;
 
@@ -40,6 +42,8 @@ pub(crate) struct MachineInfo {
     pub(crate) processes: Option<u64>,
     /// The conditions about memory, disk and processes at the start.
     pub(crate) pressure: Vec<NodeCondition>,
+    /// Not inspected, since the settings have a say: see [`crate::devices::discover`].
+    pub(crate) devices: Devices,
 }
 
 impl MachineInfo {
@@ -63,6 +67,7 @@ impl MachineInfo {
             os_image: os_image(&read("/etc/os-release")),
             processes: possible_processes(disk),
             pressure: pressure::at_start(disk, data_directory),
+            devices: Devices::default(),
         }
     }
 }
@@ -85,6 +90,10 @@ fn capacity(config: &Config, machine: &MachineInfo) -> BTreeMap<String, Amount> 
         ),
         ("pods".to_owned(), Amount::from_value(i64::from(config.pods_max))),
     ]);
+    for (resource, count) in machine.devices.counts() {
+        let count = i64::try_from(count).unwrap_or(i64::MAX);
+        capacity.insert(resource.clone(), Amount::from_value(count));
+    }
     capacity.extend(config.capacity.clone());
     capacity
 }
@@ -141,6 +150,9 @@ pub(crate) fn facts(
         settings: KnownSettings::default(),
         holds_fenced: false,
         is_embedded: config.is_embedded,
+        network: Default::default(),
+        reach: Reach::Off,
+        devices: machine.devices.clone(),
     }
 }
 

@@ -27,12 +27,12 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 const RELIEF: Duration = Duration::from_mins(5);
 /// Memory is short if less than this is available, in bytes. Pods cannot request this part. Source: the kubelet.
 pub(crate) const MEMORY_KEPT_BYTES: i64 = 100 << 20;
-/// Disk space, inodes and processes are short if less than one part in this many is free. Source: the kubelet, for
-/// the disk.
+/// Inodes and processes are short if less than one part in this many is free. Pods cannot request this part of the
+/// disk. Source: the kubelet, for the disk.
 pub(crate) const PARTS: u64 = 10;
 
-/// A pod is not evicted if it uses less than one part in this many of the disk, less than this many bytes of
-/// memory, or fewer than this many threads: that would not help, and something else causes the shortage.
+/// A pod is not evicted if it uses less than one part in this many of the disk and less than 1 GiB, less than this many
+/// bytes of memory, or fewer than this many threads: that would not help, and something else causes the shortage.
 const WORTH_PARTS: u64 = 100;
 const WORTH_BYTES: u64 = 10 << 20;
 const WORTH_THREADS: u64 = 100;
@@ -77,12 +77,7 @@ const RESOURCES: [Resource; 3] = [
 /// Which of [`RESOURCES`] are short now. One that cannot be measured is not.
 fn shortages(disk: &dyn Disk, directory: &Path) -> [bool; 3] {
     let memory = machine::memory(disk).available_bytes;
-    let is_full = |Space {
-                       total,
-                       free,
-                       names,
-                       free_names,
-                   }| is_nearly_used(total, free) || is_nearly_used(names, free_names);
+    let is_full = |space: Space| space.is_nearly_full() || is_nearly_used(space.names, space.free_names);
     let running = running_processes(disk);
     [
         memory.is_some_and(|bytes| bytes < MEMORY_KEPT_BYTES),
@@ -225,7 +220,7 @@ async fn measure<R: Runtime>(
             takes: on_disk(&*disk, &directory),
             least: disk
                 .space(&directory)
-                .map_or(0, |space| space.total / WORTH_PARTS),
+                .map_or(0, |space| (space.total / WORTH_PARTS).min(1 << 30)),
         };
         return host.workers.run("bosun-pressure", look).await.ok();
     }

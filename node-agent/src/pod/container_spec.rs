@@ -10,6 +10,7 @@ use rustix::process::Signal;
 use super::environment::{environment, expand_command};
 use super::images::{uses_host_network, uses_host_pid};
 use super::security_context::Contexts;
+use super::status::CONTAINER_CREATING;
 use super::volumes::mounts;
 use super::{ContainerRecord, NodeFacts, PodRecord, enforcement};
 use crate::linux::signal_names::signal_number;
@@ -33,6 +34,14 @@ pub(super) struct SpecError {
 }
 
 impl SpecError {
+    /// The container does not have its devices yet.
+    pub(super) fn devices(message: String) -> Self {
+        Self {
+            reason: CONTAINER_CREATING,
+            ..Self::config(message)
+        }
+    }
+
     /// The spec is wrong, or refers to something that does not exist.
     pub(super) fn config(message: String) -> Self {
         Self {
@@ -69,6 +78,7 @@ pub(super) fn container_spec(
     }
     let contexts = Contexts::new(&record.pod, spec);
     let environment = environment(&record.pod, spec, node)?;
+    let grant = node.devices.grant(&record.pod, spec, node.has_images);
     let values: BTreeMap<String, OsString> = environment.iter().cloned().collect();
     let command =
         expand_command(spec.command.iter().chain(&spec.args), &values).map_err(SpecError::config)?;
@@ -89,6 +99,7 @@ pub(super) fn container_spec(
         lease_delay: node_loss::delay(&record.pod),
         pause_limit: node_loss::pause_limit(&record.pod),
         mounts: mounts(&record.pod, spec, &values, node)?,
+        devices: grant.map_err(SpecError::devices)?.for_engine,
         termination_message: termination_message(spec, node.has_images, &command, &values),
         stop_signal: stop_signal(spec, node.has_images)?,
         user: contexts.user(container.image.as_ref(), node)?,

@@ -1,4 +1,4 @@
-//! Decides for which pods the fields hold that older agents ignored: `hostAliases`, HTTPS in probes and hooks,
+//! Decides for which pods the fields hold that older agents ignored: `hostAliases`, `dnsConfig`, HTTPS in probes and hooks,
 //! `mountPropagation`, the groups of host processes, and limits of disk space.
 //!
 //! An upgrade must not evict or change a pod, so they hold only if no older agent has started it. The agent that starts a pod
@@ -82,6 +82,7 @@ fn find(status: &PodStatus) -> Option<&PodCondition> {
 fn has_such_fields(spec: &PodSpec) -> bool {
     let mut containers = spec.init_containers.iter().chain(&spec.containers);
     !spec.host_aliases.is_empty()
+        || spec.dns_config.is_some()
         || has_groups(spec)
         || DiskLimits::of_spec(spec).is_some()
         || containers.any(|container| uses_https(container) || has_propagation(container))

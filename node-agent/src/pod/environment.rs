@@ -14,6 +14,7 @@ use super::NodeFacts;
 use super::api_access;
 use super::container_spec::SpecError;
 use super::images::address;
+use super::network::service_variables;
 use super::settings::{SettingsKind, referred_name};
 
 /// The most bytes of a container's variables, and of its command. Linux passes a program at most 6 MiB of both together.
@@ -39,18 +40,31 @@ impl ExpandedBytes {
 }
 
 /// All variables of `container`, in order. Those of the agent come first, then those of envFrom, so that `env` wins.
+/// Only the variables about devices cannot be replaced.
 pub(super) fn environment(
     pod: &Pod,
     container: &Container,
     node: &NodeFacts,
 ) -> Result<Vec<(String, OsString)>, SpecError> {
-    let mut variables = api_access::variables(pod, container, node);
+    let mut variables = service_variables(pod, node);
+    variables.extend(api_access::variables(pod, container, node));
     let mut bytes = ExpandedBytes::default();
     for (index, source) in container.env_from.iter().enumerate() {
         take_all(index, source, pod, node, &mut variables, &mut bytes)?;
     }
+    let grant = node.devices.grant(pod, container, node.has_images);
+    let of_devices = grant.map_err(SpecError::devices)?.variables;
+    variables.retain(|(name, _)| !of_devices.contains_key(name));
+    variables.extend(
+        of_devices
+            .iter()
+            .map(|(name, value)| (name.clone(), value.into())),
+    );
     let mut values: BTreeMap<String, OsString> = variables.iter().cloned().collect();
     for variable in &container.env {
+        if of_devices.contains_key(&variable.name) {
+            continue;
+        }
         let too_large = |problem| SpecError::config(format!("env {:?}: {problem}", variable.name));
         let value = match &variable.value_from {
             None => {

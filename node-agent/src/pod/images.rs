@@ -64,14 +64,14 @@ pub(super) fn prepare(record: &mut PodRecord, index: usize, node: &NodeFacts, ad
             _ => PullPolicy::IfMissing,
         },
         credentials: found.credentials,
-        sandbox: sandbox(&record.pod),
+        sandbox: sandbox(&record.pod, node),
     };
     record.containers[index].run_image = run_image;
     record.containers[index].state = ContainerState::Preparing;
     advance.steps.push(Step::Prepare(Box::new(preparation)));
 }
 
-fn sandbox(pod: &Pod) -> SandboxSpec {
+fn sandbox(pod: &Pod, node: &NodeFacts) -> SandboxSpec {
     let meta = pod.metadata.clone().unwrap_or_default();
     let host_network = uses_host_network(pod);
     let containers = || {
@@ -87,6 +87,7 @@ fn sandbox(pod: &Pod) -> SandboxSpec {
         privileged: containers().any(|container| is_privileged(container.security_context.as_deref())),
         several_containers: containers().count() > 1,
         host_aliases: host_aliases(pod),
+        bridge: node.reach.bridge().filter(|_| !host_network),
         uses_api: api_access::is_wanted(pod),
         ports: containers()
             .flat_map(mappings)
@@ -227,6 +228,11 @@ impl PodRecord {
         address(&self.pod, node)
     }
 
+    /// The address of a pod that has a network of its own.
+    pub fn own_address(&self) -> Option<std::net::Ipv4Addr> {
+        own_address(&self.pod)?.parse().ok()
+    }
+
     /// Where probes and hooks connect to.
     pub(super) fn probe_address<'a>(&'a self, node: &'a NodeFacts) -> &'a str {
         own_address(&self.pod).unwrap_or(&node.probe_address)
@@ -235,7 +241,10 @@ impl PodRecord {
 
 /// [`PodRecord::address`]
 pub(super) fn address<'a>(pod: &'a Pod, node: &'a NodeFacts) -> &'a str {
-    own_address(pod).unwrap_or(&node.address)
+    let of_host = pod.status.as_ref().map(|status| status.host_ip.as_str());
+    own_address(pod)
+        .or(of_host.filter(|address| !address.is_empty()))
+        .unwrap_or(&node.address)
 }
 
 /// Whether the pod has a network of its own.

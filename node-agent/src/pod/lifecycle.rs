@@ -20,7 +20,7 @@ use super::volumes::VolumeFiles;
 use super::{
     Cause, ContainerRecord, ContainerState, NodeFacts, Phase, PodRecord, Role, RunProgress, images, pause,
 };
-use crate::runtime::{ContainerId, ContainerSpec, Ended, Mount, Preparation, StopSignal};
+use crate::runtime::{ContainerId, ContainerSpec, Ended, Mount, Preparation, RuntimeEvent, StopSignal};
 
 /// How long after its start a container is reported as running, even if it has ended, when it was created for a client.
 /// The client attaches to it once it is ready. A kubelet notices ends about as late.
@@ -221,6 +221,34 @@ fn client_deadline(record: &PodRecord, index: usize, ended: &Ended) -> Option<Wa
     let may_come = has_client && container.role == Role::App && container.progress.stop_by.is_none();
     let started_at = ended.started_at.filter(|_| may_come)?;
     Some(started_at + CLIENT_TIME)
+}
+
+/// Accepts a run that the previous agent requested, and that a slow engine has started only now. The runtime reports a start once,
+/// so requesting the run again would leave the container starting for ever.
+pub(super) fn adopt_late_start(record: &mut PodRecord, event: &RuntimeEvent) {
+    let RuntimeEvent::Started { id, .. } = event else {
+        return;
+    };
+    let Some(container) = record
+        .containers
+        .iter_mut()
+        .find(|container| container.name == id.container)
+    else {
+        return;
+    };
+    if let ContainerState::Ended(ended) = &container.state
+        && id.run == container.run + 1
+    {
+        let ended = ended.clone();
+        next_run(container, ended);
+    }
+    let is_unstarted = matches!(
+        container.state,
+        ContainerState::Waiting | ContainerState::Preparing | ContainerState::Blocked { .. }
+    );
+    if is_unstarted && id.run == container.run {
+        container.state = ContainerState::Starting;
+    }
 }
 
 /// Resets a container for its next run.

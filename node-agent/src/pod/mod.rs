@@ -13,7 +13,10 @@ pub mod eviction;
 mod image_name;
 pub mod images;
 pub mod lifecycle;
+pub(crate) mod names;
+pub mod network;
 mod new_record;
+mod node_facts;
 pub mod pause;
 pub mod probes;
 pub mod probes_and_hooks;
@@ -38,56 +41,19 @@ mod starting_tests;
 #[cfg(test)]
 pub(crate) mod testing;
 
-use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use bosun_host::WallTime;
 use bosun_proto::core_v1::{Container, Pod, PodCondition};
-use bosun_proto::scalars::Amount;
 
 use self::eviction::ScarceResource;
 use self::images::Image;
 pub use self::lifecycle::Note;
 pub use self::new_record::{forgotten_record, new_record};
+pub use self::node_facts::NodeFacts;
 use self::pause::{AfterPause, Pause};
 pub use self::restart::BackOff;
-use self::settings::KnownSettings;
 use crate::runtime::{ContainerId, Ended, LEASE_EXPIRED, RuntimeEvent};
-
-/// The properties of the node that pods can see or depend on.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NodeFacts {
-    /// Its name.
-    pub name: String,
-    /// Its address, as others see it. Pods without their own address have it, too.
-    pub address: String,
-    /// Where probes and hooks reach pods without their own address: 127.0.0.1, because some programs listen only there, or the
-    /// address in the settings.
-    pub probe_address: String,
-    /// What pods may use, by resource name.
-    pub allocatable: BTreeMap<String, Amount>,
-    /// The prefix of container IDs in statuses, such as `process`.
-    pub runtime_name: String,
-    /// Containers need an image.
-    pub has_images: bool,
-    /// Containers can have volumes.
-    pub mounts_volumes: bool,
-    /// The directory with the volumes of pods, as an absolute path.
-    pub volumes: PathBuf,
-    /// The port on which the agent forwards to the API for pods. `None` if it cannot.
-    pub api_port: Option<u16>,
-    /// The agent runs as root, and so do its processes unless their pod names a user.
-    pub is_root: bool,
-    /// How many processes and threads a container may have.
-    pub processes_max: Option<u64>,
-    /// The ConfigMaps and Secrets that pods of the node refer to.
-    pub settings: KnownSettings,
-    /// The servers have gone back to an earlier state, and some node may still run copies of fenced pods that they do not know.
-    pub holds_fenced: bool,
-    /// See [`crate::Config::is_embedded`].
-    pub is_embedded: bool,
-}
 
 /// The phase of a pod. It only moves forward.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -325,7 +291,7 @@ impl ContainerRecord {
 /// Everything the agent knows of a pod.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PodRecord {
-    /// The pod as it was assigned. Its status only has the pod's own address, `onNodeLoss` and the condition of
+    /// The pod as it was assigned. Its status only has the pod's addresses, `onNodeLoss` and the condition of
     /// [`enforcement`], if it has them.
     pub pod: Pod,
     /// Its uid.
@@ -348,8 +314,11 @@ pub struct PodRecord {
     pub conditions: Vec<PodCondition>,
     /// The grace period of the deletion as last seen, in seconds.
     pub deletion_grace: Option<i64>,
-    /// None of its containers may start now: the pod is fenced, and no valid lease is known to cover it.
+    /// None of its containers may start now: the pod is fenced, and no valid lease is known to cover it; or it waits
+    /// for the network.
     pub held: bool,
+    /// For a backend of a Service that is being stopped: when nodes will have stopped sending it connections.
+    pub drained_at: Option<WallTime>,
     /// What becomes of it if it is paused.
     pub after_pause: AfterPause,
     /// Its latest pause that is over.
@@ -432,6 +401,7 @@ impl PodRecord {
     /// Updates the record with an event of the runtime. Returns what should be reported by an Event. Ignores events
     /// of earlier runs.
     pub fn observe(&mut self, event: &RuntimeEvent, now: WallTime) -> Option<Note> {
+        lifecycle::adopt_late_start(self, event);
         let index = self.current(event.id())?;
         let state = match event {
             RuntimeEvent::Started { .. } if self.containers[index].is_paused() => {

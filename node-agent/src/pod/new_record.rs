@@ -60,6 +60,7 @@ pub fn new_record(mut pod: Pod, found: &[(ContainerId, RunState)], now: WallTime
         ending: None,
         is_evicted: false,
         exceeded_limit: String::new(),
+        drained_at: None,
         stopped: false,
         containers,
         conditions: reported

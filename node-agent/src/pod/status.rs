@@ -10,6 +10,7 @@ use bosun_proto::node_loss::NODE_LOST;
 use bosun_proto::scalars::Time;
 
 use super::enforcement;
+use super::network::drains_for_shutdown;
 use super::pause::Pause;
 use super::{Cause, ContainerRecord, ContainerState, NodeFacts, Phase, PodRecord, Role};
 use crate::runtime::{ContainerId, Ended, is_of_node};
@@ -321,6 +322,7 @@ fn conditions(record: &PodRecord, now: WallTime) -> Vec<PodCondition> {
     let ready = match record.phase {
         Phase::Succeeded => (false, "PodCompleted", String::new()),
         Phase::Failed => (false, "PodFailed", String::new()),
+        _ if drains_for_shutdown(record) => (false, "NodeShutdown", String::new()),
         Phase::Pending | Phase::Running if unready.is_empty() && record.is_initialized() => {
             (true, "", String::new())
         }

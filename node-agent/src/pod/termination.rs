@@ -10,6 +10,7 @@ use super::action::of_hook;
 use super::enforcement;
 use super::eviction::ScarceResource;
 use super::lifecycle::{Advance, Note, Step};
+use super::network::drain_until;
 use super::probes_and_hooks::{Hook, HookCall};
 use super::{
     Cause, ContainerRecord, ContainerState, HookState, NodeFacts, PodRecord, PodTermination, Role, Signalled,
@@ -158,6 +159,9 @@ pub(super) fn stop(record: &mut PodRecord, node: &NodeFacts, now: WallTime, adva
     // Only later if the clock was set back since. Then the time could be a year away.
     ending.kill_at = ending.kill_at.min(now + longest);
     let ending = *ending;
+    if let Some(time) = drain_until(record, node, now) {
+        return advance.requeue_no_later_than(time);
+    }
     let mut later_alive = record
         .containers
         .iter()

@@ -14,6 +14,7 @@ use super::probes_and_hooks::Hook;
 use super::settings::KnownSettings;
 use super::status::status;
 use super::*;
+use crate::pod::network::Reach;
 use crate::runtime::StopSignal;
 
 pub(crate) fn pod(json: &str) -> Pod {
@@ -36,6 +37,9 @@ pub(crate) fn node() -> NodeFacts {
         settings: KnownSettings::default(),
         holds_fenced: false,
         is_embedded: false,
+        network: Default::default(),
+        reach: Reach::Off,
+        devices: crate::Devices::default(),
     }
 }
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_proto::core_v1::{ContainerStatus, NodeCondition};
-use bosun_proto::node::{EventReport, PodReport, VolumeReport};
+use bosun_proto::node::{EventReport, NetworkWarning, PodReport, VolumeReport};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
@@ -54,6 +54,7 @@ pub(crate) struct Batch {
     pub(crate) conditions: Vec<NodeCondition>,
     pub(crate) volumes: BTreeMap<String, VolumeReport>,
     pub(crate) surplus_stopped: bool,
+    pub(crate) network_warnings: Vec<NetworkWarning>,
 }
 
 impl Batch {
@@ -63,6 +64,7 @@ impl Batch {
             && self.conditions.is_empty()
             && self.volumes.is_empty()
             && !self.surplus_stopped
+            && self.network_warnings.is_empty()
     }
 }
 
@@ -97,6 +99,18 @@ impl Outbox {
             waiting.since.get_or_insert_with(Instant::now);
             let older = replace(&mut waiting.conditions, conditions);
             waiting.keep_older(older);
+        });
+    }
+
+    /// Adds an Event about a Service or NetworkPolicy.
+    pub(crate) fn put_network_warning(&self, warning: NetworkWarning) {
+        self.change(|waiting| {
+            waiting.since.get_or_insert_with(Instant::now);
+            if waiting.network_warnings.len() < EVENTS_WAITING_MAX {
+                waiting.network_warnings.push(warning);
+            } else {
+                waiting.dropped_events += 1;
+            }
         });
     }
 
@@ -183,6 +197,7 @@ struct Waiting {
     /// What has become of the directories of volumes, by name.
     volumes: BTreeMap<String, VolumeReport>,
     surplus_stopped: bool,
+    network_warnings: Vec<NetworkWarning>,
     /// A report is on its way.
     is_sending: bool,
     /// Since when events or conditions wait.
@@ -273,6 +288,7 @@ impl Waiting {
             conditions: take(&mut self.conditions),
             volumes: take(&mut self.volumes),
             surplus_stopped: take(&mut self.surplus_stopped),
+            network_warnings: take(&mut self.network_warnings),
         }
     }
 
@@ -290,6 +306,7 @@ impl Waiting {
         }
         self.is_sending = false;
         self.keep_older(batch.conditions);
+        self.network_warnings.extend(batch.network_warnings);
         self.surplus_stopped |= batch.surplus_stopped;
         for (name, report) in batch.volumes {
             self.volumes.entry(name).or_insert(report);
@@ -301,7 +318,7 @@ impl Waiting {
                 self.dropped_events += 1;
             }
         }
-        if !self.events.is_empty() || !self.conditions.is_empty() {
+        if !self.events.is_empty() || !self.conditions.is_empty() || !self.network_warnings.is_empty() {
             self.since.get_or_insert(now);
         }
     }

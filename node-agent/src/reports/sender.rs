@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use bosun_host::Backoff;
 use bosun_proto::node::ReportRequest;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
@@ -13,10 +14,8 @@ use crate::session::{Sessions, next_session};
 
 /// How long a server may take to store a report.
 const ANSWER_MAX: Duration = Duration::from_secs(10);
-/// The pause after a failed report. It doubles each time.
-const PAUSE_FIRST: Duration = Duration::from_millis(20);
-/// The longest pause.
-const PAUSE_MAX: Duration = Duration::from_secs(2);
+/// The pauses after failed reports.
+const RETRY_PAUSES: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(2));
 
 /// The result of a report.
 #[derive(Debug)]
@@ -34,7 +33,7 @@ pub(crate) async fn report(
     mut sessions: Sessions,
     acknowledged: mpsc::Sender<Acknowledged>,
 ) {
-    let mut pause = PAUSE_FIRST;
+    let mut pauses = RETRY_PAUSES;
     let mut last = None;
     loop {
         outbox.wait_until_due(last).await;
@@ -54,6 +53,7 @@ pub(crate) async fn report(
             volumes: batch.volumes.values().cloned().collect(),
             lasting_since_term: session.term,
             surplus_stopped: batch.surplus_stopped,
+            network_warnings: batch.network_warnings.clone(),
             state_version: session.state_version.load(Ordering::Relaxed),
         };
         let mut client = session.client.clone();
@@ -62,7 +62,7 @@ pub(crate) async fn report(
             answer = timeout(ANSWER_MAX, client.report(request)) => match answer {
                 Ok(Ok(answer)) => {
                     outbox.sent();
-                    pause = PAUSE_FIRST;
+                    pauses.reset();
                     last = Some(LastAnswer { took: sent_at.elapsed(), at: Instant::now() });
                     let done = acknowledgement(&batch, answer.into_inner().unknown_uids);
                     if acknowledged.send(done).await.is_err() {
@@ -80,8 +80,7 @@ pub(crate) async fn report(
         };
         tracing::debug!(failure, pods = batch.pods.len(), "cannot send a report; retrying");
         outbox.put_back(batch);
-        sleep(pause).await;
-        pause = (pause * 2).min(PAUSE_MAX);
+        sleep(pauses.next()).await;
     }
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bosun_host::WallTime;
 
-use super::{Ended, HostAlias, Mount, TerminationMessage};
+use super::{ContainerDevice, Ended, HostAlias, Mount, TerminationMessage};
 pub use crate::linux::cgroups::Limits;
 pub use crate::linux::user::User;
 
@@ -66,6 +66,8 @@ pub struct ContainerSpec {
     pub pause_limit: Duration,
     /// What is mounted into it. A mount inside another one comes after that.
     pub mounts: Vec<Mount>,
+    /// The devices that an engine adds to it.
+    pub devices: Vec<ContainerDevice>,
     /// Where its termination message comes from.
     pub termination_message: TerminationMessage,
     /// The number of the signal that stops it; SIGTERM if absent.

@@ -1,6 +1,8 @@
-//! Why a runtime cannot be used.
+//! The errors of the trait [`Runtime`](super::Runtime). Their messages are for users.
 
 use std::io;
+use std::path::PathBuf;
+use std::sync::Arc;
 
 /// Why a runtime cannot be used at all. The message names the file or feature and the way out.
 #[derive(Debug, thiserror::Error)]
@@ -65,4 +67,46 @@ pub enum RuntimeError {
     /// The machine lacks something.
     #[error("{0}")]
     Unfit(String),
+}
+
+/// Why a runtime cannot open a stream to a container, or its output.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum StreamError {
+    /// The container has not started, or has ended.
+    #[error("the container does not run")]
+    NotRunning,
+    /// The container is frozen.
+    #[error("the container is paused, because its node has had no contact with the control plane")]
+    Paused,
+    /// The client wants to write to a container without standard input.
+    #[error("the container has no standard input: set stdin: true in its spec")]
+    NoStdin,
+    /// Another client has had the standard input.
+    #[error(
+        "the container's standard input is closed: with stdinOnce, only the first client can write to it"
+    )]
+    StdinClosed,
+    /// The container of this name is in its first run.
+    #[error("container {0:?} was not restarted: there is no previous run")]
+    NoPreviousRun(Arc<str>),
+    /// The runtime shuts down.
+    #[error("the node is stopping its containers")]
+    Stopping,
+    /// The runtime has no such streams.
+    #[error("the runtime of this node has no such stream")]
+    Unsupported,
+    /// What the kernel, an engine or the supervisor has answered. The protocols of the last two carry only text.
+    #[error("{0}")]
+    Failed(String),
+}
+
+/// Why a container cannot mount a path of the node.
+#[derive(Debug, thiserror::Error)]
+pub enum HostPathError {
+    /// The path cannot be inspected.
+    #[error("{0} is not on this node: {1}")]
+    Missing(PathBuf, io::Error),
+    /// The file is not of the type that the volume names.
+    #[error("{0} is not of the type {1}")]
+    WrongType(PathBuf, &'static str),
 }

@@ -14,9 +14,6 @@ use super::{ContainerSpec, StopSignal};
 const PAUSING_MAX: Duration = Duration::from_millis(500);
 /// The time between two checks whether it has.
 const PAUSING_INTERVAL: Duration = Duration::from_millis(2);
-/// Why no command starts in a paused container.
-pub(super) const IS_PAUSED: &str =
-    "the container is paused, because its node has had no contact with the control plane";
 
 /// The terms on which a fenced container runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -7,7 +7,9 @@ use bosun_host::{Disk, OpenMode};
 use rustix::fs::{Mode, chmod};
 
 /// The file with host names that programs read first.
-pub(super) const HOSTS: &str = "/etc/hosts";
+pub(crate) const HOSTS: &str = "/etc/hosts";
+/// The file that says where else glibc looks for a name.
+pub(crate) const NSSWITCH: &str = "/etc/nsswitch.conf";
 
 /// A line to add to /etc/hosts.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,8 +25,22 @@ pub(super) fn of_node(disk: &dyn Disk) -> String {
     String::from_utf8_lossy(&disk.read(Path::new(HOSTS)).unwrap_or_default()).into_owned()
 }
 
-/// Writes `text` and then the aliases to `path`. Writes in place, so that running containers see a new address.
-pub(super) fn write(disk: &dyn Disk, path: &Path, mut text: String, aliases: &[HostAlias]) -> io::Result<()> {
+/// The content of /etc/hosts in a pod, as the kubelet writes it.
+pub(crate) fn own_hosts(address: &str, hostname: &str) -> String {
+    format!(
+        "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\nfe00::\tip6-localnet\nfe00::\tip6-mcastprefix\n\
+         fe00::1\tip6-allnodes\nfe00::2\tip6-allrouters\n{address}\t{hostname}\n"
+    )
+}
+
+/// Writes `text` and then the aliases to `path`.
+pub(super) fn write(disk: &dyn Disk, path: &Path, text: String, aliases: &[HostAlias]) -> io::Result<()> {
+    write_in_place(disk, path, &(text + &alias_lines(aliases)))
+}
+
+/// Empty without aliases.
+pub(crate) fn alias_lines(aliases: &[HostAlias]) -> String {
+    let mut text = String::new();
     if !aliases.is_empty() {
         text.push_str("\n# The hostAliases of the pod.\n");
     }
@@ -33,6 +49,11 @@ pub(super) fn write(disk: &dyn Disk, path: &Path, mut text: String, aliases: &[H
             .iter()
             .map(|alias| format!("{}\t{}\n", alias.address, alias.names.join("\t"))),
     );
+    text
+}
+
+/// Writes a file that every user may read, so that containers which have mounted it see the change.
+pub(crate) fn write_in_place(disk: &dyn Disk, path: &Path, text: &str) -> io::Result<()> {
     let file = disk.open(path, OpenMode::WriteOrCreate)?;
     // Shortened afterwards, so that a reader never finds it empty.
     file.write_at(0, text.as_bytes())?;

@@ -11,6 +11,7 @@ mod backend;
 pub(crate) mod behaviour;
 mod container;
 mod containerd;
+mod device;
 mod directory_identity;
 mod docker;
 mod early_output;
@@ -47,14 +48,16 @@ pub use self::container::{
     ContainerId, ContainerSpec, Inventory, Limits, Recovery, RunState, RuntimeEvent, Seccomp,
     SecurityOptions, StopSignal, User,
 };
-pub use self::error::RuntimeError;
+pub use self::device::{ContainerDevice, DeviceFile};
+pub use self::error::{HostPathError, RuntimeError, StreamError};
 pub use self::exit::{Ended, LEASE_EXPIRED, NODE_SHUTDOWN, is_of_node};
 pub use self::hosts_file::HostAlias;
+pub(crate) use self::hosts_file::{HOSTS, NSSWITCH, alias_lines, own_hosts, write_in_place};
 pub use self::logs::{LogRequest, LogStream};
 pub(crate) use self::mount::set_group;
 pub use self::mount::{HostPathKind, Mount, MountSource, Propagation, TerminationMessage};
 pub use self::prepare::{
-    Credential, PortMapping, Preparation, PrepareError, Prepared, PullPolicy, SandboxSpec,
+    Credential, PodBridge, PortMapping, Preparation, PrepareError, Prepared, PullPolicy, SandboxSpec,
 };
 pub use self::selection::{RuntimeChoice, RuntimeKind, choose_runtime, remember_runtime};
 pub use self::streams::{Exec, ExecInput, ExecOutput, ExecRequest, StreamRequest, TerminalSize};
@@ -107,11 +110,11 @@ pub trait Runtime: Send + Sync + 'static {
         std::future::ready(Ok(Prepared::default()))
     }
 
-    /// Whether a container can mount what is at this path of the node. The error is a sentence for users.
+    /// Whether a container can mount what is at this path of the node.
     ///
     /// The agent checks this before each start, so that a container waits for what is missing and does not fail. This may take as long as
     /// an NFS server is down, so it runs on a thread of its own.
-    fn check_host_path(&self, path: &Path, kind: HostPathKind) -> Result<(), String> {
+    fn check_host_path(&self, path: &Path, kind: HostPathKind) -> Result<(), HostPathError> {
         kind.check(path)
     }
 
@@ -147,16 +150,14 @@ pub trait Runtime: Send + Sync + 'static {
     /// good.
     fn stop_all(&self) -> impl Future<Output = ()> + Send;
 
-    /// The output of a container, during and after its run. The error says why there is none.
-    fn logs(&self, request: LogRequest) -> impl Future<Output = Result<LogStream, String>> + Send;
+    /// The output of a container, during and after its run.
+    fn logs(&self, request: LogRequest) -> impl Future<Output = Result<LogStream, StreamError>> + Send;
 
-    /// Runs a command in a container, or attaches to the container's own program. The error says why that is
-    /// impossible.
+    /// Runs a command in a container, or attaches to the container's own program.
     ///
     /// Probes and hooks need it as well as `exec`, `attach` and `cp`.
-    fn connect(&self, request: StreamRequest) -> impl Future<Output = Result<Exec, String>> + Send {
-        let message = format!("this node cannot connect to containers such as {}", request.id());
-        async move { Err(message) }
+    fn connect(&self, _request: StreamRequest) -> impl Future<Output = Result<Exec, StreamError>> + Send {
+        std::future::ready(Err(StreamError::Unsupported))
     }
 
     /// Whether containers can do no more than their securityContext allows, and each pod has a network of its own. The

@@ -6,6 +6,8 @@ use std::path::Path;
 use rustix::fs::{FileType, Gid, chown, stat};
 use rustix::io::Errno;
 
+use super::HostPathError;
+
 /// A mount in a container.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mount {
@@ -113,12 +115,12 @@ impl HostPathKind {
         }
     }
 
-    /// Whether the right thing is at `path`. The error is a sentence for users.
-    pub fn check(self, path: &Path) -> Result<(), String> {
+    /// Whether the right thing is at `path`.
+    pub fn check(self, path: &Path) -> Result<(), HostPathError> {
         let found = match stat(path) {
             Ok(found) => FileType::from_raw_mode(found.st_mode),
             Err(_) if self.makes_directory().is_some() => return Ok(()),
-            Err(error) => return Err(format!("{} is not on this node: {error}", path.display())),
+            Err(error) => return Err(HostPathError::Missing(path.to_owned(), error.into())),
         };
         let wanted = match self {
             Self::Any => return Ok(()),
@@ -131,7 +133,7 @@ impl HostPathKind {
         if found == wanted {
             Ok(())
         } else {
-            Err(format!("{} is not of the type {}", path.display(), self.name()))
+            Err(HostPathError::WrongType(path.to_owned(), self.name()))
         }
     }
 }

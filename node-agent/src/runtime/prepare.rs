@@ -4,6 +4,8 @@
 use std::fmt;
 use std::time::Duration;
 
+use bosun_proto::network::Ipv4Net;
+
 use super::{ContainerId, HostAlias};
 
 /// What a container needs before it can start.
@@ -86,6 +88,17 @@ pub struct SandboxSpec {
     pub host_aliases: Vec<HostAlias>,
     /// Ports of the node that are forwarded to the pod.
     pub ports: Vec<PortMapping>,
+    /// Where the pod gets its address. `None` leaves that to the engine.
+    pub bridge: Option<PodBridge>,
+}
+
+/// The node's [bridge](bosun_network::BRIDGE) in the network of pods.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PodBridge {
+    /// The addresses of the node and its pods.
+    pub pod_cidr: Ipv4Net,
+    /// The MTU of pods, which leaves room for the tunnel.
+    pub mtu: u32,
 }
 
 /// A port of the node that is forwarded to a port of the pod.

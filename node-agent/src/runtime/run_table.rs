@@ -365,12 +365,12 @@ impl<C> RunTable<C> {
     /// Asks all containers to stop, and then kills those that still run. Returns false if some do not end at all.
     pub(super) async fn stop_all(&self, signal: impl Fn(&C, StopSignal)) -> bool {
         self.stopping.store(true, Ordering::SeqCst);
-        for (stop_signal, patience) in [
+        for (stop_signal, stop_timeout) in [
             (StopSignal::Terminate, STOP_GRACE),
             (StopSignal::Kill, STOP_KILL_MAX),
         ] {
             let gone = self.signal_until_gone(stop_signal, &signal);
-            if timeout(patience, gone).await.is_ok() {
+            if timeout(stop_timeout, gone).await.is_ok() {
                 return true;
             }
         }

@@ -40,6 +40,29 @@ impl RuntimeKind {
         }
     }
 
+    /// The engines at their usual sockets.
+    pub fn usual_engines() -> [Self; 2] {
+        [
+            Self::Containerd(containerd::SOCKET.into()),
+            Self::Docker(docker::SOCKET.into()),
+        ]
+    }
+
+    /// Removes what tells the engine about the node's bridge. Does nothing if the engine does not answer.
+    pub async fn leave_pod_network(&self, host: &Host) -> Result<(), super::RuntimeError> {
+        // Only containers need the data directory.
+        let directory = Path::new("");
+        let removed = match self {
+            _ if !self.answers(host, directory).await => Ok(()),
+            Self::Process => Ok(()),
+            Self::Containerd(socket) => {
+                containerd::cni::remove(&Containerd::new(host.clone(), socket.clone(), directory)).await
+            }
+            Self::Docker(socket) => docker::network::remove(&Docker::new(host.clone(), socket.clone())).await,
+        };
+        removed.map_err(|error| super::RuntimeError::Unfit(error.into_message()))
+    }
+
     /// Whether an engine of this kind answers.
     pub(super) async fn answers(&self, host: &Host, directory: &Path) -> bool {
         self.version(host, directory).await.is_ok()
@@ -122,10 +145,7 @@ async fn recorded_or_answering(host: &Host, directory: &Path) -> RuntimeChoice {
         return RuntimeChoice { kind, reason };
     }
     let mut problems = Vec::new();
-    for kind in [
-        RuntimeKind::Containerd(containerd::SOCKET.into()),
-        RuntimeKind::Docker(docker::SOCKET.into()),
-    ] {
+    for kind in RuntimeKind::usual_engines() {
         match kind.version(host, directory).await {
             Ok(version) => {
                 let reason = format!("{version} answers");

@@ -239,7 +239,7 @@ pub(super) fn open_source(mount: &VolumeMount) -> Result<OwnedFd, String> {
         create_target(path, directory)
             .map_err(|error| format!("{} cannot be created: {error}", path.display()))?;
     }
-    kind.check(path)?;
+    kind.check(path).map_err(|error| error.to_string())?;
     let source = open(path, OFlags::PATH | OFlags::CLOEXEC, Mode::empty())
         .map_err(|error| format!("{} cannot be opened: {error}", path.display()))?;
     if sub_path.is_empty() {

@@ -118,6 +118,7 @@ pub(super) async fn receive(
             Event::OpenLogs(open) => ServerMessage::OpenLogs(open),
             Event::Settings(settings) => ServerMessage::Settings(settings),
             Event::OpenDialogue(open) => ServerMessage::OpenDialogue(open),
+            Event::Network(changes) => ServerMessage::Network(changes),
             Event::RemoveVolumes(removals) => ServerMessage::RemoveVolumes(removals),
         });
         if let Some(message) = message {

@@ -54,6 +54,8 @@ pub(crate) struct SessionClient {
     pub(crate) lease: Arc<SharedLease>,
     /// The invitation in it is sent each time, because an answer may be lost.
     pub(crate) join: JoinRequest,
+    /// The agent wants to hear about the network.
+    pub(crate) knows_network: bool,
     /// The node's address.
     pub(crate) address: OwnAddress,
     /// The latest usage, which is sent with some of the heartbeats.
@@ -282,6 +284,7 @@ impl Driver {
             node_name: self.agent.node_name(),
             session_id: session.id,
             origin: Some(session.origin),
+            knows_network: self.agent.knows_network,
         };
         let (sessions, inbox) = (self.agent.sessions.clone(), self.agent.inbox.clone());
         let address = self.agent.address.current();

@@ -18,7 +18,9 @@ use std::sync::atomic::AtomicU64;
 
 use bosun_host::Host;
 use bosun_proto::node::node_agents_client::NodeAgentsClient;
-use bosun_proto::node::{Assignments, FullSet, OpenDialogue, OpenLogs, RemoveVolumes, Settings};
+use bosun_proto::node::{
+    Assignments, FullSet, NetworkChanges, OpenDialogue, OpenLogs, RemoveVolumes, Settings,
+};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
@@ -93,6 +95,7 @@ pub(crate) enum ServerMessage {
     OpenLogs(OpenLogs),
     OpenDialogue(OpenDialogue),
     Settings(Settings),
+    Network(NetworkChanges),
     RemoveVolumes(RemoveVolumes),
     /// The uids of paused pods that a server knows to be replaced. Comes without a session.
     Replaced(Vec<String>),

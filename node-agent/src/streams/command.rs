@@ -52,7 +52,7 @@ pub(super) async fn replay<R: Runtime>(
     };
     let mut output = match runtime.logs(request).await {
         Ok(output) => output,
-        Err(error) => return client.fail(error).await,
+        Err(error) => return client.fail(error.to_string()).await,
     };
     client.send(None).await?;
     while let Some(piece) = output.recv().await {

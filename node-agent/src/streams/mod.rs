@@ -201,13 +201,13 @@ async fn forward<R: Runtime>(
             let stdin = request.stdin;
             match runtime.connect(StreamRequest::Exec(request)).await {
                 Ok(exec) => command::forward(client, exec, stdin, input).await,
-                Err(error) => client.fail(error).await,
+                Err(error) => client.fail(error.to_string()).await,
             }
         }
         Ok(StreamTarget::Container { id, stdin }) => {
             match runtime.connect(StreamRequest::Attach { id, stdin }).await {
                 Ok(exec) => command::forward(client, exec, stdin, input).await,
-                Err(error) => client.fail(error).await,
+                Err(error) => client.fail(error.to_string()).await,
             }
         }
         Ok(StreamTarget::EndedContainer { id, exit_code }) => {

@@ -245,7 +245,7 @@ async fn last_lines<R: Runtime>(runtime: &R, tail: &Tail) -> Result<(Bytes, bool
         tail_lines: Some((RETAINED_LOG_BYTES_MAX / LINE_BYTES_MIN + 1) as u64),
         ..whole_output::request(tail)
     };
-    let mut output = runtime.logs(request).await?;
+    let mut output = runtime.logs(request).await.map_err(|error| error.to_string())?;
     let mut end = EndOfText::default();
     while let Some(piece) = output.recv().await {
         end.push(&piece?);

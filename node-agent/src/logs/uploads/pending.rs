@@ -52,18 +52,18 @@ impl PendingUploads {
     }
 
     fn read_all(&self) -> Vec<Tail> {
-        let mut tails = Vec::new();
+        let mut retained_logs = Vec::new();
         for name in self.disk.list(&self.directory).unwrap_or_default() {
             let path = self.directory.join(name);
             let content = self.disk.read(&path).ok();
             let tail = content.and_then(|content| Tail::decode(&*content).ok());
             // A file that was not written completely decodes as a container of another pod.
             match tail.filter(|tail| self.path(tail) == path) {
-                Some(tail) => tails.push(tail),
+                Some(tail) => retained_logs.push(tail),
                 None => drop(self.disk.remove(&path)),
             }
         }
-        tails
+        retained_logs
     }
 
     fn path(&self, tail: &Tail) -> PathBuf {

@@ -13,6 +13,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::*;
 use crate::pod::new_record;
 use crate::pod::testing::{at, pod};
+use crate::runtime::StreamError;
 use crate::runtime::{
     ContainerId, ContainerSpec, Ended, LogRequest, LogStream, Recovery, RuntimeError, RuntimeEvent,
     StopSignal,
@@ -93,11 +94,12 @@ impl Runtime for Played {
         });
     }
 
-    async fn logs(&self, _: LogRequest) -> Result<LogStream, String> {
+    async fn logs(&self, _: LogRequest) -> Result<LogStream, StreamError> {
         let mut output = self.output.subscribe();
         let output = output.wait_for(Option::is_some).await.unwrap().unwrap();
         let (pieces, stream) = mpsc::channel(1);
-        pieces.try_send(Ok(output?.into())).unwrap();
+        let output = output.map_err(|problem| StreamError::Failed(problem.to_owned()))?;
+        pieces.try_send(Ok(output.into())).unwrap();
         Ok(stream)
     }
 

@@ -115,7 +115,7 @@ impl<R: Runtime> WholeOutputUploader<R> {
             .runtime
             .logs(request(&tail))
             .await
-            .map_err(Status::unavailable)?;
+            .map_err(|error| Status::unavailable(error.to_string()))?;
         let (pieces, sent) = mpsc::channel(PIECES_MAX);
         let feed = async move {
             let mut piece = WholeOutput {

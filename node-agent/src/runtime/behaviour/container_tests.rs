@@ -9,7 +9,7 @@ use bosun_host_testing::skipped;
 use tokio::time::timeout;
 
 use super::registry::Registry;
-use super::{PATIENCE, Rig, engines, id, logs};
+use super::{Rig, WAIT_TIMEOUT, engines, id, logs};
 use crate::runtime::{
     Cleanup, ContainerSpec, HostPathKind, Limits, LogRequest, Mount, MountSource, Preparation, PrepareError,
     Propagation, PullPolicy, Runtime, StopSignal, TerminationMessage, User,
@@ -336,7 +336,7 @@ pub(super) async fn nothing_is_left_of_a_pod_that_is_removed(rig: &mut Rig) {
             is_empty("volumes")
         )
     };
-    tokio::time::timeout(super::PATIENCE, gone)
+    tokio::time::timeout(super::WAIT_TIMEOUT, gone)
         .await
         .unwrap_or_else(|_| panic!("{}", left()));
 }
@@ -373,7 +373,7 @@ pub(super) async fn unused_images_that_were_pulled_for_pods_are_removed(rig: &mu
             tokio::task::yield_now().await;
         }
     };
-    timeout(PATIENCE, gone).await.unwrap();
+    timeout(WAIT_TIMEOUT, gone).await.unwrap();
     // Images that were not pulled for a pod are never removed.
     rig.prepare(&id("q", 0)).await;
 }

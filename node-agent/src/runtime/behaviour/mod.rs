@@ -5,6 +5,7 @@
 //! No check sleeps: each one waits for events of the runtime.
 
 mod container_tests;
+mod device_tests;
 pub(crate) mod engines;
 mod network_tests;
 mod pause_tests;
@@ -38,7 +39,7 @@ use super::{
 };
 
 /// How long to wait for an event.
-const PATIENCE: Duration = Duration::from_mins(1);
+const WAIT_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The machine's clock, which tests can advance.
 #[derive(Default)]
@@ -174,7 +175,7 @@ impl Rig {
     }
 
     async fn next(&mut self) -> RuntimeEvent {
-        let next = timeout(PATIENCE, self.events.recv()).await;
+        let next = timeout(WAIT_TIMEOUT, self.events.recv()).await;
         next.expect("the runtime tells something in time").unwrap()
     }
 
@@ -201,7 +202,7 @@ impl Rig {
     async fn output(&self, request: LogRequest) -> String {
         let mut stream = self.runtime().logs(request).await.unwrap();
         let mut text = Vec::new();
-        while let Some(piece) = timeout(PATIENCE, stream.recv()).await.unwrap() {
+        while let Some(piece) = timeout(WAIT_TIMEOUT, stream.recv()).await.unwrap() {
             text.extend_from_slice(&piece.unwrap());
         }
         String::from_utf8(text).unwrap()
@@ -214,10 +215,18 @@ impl Rig {
             command: command.iter().map(OsString::from).collect(),
             ..ExecRequest::default()
         };
-        let mut exec = self.runtime().connect(StreamRequest::Exec(request)).await?;
+        let mut exec = self
+            .runtime()
+            .connect(StreamRequest::Exec(request))
+            .await
+            .map_err(|error| error.to_string())?;
         let mut said = String::new();
         loop {
-            match timeout(PATIENCE, exec.output.recv()).await.unwrap().unwrap()? {
+            match timeout(WAIT_TIMEOUT, exec.output.recv())
+                .await
+                .unwrap()
+                .unwrap()?
+            {
                 ExecOutput::Stdout(data) | ExecOutput::Stderr(data) => {
                     said += std::str::from_utf8(&data).unwrap();
                 }
@@ -228,7 +237,10 @@ impl Rig {
 
     async fn attach(&self, id: &ContainerId, stdin: bool) -> Result<Exec, String> {
         let id = id.clone();
-        self.runtime().connect(StreamRequest::Attach { id, stdin }).await
+        self.runtime()
+            .connect(StreamRequest::Attach { id, stdin })
+            .await
+            .map_err(|error| error.to_string())
     }
 
     /// Removes everything.
@@ -323,6 +335,7 @@ behaviour![
     container_tests::too_much_memory_ends_a_container,
     container_tests::a_container_cannot_fork_without_end,
     container_tests::environment_directory_user_and_host_name_are_set,
+    device_tests::a_container_can_read_its_device,
     security_tests::security_options_are_applied,
     security_tests::the_group_of_the_volumes_may_read_them,
     propagation_tests::the_root_of_the_node_can_be_mounted,

@@ -7,7 +7,7 @@ use bosun_host_testing::skipped;
 use tokio::time::timeout;
 
 use super::engines::shell;
-use super::{PATIENCE, Rig};
+use super::{Rig, WAIT_TIMEOUT};
 use crate::runtime::{Cleanup, HostPathKind, Mount, MountSource, Propagation, Runtime as _, StopSignal};
 
 const TARGET: &str = "/tmp/bosun-test-a";
@@ -121,6 +121,6 @@ pub(super) async fn mounts_of_a_container_reach_its_pod_and_keep_their_files(rig
             tokio::task::yield_now().await;
         }
     };
-    timeout(PATIENCE, removed).await.unwrap();
+    timeout(WAIT_TIMEOUT, removed).await.unwrap();
     assert!(bucket.path().join("file").exists());
 }

@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 
-use super::{PATIENCE, Rig, logs};
+use super::{Rig, WAIT_TIMEOUT, logs};
 use crate::runtime::{
     Exec, ExecInput, ExecOutput, ExecRequest, LogRequest, Runtime, StopSignal, StreamRequest, TerminalSize,
 };
@@ -11,7 +11,7 @@ use crate::runtime::{
 async fn hear(exec: &mut Exec, wanted: &str) -> String {
     let mut said = String::new();
     while !said.contains(wanted) {
-        let piece = tokio::time::timeout(PATIENCE, exec.output.recv()).await;
+        let piece = tokio::time::timeout(WAIT_TIMEOUT, exec.output.recv()).await;
         match piece.unwrap_or_else(|_| panic!("{said:?}")) {
             Some(Ok(ExecOutput::Stdout(data) | ExecOutput::Stderr(data))) => {
                 said += std::str::from_utf8(&data).unwrap();
@@ -69,7 +69,7 @@ pub(super) async fn a_command_notices_the_end_of_its_input(rig: &mut Rig) {
     input.send(ExecInput::Data("words".into())).await.unwrap();
     drop(input);
     let mut said = Vec::new();
-    while let Some(piece) = tokio::time::timeout(PATIENCE, output.recv()).await.unwrap() {
+    while let Some(piece) = tokio::time::timeout(WAIT_TIMEOUT, output.recv()).await.unwrap() {
         said.push(piece.unwrap());
     }
     let words = ExecOutput::Stdout("words".into());
@@ -99,7 +99,7 @@ pub(super) async fn a_command_gets_input_and_ends_with_its_client(rig: &mut Rig)
         );
         while rig.exec(&id, &["sh", "-c", &count]).await.unwrap().0.trim() != "0" {}
     };
-    tokio::time::timeout(PATIENCE, gone)
+    tokio::time::timeout(WAIT_TIMEOUT, gone)
         .await
         .expect("a command ends when its client disconnects");
     end(rig, &id).await;
@@ -167,7 +167,7 @@ pub(super) async fn attached_clients_get_output_until_the_container_ends(rig: &m
     input.send(ExecInput::Data("this\n".into())).await.unwrap();
     drop(input);
     let mut pieces = Vec::new();
-    while let Some(piece) = tokio::time::timeout(PATIENCE, output.recv()).await.unwrap() {
+    while let Some(piece) = tokio::time::timeout(WAIT_TIMEOUT, output.recv()).await.unwrap() {
         pieces.push(piece.unwrap());
     }
     let words = ExecOutput::Stdout("heard this\n".into());
@@ -188,14 +188,14 @@ pub(super) async fn the_client_of_a_container_gets_its_output_from_the_start(rig
     let mut log = rig.runtime().logs(request).await.unwrap();
     let mut written = 0;
     while written < "early\nproblem\n".len() {
-        let piece = tokio::time::timeout(PATIENCE, log.recv()).await.unwrap();
+        let piece = tokio::time::timeout(WAIT_TIMEOUT, log.recv()).await.unwrap();
         written += piece.unwrap().unwrap().len();
     }
     let Exec { input, mut output } = rig.attach(&spec.id, true).await.unwrap();
     input.send(ExecInput::Data("late\n".into())).await.unwrap();
     drop(input);
     let (mut stdout, mut stderr, mut exit_code) = (Vec::new(), Vec::new(), None);
-    while let Some(piece) = tokio::time::timeout(PATIENCE, output.recv()).await.unwrap() {
+    while let Some(piece) = tokio::time::timeout(WAIT_TIMEOUT, output.recv()).await.unwrap() {
         match piece.unwrap() {
             ExecOutput::Stdout(data) => stdout.extend_from_slice(&data),
             ExecOutput::Stderr(data) => stderr.extend_from_slice(&data),

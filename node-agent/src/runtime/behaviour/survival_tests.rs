@@ -118,7 +118,7 @@ async fn kill_first_process(rig: &Rig, words: &str) {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    let processes = tokio::time::timeout(super::PATIENCE, found).await.unwrap();
+    let processes = tokio::time::timeout(super::WAIT_TIMEOUT, found).await.unwrap();
     // Some may end with the first one. The runtime shows whether the right one was killed.
     Command::new("kill").arg("-9").args(processes).output().unwrap();
 }
@@ -168,7 +168,7 @@ pub(super) async fn fenced_containers_run_only_under_a_lease(rig: &mut Rig) {
         rig.started().await;
     }
     rig.clock.go_ahead(lease);
-    let deadline = tokio::time::Instant::now() + super::PATIENCE;
+    let deadline = tokio::time::Instant::now() + super::WAIT_TIMEOUT;
     // Agents connect and disconnect, and none of them extends the lease.
     let found = |rig: &Rig, pod: &str| {
         let mut all = rig.inventory.containers.iter();

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
 
-use super::{PATIENCE, Rig};
+use super::{Rig, WAIT_TIMEOUT};
 use crate::runtime::{ContainerSpec, HostPathKind, Mount, MountSource, Propagation};
 
 /// A file that grows while a process runs.
@@ -75,5 +75,5 @@ async fn until(what: &str, is_true: impl Fn() -> bool) {
             sleep(Duration::from_millis(10)).await;
         }
     };
-    timeout(PATIENCE / 4, waiting).await.expect(what);
+    timeout(WAIT_TIMEOUT / 4, waiting).await.expect(what);
 }

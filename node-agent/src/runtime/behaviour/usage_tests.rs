@@ -2,7 +2,7 @@
 
 use tokio::time::timeout;
 
-use super::{PATIENCE, Rig};
+use super::{Rig, WAIT_TIMEOUT};
 use crate::runtime::Runtime as _;
 
 /// The memory was counted once for each process.
@@ -18,7 +18,7 @@ pub(super) async fn memory_that_forked_processes_share_counts_once(rig: &mut Rig
             }
         }
     };
-    let usage = timeout(PATIENCE, forked).await.unwrap();
+    let usage = timeout(WAIT_TIMEOUT, forked).await.unwrap();
     assert!(
         (15_000_000..100_000_000).contains(&usage.memory_bytes),
         "{usage:?}"
@@ -40,5 +40,5 @@ pub(super) async fn what_a_container_writes_outside_its_volumes_is_measured(rig:
             rig.exec(&spec.id, &["sleep", "0.3"]).await.unwrap();
         }
     };
-    timeout(PATIENCE, measured).await.unwrap();
+    timeout(WAIT_TIMEOUT, measured).await.unwrap();
 }

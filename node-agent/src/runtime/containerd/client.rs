@@ -78,10 +78,10 @@ impl ContainerdClient {
     /// Waits for the response. A gRPC error is an error.
     pub(super) async fn call<T>(
         &self,
-        patience: Duration,
+        call_timeout: Duration,
         response: impl Future<Output = Result<Response<T>, Status>>,
     ) -> Result<T, EngineError> {
-        self.try_call(patience, response)
+        self.try_call(call_timeout, response)
             .await?
             .map_err(|status| refused(&status))
     }
@@ -89,11 +89,11 @@ impl ContainerdClient {
     /// Waits for the response, which may be a gRPC error.
     pub(super) async fn try_call<T>(
         &self,
-        patience: Duration,
+        call_timeout: Duration,
         response: impl Future<Output = Result<Response<T>, Status>>,
     ) -> Result<Result<T, Status>, EngineError> {
         let socket = self.socket.display();
-        match timeout(patience, response).await {
+        match timeout(call_timeout, response).await {
             Ok(Ok(answer)) => Ok(Ok(answer.into_inner())),
             Ok(Err(status)) if is_unreachable(&status) => Err(EngineError::NoAnswer(format!(
                 "cannot connect to containerd at {socket}: {}",
@@ -102,7 +102,7 @@ impl ContainerdClient {
             Ok(Err(status)) => Ok(Err(status)),
             Err(_) => Err(EngineError::NoAnswer(format!(
                 "containerd at {socket} does not answer within {} s",
-                patience.as_secs()
+                call_timeout.as_secs()
             ))),
         }
     }

@@ -159,6 +159,7 @@ pub(super) fn container(
         stdin_once: spec.stdin_once,
         tty: spec.tty,
         linux: Some(linux(spec, shared_with_node)),
+        ..ContainerConfig::default()
     };
     Ok(CreateContainerRequest {
         pod_sandbox_id: pod.id.clone(),

@@ -4,7 +4,9 @@
 //! plugin (CNI), else the node's. Output is in files below the agent's data directory.
 
 mod client;
+pub(super) mod cni;
 mod create_requests;
+mod devices;
 mod dns;
 mod exec_process;
 mod images;
@@ -91,9 +93,9 @@ impl Containerd {
             Some(address) if sandbox.uses_api => {
                 let agent = address_for_pod(&*self.host.network, address).await;
                 let agent = agent.map(|agent| format!("{agent}\t{API_HOST}\n"));
-                hosts(address, &sandbox.hostname) + &agent.unwrap_or_default()
+                hosts_file::own_hosts(address, &sandbox.hostname) + &agent.unwrap_or_default()
             }
-            Some(address) => hosts(address, &sandbox.hostname),
+            Some(address) => hosts_file::own_hosts(address, &sandbox.hostname),
             None if sandbox.host_aliases.is_empty() => return Ok(()),
             None => hosts_file::of_node(disk),
         };
@@ -138,14 +140,6 @@ impl Containerd {
             .await?;
         Ok(found.containers)
     }
-}
-
-/// The content of /etc/hosts in a pod, as the kubelet writes it.
-fn hosts(address: &str, hostname: &str) -> String {
-    format!(
-        "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\nfe00::\tip6-localnet\nfe00::\tip6-mcastprefix\n\
-         fe00::1\tip6-allnodes\nfe00::2\tip6-allrouters\n{address}\t{hostname}\n"
-    )
 }
 
 impl Engine for Containerd {
@@ -214,8 +208,11 @@ impl Engine for Containerd {
                 propagation: Propagation::Private,
             });
         }
-        let parent = Settings::fetch(&self.client).await?.cgroup_parent;
-        let request = create_requests::container(owner, spec, &mounts, &sandbox, &parent, &self.logs_root)?;
+        let settings = Settings::fetch(&self.client).await?;
+        let parent = &settings.cgroup_parent;
+        let mut request =
+            create_requests::container(owner, spec, &mounts, &sandbox, parent, &self.logs_root)?;
+        devices::add(request.config.get_or_insert_default(), &spec.devices, &settings)?;
         let mut runtime = self.client.runtime();
         match self
             .client

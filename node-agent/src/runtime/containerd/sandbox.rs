@@ -14,7 +14,7 @@ use tokio::time::sleep;
 use super::client::{CALL_MAX, ContainerdClient, SANDBOX_MAX, WORK_MAX};
 use super::create_requests::{self, HOST_NETWORK, OWNER, POD, SharedWithNode};
 use super::settings::Settings;
-use super::{dns, pod_network};
+use super::{cni, dns, pod_network};
 use crate::runtime::Preparation;
 use crate::runtime::engine::EngineError;
 
@@ -81,6 +81,9 @@ pub(super) async fn create(
         }
         let attempts = found.iter().filter_map(|sandbox| sandbox.metadata.as_ref());
         let attempt = attempts.map(|metadata| metadata.attempt + 1).max().unwrap_or(0);
+        if let Some(bridge) = preparation.sandbox.bridge {
+            cni::configure(client, files.disk, bridge).await?;
+        }
         let settings = Settings::fetch(client).await?;
         if !preparation.sandbox.host_network {
             pod_network::check(files.disk, files.network_record, &settings)?;

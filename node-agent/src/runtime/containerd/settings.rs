@@ -16,6 +16,14 @@ pub(super) struct Settings {
     pub(super) sandbox_image: String,
     /// The parent of containers' control groups; empty for containerd's default.
     pub(super) cgroup_parent: String,
+    /// The directory with the configuration of CNI; empty if unknown.
+    pub(super) cni_config: String,
+    /// The directories with its plugins.
+    pub(super) cni_plugins: Vec<String>,
+    /// containerd applies CDI specifications.
+    pub(super) has_cdi: bool,
+    /// The default runtime is that of NVIDIA's Container Toolkit.
+    pub(super) has_nvidia_runtime: bool,
 }
 
 impl Settings {
@@ -32,12 +40,29 @@ impl Settings {
             .and_then(|config| serde_json::from_str(config).ok())
             .unwrap_or_default();
         let text = |path: &str| config.pointer(path).and_then(Value::as_str).unwrap_or_default();
+        // containerd 2.1 has a list.
+        let listed = config["cni"]["binDirs"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(Value::as_str);
+        let plugins = listed
+            .chain([text("/cni/binDir")])
+            .filter(|directory| !directory.is_empty());
+        let runtime = text("/containerd/defaultRuntimeName");
+        let program = text(&format!("/containerd/runtimes/{runtime}/options/BinaryName"));
         Self {
+            has_cdi: config["enableCDI"]
+                .as_bool()
+                .unwrap_or_else(|| config["cdiSpecDirs"].is_array()),
+            has_nvidia_runtime: runtime.contains("nvidia") || program.contains("nvidia"),
+            cni_config: text("/cni/confDir").to_owned(),
+            cni_plugins: plugins.map(str::to_owned).collect(),
             has_network: conditions
                 .into_iter()
                 .any(|condition| condition.r#type == "NetworkReady" && condition.status),
             sandbox_image: text("/sandboxImage").to_owned(),
-            cgroup_parent: cgroup_parent(&config, text("/containerd/defaultRuntimeName")),
+            cgroup_parent: cgroup_parent(&config, runtime),
         }
     }
 }
@@ -56,7 +81,11 @@ fn cgroup_parent(config: &Value, runtime: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use bosun_proto::cri::ContainerConfig;
+
     use super::*;
+    use crate::runtime::ContainerDevice;
+    use crate::runtime::containerd::devices;
 
     fn check(config: &str) -> Settings {
         let info = [("config".to_owned(), config.to_owned())];
@@ -64,6 +93,29 @@ mod tests {
             status: None,
             info: info.into(),
         })
+    }
+
+    #[test]
+    fn a_gpu_needs_cdi_or_the_runtime_of_nvidia() {
+        let cdi_devices = |config: &str| {
+            let gpu = ContainerDevice {
+                cdi_name: Some("nvidia.com/gpu=0".to_owned()),
+                nvidia_id: Some("0".to_owned()),
+                ..ContainerDevice::default()
+            };
+            let mut container = ContainerConfig::default();
+            devices::add(&mut container, &[gpu], &check(config)).ok()?;
+            Some(container.cdi_devices.len())
+        };
+        assert_eq!(cdi_devices(r#"{"enableCDI": true}"#), Some(1));
+        assert_eq!(
+            cdi_devices(r#"{"containerd": {"defaultRuntimeName": "nvidia"}}"#),
+            Some(0)
+        );
+        assert_eq!(
+            cdi_devices(r#"{"enableCDI": false, "cdiSpecDirs": ["/etc/cdi"]}"#),
+            None
+        );
     }
 
     /// No container started on nodes where containerd was set up for Kubernetes.

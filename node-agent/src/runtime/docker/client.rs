@@ -154,13 +154,13 @@ impl DockerClient {
         &self,
         path: &str,
         credential: Option<String>,
-        patience: Duration,
+        call_timeout: Duration,
     ) -> Result<Response<Incoming>, EngineError> {
         let mut call = Call::new(Method::POST, path, Bytes::new());
         if let Some(credential) = credential {
             call = call.with(HeaderName::from_static("x-registry-auth"), &credential);
         }
-        self.send(&call, patience).await
+        self.send(&call, call_timeout).await
     }
 
     /// Sends a whole file.
@@ -213,19 +213,19 @@ impl DockerClient {
         *self.version.lock()
     }
 
-    async fn send(&self, call: &Call<'_>, patience: Duration) -> Result<Response<Incoming>, EngineError> {
+    async fn send(&self, call: &Call<'_>, call_timeout: Duration) -> Result<Response<Incoming>, EngineError> {
         if self.chosen_version().is_none() {
             self.negotiate().await?;
         }
         let agreed = self.chosen_version();
         let prefix = agreed.map(ApiVersion::prefix).unwrap_or_default();
-        let response = self.send_to(&prefix, call, patience).await?;
+        let response = self.send_to(&prefix, call, call_timeout).await?;
         // Docker may have been upgraded to a version without this API.
         if response.status() == StatusCode::BAD_REQUEST
             && self.negotiate().await.is_ok()
             && let Some(other) = self.chosen_version().filter(|other| Some(*other) != agreed)
         {
-            return self.send_to(&other.prefix(), call, patience).await;
+            return self.send_to(&other.prefix(), call, call_timeout).await;
         }
         Ok(response)
     }
@@ -234,7 +234,7 @@ impl DockerClient {
         &self,
         prefix: &str,
         call: &Call<'_>,
-        patience: Duration,
+        call_timeout: Duration,
     ) -> Result<Response<Incoming>, EngineError> {
         let mut request = Request::builder()
             .method(call.method.clone())
@@ -271,16 +271,16 @@ impl DockerClient {
                 .await
                 .map_err(|error| self.connection_error(&error))
         };
-        timeout(patience, answer)
+        timeout(call_timeout, answer)
             .await
-            .map_err(|_| self.timeout_error(patience))?
+            .map_err(|_| self.timeout_error(call_timeout))?
     }
 
-    fn timeout_error(&self, patience: Duration) -> EngineError {
+    fn timeout_error(&self, call_timeout: Duration) -> EngineError {
         EngineError::NoAnswer(format!(
             "Docker at {} does not answer within {} s",
             self.socket.display(),
-            patience.as_secs()
+            call_timeout.as_secs()
         ))
     }
 

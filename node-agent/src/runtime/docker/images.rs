@@ -49,16 +49,16 @@ pub(super) async fn pull(
     let path = format!("/images/create?fromImage={}", url_encoded(&with_tag(name)));
     let mut progress = PullProgress::default();
     let answer = client
-        .pull(&path, credential.map(auth_header), progress.patience())
+        .pull(&path, credential.map(auth_header), progress.idle_timeout())
         .await
         .map_err(EngineError::into_message)?;
     let is_success = answer.status().is_success();
     let mut body = answer.into_body();
     let mut waiting = Vec::new();
     loop {
-        let patience = progress.patience();
-        let Ok(frame) = timeout(patience, body.frame()).await else {
-            return Err(format!("no progress for {} s", patience.as_secs()));
+        let idle_timeout = progress.idle_timeout();
+        let Ok(frame) = timeout(idle_timeout, body.frame()).await else {
+            return Err(format!("no progress for {} s", idle_timeout.as_secs()));
         };
         let Some(frame) = frame else { break };
         let frame = frame.map_err(|error| format!("the connection to Docker broke: {error}"))?;

@@ -6,9 +6,11 @@
 mod api_version;
 mod client;
 mod create_requests;
+mod devices;
 mod frames;
 mod images;
 mod logs;
+pub(super) mod network;
 mod pause;
 mod pull_progress;
 mod sandbox;
@@ -49,7 +51,7 @@ pub(crate) struct Docker {
     client: DockerClient,
     /// The parent of containers' control groups, once Docker was asked how it manages them.
     cgroup_parent: OnceCell<&'static str>,
-    /// Held while the image of sandboxes is loaded: pods that start at the same time all miss it.
+    /// Held while the image of sandboxes is loaded, or their network is created: pods that start at the same time all miss it.
     loading: Mutex<()>,
 }
 
@@ -155,7 +157,11 @@ impl Engine for Docker {
             .find(&create_requests::sandbox_name(owner, &spec.id.pod_uid))
             .await?;
         let cgroup_parent = self.cgroup_parent().await?;
-        let body = create_requests::container(owner, spec, mounts, sandbox.as_ref(), cgroup_parent)?;
+        let mut body = create_requests::container(owner, spec, mounts, sandbox.as_ref(), cgroup_parent)?;
+        if !spec.devices.is_empty() {
+            let info = self.client.get("/info").await?;
+            devices::add(&mut body["HostConfig"], &spec.devices, &info.body)?;
+        }
         let answer = self.client.post(&path, Some(&body)).await?;
         if answer.status == http::StatusCode::CONFLICT
             && let Some(found) = self.find(&name).await?
@@ -181,7 +187,8 @@ impl Engine for Docker {
 
     async fn start(&self, handle: &str) -> Result<(), EngineError> {
         let path = format!("/containers/{handle}/start");
-        self.client.post(&path, None).await?.success().map(drop)
+        let started = self.client.post(&path, None).await?.success();
+        started.map(drop).map_err(devices::explain)
     }
 
     async fn inspect(&self, handle: &str, _detail: Detail) -> Result<Option<InspectedState>, EngineError> {

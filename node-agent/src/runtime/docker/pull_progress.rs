@@ -59,7 +59,7 @@ impl PullProgress {
     }
 
     /// How long to wait for the next message.
-    pub(super) fn patience(&self) -> Duration {
+    pub(super) fn idle_timeout(&self) -> Duration {
         let is_queued = !self.layers.is_empty() && self.layers.values().all(|layer| *layer == Layer::Queued);
         if is_queued { QUEUED_MAX } else { SILENCE_MAX }
     }
@@ -89,7 +89,7 @@ mod tests {
         };
         let check = |steps: &[(&str, &str)]| {
             let lines: Vec<String> = steps.iter().map(|(id, status)| step(id, status)).collect();
-            progress(&lines.iter().map(String::as_str).collect::<Vec<_>>()).patience()
+            progress(&lines.iter().map(String::as_str).collect::<Vec<_>>()).idle_timeout()
         };
         let begun = [
             ("1", "Pulling from library/a"),

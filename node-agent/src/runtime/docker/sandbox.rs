@@ -7,7 +7,7 @@ use tokio::time::sleep;
 
 use super::client::{DockerResponse, url_encoded};
 use super::create_requests::{OWNER, POD, SHAREABLE, extra_hosts, sandbox_name};
-use super::{Docker, REMOVAL_PAUSE, REMOVALS_MAX, pause, text};
+use super::{Docker, REMOVAL_PAUSE, REMOVALS_MAX, network, pause, text};
 use crate::runtime::engine::EngineError;
 use crate::runtime::{API_HOST, PortMapping, Preparation, SandboxSpec};
 
@@ -21,6 +21,9 @@ pub(super) async fn create(
     let host_network = preparation.sandbox.host_network;
     if host_network && !preparation.sandbox.several_containers {
         return Ok(None);
+    }
+    if let Some(bridge) = preparation.sandbox.bridge {
+        network::ensure(docker, bridge).await?;
     }
     let pod_uid = &*preparation.id.pod_uid;
     let name = sandbox_name(owner, pod_uid);
@@ -91,7 +94,10 @@ fn description(owner: &str, pod_uid: &str, sandbox: &SandboxSpec) -> Value {
     let (network, hostname) = if sandbox.host_network {
         ("host", "")
     } else {
-        ("default", sandbox.hostname.as_str())
+        (
+            sandbox.bridge.map_or("default", |_| bosun_network::BRIDGE),
+            sandbox.hostname.as_str(),
+        )
     };
     let mut hosts = Vec::new();
     if !sandbox.host_network {

@@ -36,7 +36,7 @@ pub(super) use self::interface::{
 };
 pub(super) use self::text::{command_text, variable_text};
 use super::backend::Backend;
-use super::fence::{Fence, IS_PAUSED, LeaseTerms};
+use super::fence::{Fence, LeaseTerms};
 use super::journal::Journal;
 use super::lease_enforcement::{self, LeaseDeadline};
 use super::replay::replay_if_silent;
@@ -49,6 +49,7 @@ use super::{
 use crate::linux::freezer::Freezer;
 use crate::linux::usage::measure;
 use crate::linux::watched_process::WatchedProcess;
+use crate::runtime::StreamError;
 
 /// How many sandboxes, and how many containers, are created at the same time. More would not be faster: for each one,
 /// an engine runs several programs.
@@ -238,7 +239,7 @@ impl<E: Engine> Runtime for EngineRuntime<E> {
         }
     }
 
-    async fn logs(&self, request: LogRequest) -> Result<LogStream, String> {
+    async fn logs(&self, request: LogRequest) -> Result<LogStream, StreamError> {
         let shared = &self.shared;
         let id = request.find_run(|| shared.contents().last_run(&request.pod_uid, &request.container))?;
         let handle = shared.contents().handles.get(&id).cloned();
@@ -248,21 +249,29 @@ impl<E: Engine> Runtime for EngineRuntime<E> {
         };
         let (shared, run) = (Arc::clone(shared), id.clone());
         let still_runs = Box::new(move || shared.runs.is_in_progress(&run));
-        self.shared.engine.logs(&handle, &id, &request, still_runs).await
+        self.shared
+            .engine
+            .logs(&handle, &id, &request, still_runs)
+            .await
+            .map_err(StreamError::Failed)
     }
 
-    async fn connect(&self, request: StreamRequest) -> Result<Exec, String> {
+    async fn connect(&self, request: StreamRequest) -> Result<Exec, StreamError> {
         let shared = &self.shared;
         let (handle, facts) = shared.running(request.id())?;
         let StreamRequest::Attach { id, stdin } = request else {
             // A command that the engine starts after this joins the container's control group, and is frozen with it.
             if shared.runs.with_fence(request.id(), Fence::is_frozen) == Some(true) {
-                return Err(IS_PAUSED.to_owned());
+                return Err(StreamError::Paused);
             }
-            return shared.engine.connect(&handle, &facts, request).await;
+            return shared
+                .engine
+                .connect(&handle, &facts, request)
+                .await
+                .map_err(StreamError::Failed);
         };
         if stdin && !facts.stdin {
-            return Err("the container has no standard input: set stdin: true in its spec".to_owned());
+            return Err(StreamError::NoStdin);
         }
         // Taken before the request: the container may end before the client is attached.
         let requested_at = shared.host.clock.wall();
@@ -270,7 +279,11 @@ impl<E: Engine> Runtime for EngineRuntime<E> {
             id: id.clone(),
             stdin,
         };
-        let attached = shared.engine.connect(&handle, &facts, request).await?;
+        let attached = shared
+            .engine
+            .connect(&handle, &facts, request)
+            .await
+            .map_err(StreamError::Failed)?;
         Ok(replay_if_silent(self, &id, requested_at, attached))
     }
 
@@ -304,12 +317,12 @@ impl<E: Engine> Shared<E> {
     }
 
     /// A running container.
-    fn running(&self, id: &ContainerId) -> Result<(String, ContainerFacts), String> {
+    fn running(&self, id: &ContainerId) -> Result<(String, ContainerFacts), StreamError> {
         let found = self.runs.with_running(id, |running| {
             let container = &running.container;
             (container.handle.clone(), container.facts.clone())
         });
-        found.ok_or_else(|| "the container does not run".to_owned())
+        found.ok_or(StreamError::NotRunning)
     }
 }
 

@@ -116,14 +116,14 @@ impl<E: Engine> Shared<E> {
     }
 
     /// Stops the sandboxes of these pods. Returns false if the engine does not finish in time.
-    pub(super) async fn stop_sandboxes(&self, pods: &BTreeSet<Arc<str>>, patience: Duration) -> bool {
+    pub(super) async fn stop_sandboxes(&self, pods: &BTreeSet<Arc<str>>, stop_timeout: Duration) -> bool {
         let Some(owner) = self.owner.get() else {
             return true;
         };
         let stops = pods
             .iter()
             .map(|pod_uid| self.engine.stop_sandbox(owner, pod_uid));
-        let is_over = timeout(patience, join_all(stops)).await.is_ok();
+        let is_over = timeout(stop_timeout, join_all(stops)).await.is_ok();
         if !is_over {
             tracing::warn!("the engine did not stop all sandboxes in time");
         }

@@ -18,6 +18,7 @@ use tokio::sync::mpsc;
 
 pub(super) use self::reader::{AddedOutput, Follow, read};
 use super::ContainerId;
+use crate::runtime::StreamError;
 
 /// Chunks of output that may wait for a slow reader.
 pub(super) const CHUNKS_MAX: usize = 4;
@@ -53,15 +54,11 @@ pub struct LogRequest {
 
 impl LogRequest {
     /// The run that is meant. `latest` finds the latest run that left anything.
-    pub(super) fn find_run(&self, latest: impl FnOnce() -> Option<u32>) -> Result<ContainerId, String> {
+    pub(super) fn find_run(&self, latest: impl FnOnce() -> Option<u32>) -> Result<ContainerId, StreamError> {
         let run = self.run.or_else(latest).unwrap_or(0);
         let run = if self.previous {
-            run.checked_sub(1).ok_or_else(|| {
-                format!(
-                    "container {:?} was not restarted: there is no previous run",
-                    self.container
-                )
-            })?
+            run.checked_sub(1)
+                .ok_or_else(|| StreamError::NoPreviousRun(Arc::clone(&self.container)))?
         } else {
             run
         };

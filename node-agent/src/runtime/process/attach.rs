@@ -9,6 +9,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
 
 use super::{ProcessContainer, ProcessRuntime};
+use crate::runtime::StreamError;
 use crate::runtime::early_output::EarlyOutput;
 use crate::runtime::logs::filter::Stream;
 use crate::runtime::streams::INPUT_CHUNKS_MAX;
@@ -100,17 +101,17 @@ impl AttachedClients {
 }
 
 /// Attaches a client to a running container.
-pub(super) fn attach(runtime: &ProcessRuntime, id: &ContainerId, stdin: bool) -> Result<Exec, String> {
+pub(super) fn attach(runtime: &ProcessRuntime, id: &ContainerId, stdin: bool) -> Result<Exec, StreamError> {
     let attached = runtime
         .shared
         .runs
         .with_running(id, |running| connect(&mut running.container, stdin));
-    attached.unwrap_or_else(|| Err("the container does not run".to_owned()))
+    attached.unwrap_or(Err(StreamError::NotRunning))
 }
 
-fn connect(container: &mut ProcessContainer, stdin: bool) -> Result<Exec, String> {
+fn connect(container: &mut ProcessContainer, stdin: bool) -> Result<Exec, StreamError> {
     if stdin && !container.spec.stdin {
-        return Err("the container has no standard input: set stdin: true in its spec".to_owned());
+        return Err(StreamError::NoStdin);
     }
     let input = match (stdin, container.spec.stdin_once) {
         (false, _) => None,
@@ -118,10 +119,7 @@ fn connect(container: &mut ProcessContainer, stdin: bool) -> Result<Exec, String
         (true, false) => container.input.clone(),
     };
     if stdin && input.is_none() {
-        return Err(
-            "the container's standard input is closed: with stdinOnce, only the first client can write to it"
-                .to_owned(),
-        );
+        return Err(StreamError::StdinClosed);
     }
     let mut clients = container.clients.0.lock();
     let attached = Exec {

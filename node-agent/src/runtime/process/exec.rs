@@ -20,7 +20,8 @@ use crate::linux::leftovers::{SessionMark, groups_of_session};
 use crate::linux::proc::all_processes;
 use crate::linux::process_tree::{kill_and_reap, reap, signal_tree};
 use crate::linux::watched_process::exit_of;
-use crate::runtime::fence::{Fence, IS_PAUSED};
+use crate::runtime::StreamError;
+use crate::runtime::fence::Fence;
 use crate::runtime::streams::{INPUT_CHUNKS_MAX, OUTPUT_CHUNKS_MAX};
 use crate::runtime::{ContainerId, ContainerSpec, Exec, ExecInput, ExecOutput, ExecRequest};
 
@@ -29,19 +30,16 @@ use crate::runtime::{ContainerId, ContainerSpec, Exec, ExecInput, ExecOutput, Ex
 pub(super) const EXEC_STARTS_MAX: usize = 4;
 /// How long a command may keep running after its client has disconnected.
 const HANG_UP_GRACE: Duration = Duration::from_secs(2);
-/// Why no command can start in a container.
-const NOT_RUNNING: &str = "the container does not run";
 
 /// Starts a command and returns its streams.
-pub(super) async fn run(shared: &Arc<Shared>, request: ExecRequest) -> Result<Exec, String> {
-    let stopping = || "the node is stopping its containers".to_owned();
+pub(super) async fn run(shared: &Arc<Shared>, request: ExecRequest) -> Result<Exec, StreamError> {
     let id = request.id.clone();
     refuse_if_paused(shared, &id)?;
     let starts = shared
         .runs
         .with_running(&id, |running| Arc::clone(&running.container.exec_starts));
-    let starts = starts.ok_or(NOT_RUNNING)?;
-    let permit = starts.acquire_owned().await.map_err(|_| stopping())?;
+    let starts = starts.ok_or(StreamError::NotRunning)?;
+    let permit = starts.acquire_owned().await.map_err(|_| StreamError::Stopping)?;
     let (reply, launched) = oneshot::channel();
     let (launching, starting) = (Arc::clone(shared), Arc::clone(shared));
     let start = move || {
@@ -54,22 +52,26 @@ pub(super) async fn run(shared: &Arc<Shared>, request: ExecRequest) -> Result<Ex
             recovered.launchers.run(start).await;
         }
     });
-    let launched = launched.await.map_err(|_| stopping())??;
+    let launched = launched.await.map_err(|_| StreamError::Stopping)??;
     let (sender, output) = mpsc::channel(OUTPUT_CHUNKS_MAX);
     let (input, pieces) = mpsc::channel(INPUT_CHUNKS_MAX);
     bosun_host::spawn(forward(Arc::clone(shared), id, launched, pieces, sender));
     Ok(Exec { input, output })
 }
 
-fn refuse_if_paused(shared: &Shared, id: &ContainerId) -> Result<(), String> {
+fn refuse_if_paused(shared: &Shared, id: &ContainerId) -> Result<(), StreamError> {
     match shared.runs.with_fence(id, Fence::is_frozen) {
-        Some(true) => Err(IS_PAUSED.to_owned()),
+        Some(true) => Err(StreamError::Paused),
         Some(false) | None => Ok(()),
     }
 }
 
 /// Starts the process on a launcher thread, unless the runtime is stopping or the client has disconnected.
-fn begin_for_client(shared: &Shared, request: ExecRequest, reply: oneshot::Sender<Result<Launched, String>>) {
+fn begin_for_client(
+    shared: &Shared,
+    request: ExecRequest,
+    reply: oneshot::Sender<Result<Launched, StreamError>>,
+) {
     let Some(recovered) = shared.recovered.get() else {
         return;
     };
@@ -81,7 +83,7 @@ fn begin_for_client(shared: &Shared, request: ExecRequest, reply: oneshot::Sende
     }
 }
 
-fn begin(shared: &Shared, recovered: &Recovered, request: ExecRequest) -> Result<Launched, String> {
+fn begin(shared: &Shared, recovered: &Recovered, request: ExecRequest) -> Result<Launched, StreamError> {
     let ExecRequest {
         id,
         command,
@@ -89,7 +91,7 @@ fn begin(shared: &Shared, recovered: &Recovered, request: ExecRequest) -> Result
         tty,
     } = request;
     if command.is_empty() {
-        return Err("there is no command".to_owned());
+        return Err(StreamError::Failed("there is no command".to_owned()));
     }
     // A pause that begins after this is not confirmed before the command has started and is paused too.
     refuse_if_paused(shared, &id)?;
@@ -107,12 +109,12 @@ fn begin(shared: &Shared, recovered: &Recovered, request: ExecRequest) -> Result
         };
         (leader, spec, container.group.clone())
     });
-    let (leader, spec, group) = found.ok_or(NOT_RUNNING)?;
+    let (leader, spec, group) = found.ok_or(StreamError::NotRunning)?;
     let leader_pid = leader.pid;
-    let launched =
-        recovered
-            .isolation
-            .launch(&shared.host, &shared.volumes, &spec, group.as_ref(), Some(leader))?;
+    let launched = recovered
+        .isolation
+        .launch(&shared.host, &shared.volumes, &spec, group.as_ref(), Some(leader))
+        .map_err(StreamError::Failed)?;
     // Ending the container kills its process group while it holds this lock, and then the sessions that it knows.
     // So a command that joins here ends with it.
     let joined = shared.runs.with_running(&id, |running| {

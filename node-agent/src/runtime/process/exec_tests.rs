@@ -30,6 +30,7 @@ impl Rig {
                 ..request
             }))
             .await
+            .map_err(|error| error.to_string())
     }
 
     /// Runs a command until its end. Returns its exit code, stdout and stderr.

@@ -13,6 +13,7 @@ mod launch;
 mod launchers;
 mod lifecycle;
 mod monitor;
+mod name_mounts;
 mod pause;
 mod recovery;
 mod standard_streams;
@@ -65,6 +66,7 @@ use crate::linux::pid_namespace::PidNamespace;
 use crate::linux::proc::{boot_id, process_stat};
 use crate::linux::usage::measure;
 use crate::linux::{escaped_processes, ignored_signals};
+use crate::runtime::StreamError;
 
 /// The process runtime of one node.
 #[derive(Clone)]
@@ -247,6 +249,7 @@ impl Runtime for ProcessRuntime {
             return Err(RuntimeError::Unfit("the runtime is in use already".to_owned()));
         }
         lease_enforcement::enforce(shared);
+        bosun_host::spawn(name_mounts::keep(Arc::downgrade(shared)));
         Ok(Recovery {
             version: format!("process://{}", env!("CARGO_PKG_VERSION")),
             has_images: false,
@@ -304,7 +307,7 @@ impl Runtime for ProcessRuntime {
         }
     }
 
-    async fn logs(&self, request: LogRequest) -> Result<LogStream, String> {
+    async fn logs(&self, request: LogRequest) -> Result<LogStream, StreamError> {
         let shared = &self.shared;
         let id = request.find_run(|| shared.last_run(&request.pod_uid, &request.container))?;
         let progress = shared
@@ -315,7 +318,7 @@ impl Runtime for ProcessRuntime {
         Ok(logs::read(&shared.host.disk, path, follow, &request))
     }
 
-    async fn connect(&self, request: StreamRequest) -> Result<Exec, String> {
+    async fn connect(&self, request: StreamRequest) -> Result<Exec, StreamError> {
         match request {
             StreamRequest::Exec(request) => exec::run(&self.shared, request).await,
             StreamRequest::Attach { id, stdin } => attach::attach(self, &id, stdin),

@@ -168,7 +168,10 @@ impl Rig {
 
     pub(crate) async fn attach(&self, id: &ContainerId, stdin: bool) -> Result<Exec, String> {
         let id = id.clone();
-        self.runtime().connect(StreamRequest::Attach { id, stdin }).await
+        self.runtime()
+            .connect(StreamRequest::Attach { id, stdin })
+            .await
+            .map_err(|error| error.to_string())
     }
 
     pub(crate) async fn next(&mut self) -> RuntimeEvent {

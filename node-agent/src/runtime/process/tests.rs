@@ -283,7 +283,12 @@ async fn the_previous_run_can_be_read_after_a_restart() {
         previous: true,
         ..LogRequest::default()
     };
-    let error = rig.runtime().logs(previous.clone()).await.unwrap_err();
+    let error = rig
+        .runtime()
+        .logs(previous.clone())
+        .await
+        .unwrap_err()
+        .to_string();
     assert!(error.contains("no previous run"), "{error}");
     // The second run writes nothing, and must still count as the current one.
     rig.run(spec("p", 1, &["true"])).await;

@@ -24,6 +24,7 @@ use super::{
     ABILITIES, OTHER_BYTES, PAUSES, POD_FIELDS, health, logs, messages, prepare, session, streams, usage,
 };
 use crate::linux::orphans;
+use crate::runtime::StreamError;
 use crate::runtime::containerd::{check_name_servers, has_pod_networks};
 use crate::runtime::run_table::{STOP_GRACE, STOP_KILL_MAX};
 use crate::runtime::{
@@ -125,9 +126,13 @@ impl SupervisedRuntime {
     }
 
     /// Opens a connection for one request.
-    async fn open(&self, purpose: Purpose) -> Result<MessageStream, String> {
+    async fn open(&self, purpose: Purpose) -> Result<MessageStream, StreamError> {
         let stream = connect::open(&self.shared.host, &self.shared.directory, purpose).await;
-        stream.map_err(|error| format!("cannot connect to the supervisor of this node's containers: {error}"))
+        stream.map_err(|error| {
+            StreamError::Failed(format!(
+                "cannot connect to the supervisor of this node's containers: {error}"
+            ))
+        })
     }
 
     fn send(&self, request: Request) {
@@ -202,7 +207,12 @@ impl Runtime for SupervisedRuntime {
 
     async fn prepare(&self, preparation: Preparation) -> Result<Prepared, PrepareError> {
         let purpose = Purpose::Prepare(prepare::encode_query(preparation));
-        prepare::read(self.open(purpose).await.map_err(PrepareError::Other)?).await
+        prepare::read(
+            self.open(purpose)
+                .await
+                .map_err(|error| PrepareError::Other(error.to_string()))?,
+        )
+        .await
     }
 
     fn start(&self, spec: ContainerSpec) {
@@ -259,8 +269,8 @@ impl Runtime for SupervisedRuntime {
         let mut stopped = self.shared.stopped.subscribe();
         self.shared.stopping.store(true, Ordering::SeqCst);
         self.send(Request::StopAll(StopAll {}));
-        let patience = STOP_GRACE + STOP_KILL_MAX + STOPPED_MAX;
-        if timeout(patience, stopped.wait_for(|stopped| *stopped))
+        let stop_timeout = STOP_GRACE + STOP_KILL_MAX + STOPPED_MAX;
+        if timeout(stop_timeout, stopped.wait_for(|stopped| *stopped))
             .await
             .is_err()
         {
@@ -270,18 +280,20 @@ impl Runtime for SupervisedRuntime {
         }
     }
 
-    async fn logs(&self, request: LogRequest) -> Result<LogStream, String> {
+    async fn logs(&self, request: LogRequest) -> Result<LogStream, StreamError> {
         let purpose = Purpose::Logs(messages::encode_log_request(&request));
-        logs::read(self.open(purpose).await?).await
+        logs::read(self.open(purpose).await?)
+            .await
+            .map_err(StreamError::Failed)
     }
 
-    async fn connect(&self, request: StreamRequest) -> Result<Exec, String> {
+    async fn connect(&self, request: StreamRequest) -> Result<Exec, StreamError> {
         let purpose = match request {
             StreamRequest::Exec(request) => {
                 let query = messages::encode_exec_request(request);
                 let abilities = self.shared.abilities.load(Ordering::Relaxed);
                 if abilities < OTHER_BYTES && !messages::are_utf8(&query.command) {
-                    return Err(ONLY_UTF8.to_owned());
+                    return Err(StreamError::Failed(ONLY_UTF8.to_owned()));
                 }
                 Purpose::Exec(query)
             }
@@ -290,7 +302,9 @@ impl Runtime for SupervisedRuntime {
                 stdin,
             }),
         };
-        streams::connect(self.open(purpose).await?).await
+        streams::connect(self.open(purpose).await?)
+            .await
+            .map_err(StreamError::Failed)
     }
 
     async fn isolates_pods(&self) -> bool {
@@ -319,7 +333,7 @@ impl Runtime for SupervisedRuntime {
     async fn problem(&self) -> Option<String> {
         match self.open(Purpose::Health(HealthQuery {})).await {
             Ok(stream) => health::read(stream).await,
-            Err(problem) => Some(problem),
+            Err(problem) => Some(problem.to_string()),
         }
     }
 }

@@ -6,18 +6,19 @@ use tokio::time::{Duration, timeout};
 
 use super::message_stream::{MessageStream, WAITING_BYTES_MAX};
 use crate::runtime::LogStream;
+use crate::runtime::StreamError;
 use crate::runtime::logs::CHUNKS_MAX;
 
 /// How long the supervisor may take to say whether there is output.
 const ANSWER_MAX: Duration = Duration::from_secs(5);
 
 /// The supervisor's side. First says whether the output can be read, then sends it.
-pub(super) async fn serve(mut stream: MessageStream, output: Result<LogStream, String>) {
+pub(super) async fn serve(mut stream: MessageStream, output: Result<LogStream, StreamError>) {
     let mut output = match output {
         Ok(output) => output,
         Err(error) => {
             stream.put(&LogPiece {
-                error,
+                error: error.to_string(),
                 ..LogPiece::default()
             });
             drop(stream.flush().await);

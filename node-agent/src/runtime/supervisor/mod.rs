@@ -37,6 +37,7 @@ use std::path::{Path, PathBuf};
 
 pub use self::client::{Lifetime, SupervisedRuntime};
 pub use self::connect::StartSupervisor;
+pub(crate) use self::process::own_command;
 pub use self::process::{enter_user_namespace, own_program, supervise};
 
 /// The version of the protocol. Raised when an older side would misunderstand a message.
@@ -53,6 +54,8 @@ const PAUSES: u32 = 9;
 /// From these abilities on, host aliases, mount propagation and the groups of host processes take effect, and the disk usage of
 /// containers is measured.
 const POD_FIELDS: u32 = 10;
+/// From these abilities on, engines add devices to containers.
+const DEVICES: u32 = 10;
 
 /// Where the supervisor of a data directory listens.
 fn socket_path(directory: &Path) -> PathBuf {

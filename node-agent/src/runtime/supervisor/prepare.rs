@@ -8,6 +8,7 @@ use bosun_proto::supervisor::{self as wire, FromAgent, PrepareQuery, Preparednes
 
 use super::message_stream::MessageStream;
 use super::messages::{decode_alias, decode_id, encode_alias, encode_id};
+use crate::runtime::PodBridge;
 use crate::runtime::{Credential, PortMapping, Preparation, PrepareError, Prepared, PullPolicy, SandboxSpec};
 
 /// The supervisor's side.
@@ -74,6 +75,7 @@ pub(super) fn encode_query(preparation: Preparation) -> PrepareQuery {
         privileged,
         several_containers,
         uses_api,
+        bridge,
         host_aliases,
         ports,
     } = preparation.sandbox;
@@ -105,6 +107,10 @@ pub(super) fn encode_query(preparation: Preparation) -> PrepareQuery {
         privileged,
         several_containers,
         uses_api,
+        pod_cidr: bridge
+            .map(|bridge| bridge.pod_cidr.to_string())
+            .unwrap_or_default(),
+        mtu: bridge.map_or(0, |bridge| bridge.mtu),
         host_aliases: host_aliases.into_iter().map(encode_alias).collect(),
         ports: ports.into_iter().map(port).collect(),
         credentials: preparation.credentials.into_iter().map(credential).collect(),
@@ -144,6 +150,10 @@ pub(super) fn decode_query(query: PrepareQuery) -> Preparation {
             privileged: query.privileged,
             several_containers: query.several_containers,
             uses_api: query.uses_api,
+            bridge: query.pod_cidr.parse().ok().map(|pod_cidr| PodBridge {
+                pod_cidr,
+                mtu: query.mtu,
+            }),
             host_aliases: query.host_aliases.into_iter().map(decode_alias).collect(),
             ports: query.ports.into_iter().filter_map(port).collect(),
         },
@@ -173,6 +183,10 @@ mod tests {
                 privileged: true,
                 several_containers: true,
                 uses_api: true,
+                bridge: Some(PodBridge {
+                    pod_cidr: "10.192.1.0/24".parse().unwrap(),
+                    mtu: 1420,
+                }),
                 host_aliases: vec![crate::runtime::HostAlias {
                     address: "::1".to_owned(),
                     names: vec!["a".to_owned()],

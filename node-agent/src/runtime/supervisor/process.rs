@@ -2,7 +2,7 @@
 
 use std::os::fd::OwnedFd;
 use std::panic::resume_unwind;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
@@ -177,22 +177,16 @@ async fn start_program(
     option: Option<&str>,
 ) -> Result<Option<String>, String> {
     let log_path = directory.join("supervisor.log");
-    let log = open_log(host, &log_path).map_err(|error| format!("{}: {error}", log_path.display()))?;
-    let mut command = Command::new(OWN_PROGRAM);
+    let mut command =
+        own_command(host, &log_path).map_err(|error| format!("{}: {error}", log_path.display()))?;
     command
-        .arg0("bosun")
         .arg("supervisor")
         .arg("--directory")
         .arg(directory)
         .arg("--runtime")
         .arg(kind.to_string())
         .args(option)
-        // A secret. Only the agent needs it, and this process outlives the agent.
-        .env_remove("BOSUN_INVITATION")
-        .current_dir("/")
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .stderr(log);
+        .stdin(Stdio::null());
     let mut child = command
         .spawn()
         .map_err(|error| format!("cannot run this program again: {error}"))?;
@@ -227,7 +221,19 @@ async fn start_program(
     }
 }
 
-fn open_log(host: &Host, path: &PathBuf) -> std::io::Result<OwnedFd> {
+/// This program, as a process that outlives the agent. It writes to the agent on standard output, and logs to a file.
+pub(crate) fn own_command(host: &Host, log: &Path) -> std::io::Result<Command> {
+    let mut command = Command::new(OWN_PROGRAM);
+    // A secret, which only the agent needs.
+    command
+        .arg0("bosun")
+        .env_remove("BOSUN_INVITATION")
+        .current_dir("/");
+    command.stdout(Stdio::piped()).stderr(open_log(host, log)?);
+    Ok(command)
+}
+
+fn open_log(host: &Host, path: &Path) -> std::io::Result<OwnedFd> {
     let open = || {
         let flags = OFlags::WRONLY | OFlags::CREATE | OFlags::APPEND | OFlags::CLOEXEC;
         rustix::fs::open(path, flags, Mode::RUSR | Mode::WUSR)

@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::client::{Lifetime, RequestedContainer, Shared, lost};
 use super::connect::{self, SupervisorConnection};
 use super::message_stream::{MESSAGE_BYTES_MAX, MessageStream, WAITING_BYTES_MAX};
-use super::{OTHER_BYTES, POD_FIELDS, messages};
+use super::{DEVICES, OTHER_BYTES, POD_FIELDS, messages};
 use crate::runtime::exit::StartError;
 use crate::runtime::{ContainerId, RunState, RuntimeEvent, StopSignal};
 
@@ -289,6 +289,11 @@ fn obstacle(start: &StartContainer, abilities: u32) -> Option<&'static str> {
     let values = start.environment.iter().map(|variable| &variable.value);
     if start.encoded_len() > START_BYTES_MAX {
         Some("command, args and env are together longer than the kernel accepts")
+    } else if abilities < DEVICES && !start.devices.is_empty() {
+        Some(
+            "the supervisor of this node's containers is older than the agent and cannot add devices; restart the agent while \
+             the container engine runs, which replaces the supervisor",
+        )
     } else if abilities < OTHER_BYTES && !messages::are_utf8(start.command.iter().chain(values)) {
         Some(
             "the supervisor of this node's containers is older than the agent and supports only arguments and environment \

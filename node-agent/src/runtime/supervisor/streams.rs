@@ -15,6 +15,7 @@ use tokio::sync::{Semaphore, mpsc};
 
 use super::message_stream::{MessageStream, Receiver, Sender};
 use super::messages;
+use crate::runtime::StreamError;
 use crate::runtime::streams::{INPUT_CHUNKS_MAX, OUTPUT_CHUNKS_MAX};
 use crate::runtime::{Exec, ExecInput, ExecOutput};
 
@@ -22,12 +23,12 @@ use crate::runtime::{Exec, ExecInput, ExecOutput};
 const DATA_BYTES_MAX: usize = 64 << 10;
 
 /// The supervisor's side.
-pub(super) async fn serve(stream: MessageStream, started: Result<Exec, String>) {
+pub(super) async fn serve(stream: MessageStream, started: Result<Exec, StreamError>) {
     let (receiver, mut sender) = stream.split();
     let Exec { input, output } = match started {
         Ok(exec) => exec,
         Err(error) => {
-            drop(send(&mut sender, Output::Error(error)).await);
+            drop(send(&mut sender, Output::Error(error.to_string())).await);
             return;
         }
     };

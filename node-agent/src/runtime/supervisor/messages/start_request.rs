@@ -7,8 +7,8 @@ use bosun_proto::supervisor as wire;
 
 use super::{decode_bytes, decode_id, encode_bytes, encode_id};
 use crate::runtime::{
-    ContainerSpec, HostAlias, HostPathKind, Limits, Mount, MountSource, Propagation, Seccomp,
-    SecurityOptions, TerminationMessage, User,
+    ContainerDevice, ContainerSpec, DeviceFile, HostAlias, HostPathKind, Limits, Mount, MountSource,
+    Propagation, Seccomp, SecurityOptions, TerminationMessage, User,
 };
 
 pub(in crate::runtime::supervisor) fn encode_start(spec: &ContainerSpec) -> wire::StartContainer {
@@ -31,6 +31,7 @@ pub(in crate::runtime::supervisor) fn encode_start(spec: &ContainerSpec) -> wire
         lease_delay_seconds: u32::try_from(spec.lease_delay.as_secs()).unwrap_or(0),
         pause_limit_seconds: u32::try_from(spec.pause_limit.as_secs()).unwrap_or(u32::MAX),
         mounts: spec.mounts.iter().map(encode_mount).collect(),
+        devices: spec.devices.iter().cloned().map(encode_device).collect(),
         termination_message_path: spec.termination_message.path.clone(),
         termination_message_or_output: spec.termination_message.or_output,
         stop_signal: spec.stop_signal,
@@ -68,6 +69,7 @@ pub(in crate::runtime::supervisor) fn decode_start(start: wire::StartContainer) 
         lease_delay: Duration::from_secs(start.lease_delay_seconds.into()),
         pause_limit: Duration::from_secs(start.pause_limit_seconds.into()),
         mounts: start.mounts.into_iter().filter_map(decode_mount).collect(),
+        devices: start.devices.into_iter().map(decode_device).collect(),
         termination_message: TerminationMessage {
             path: start.termination_message_path,
             or_output: start.termination_message_or_output,
@@ -95,6 +97,34 @@ pub(in crate::runtime::supervisor) fn decode_alias(
     wire::HostAlias { address, names }: wire::HostAlias,
 ) -> HostAlias {
     HostAlias { address, names }
+}
+
+fn encode_device(device: ContainerDevice) -> wire::Device {
+    let files = device.files.into_iter().map(|file| wire::DeviceFile {
+        path: file.path,
+        host_path: file.host_path,
+        permissions: file.permissions,
+    });
+    wire::Device {
+        cdi_name: device.cdi_name,
+        needs_cdi: device.needs_cdi,
+        nvidia_id: device.nvidia_id,
+        files: files.collect(),
+    }
+}
+
+fn decode_device(device: wire::Device) -> ContainerDevice {
+    let files = device.files.into_iter().map(|file| DeviceFile {
+        path: file.path,
+        host_path: file.host_path,
+        permissions: file.permissions,
+    });
+    ContainerDevice {
+        cdi_name: device.cdi_name,
+        needs_cdi: device.needs_cdi,
+        nvidia_id: device.nvidia_id,
+        files: files.collect(),
+    }
 }
 
 fn encode_security(options: SecurityOptions) -> wire::Rights {
@@ -248,6 +278,12 @@ mod tests {
                 names: vec!["a".to_owned()],
             }],
             mounts: full_mounts(),
+            devices: vec![ContainerDevice {
+                cdi_name: Some("a.b/c=d".to_owned()),
+                needs_cdi: true,
+                nvidia_id: Some("0".to_owned()),
+                files: vec![DeviceFile::at("/dev/d")],
+            }],
             termination_message: TerminationMessage {
                 path: Some("/m".to_owned()),
                 or_output: true,

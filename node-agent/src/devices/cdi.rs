@@ -1,0 +1,153 @@
+//! Finds the devices that specifications of the Container Device Interface describe. Engines apply the specifications.
+
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+use std::path::Path;
+
+use bosun_host::Disk;
+use serde::Deserialize;
+
+use super::Device;
+use super::option::{check_device, check_resource};
+use crate::runtime::{ContainerDevice, DeviceFile};
+
+/// Where engines look by default. A device in the second directory replaces the device of the same name in the first.
+const DIRECTORIES: [&str; 2] = ["/etc/cdi", "/var/run/cdi"];
+
+/// The devices by their kind. A file that cannot be read is logged and left out: it belongs to another program, and must not keep
+/// the node from starting.
+pub(super) fn devices(disk: &dyn Disk) -> BTreeMap<String, Vec<Device>> {
+    let mut kinds: BTreeMap<String, Vec<Device>> = BTreeMap::new();
+    for directory in DIRECTORIES {
+        let names = disk.list(Path::new(directory)).unwrap_or_else(|error| {
+            if error.kind() != ErrorKind::NotFound {
+                tracing::warn!(directory, %error, "cannot list CDI specifications; their devices are not offered");
+            }
+            Vec::new()
+        });
+        let paths = names.iter().map(|name| Path::new(directory).join(name));
+        for path in paths.filter(|path| path.extension().is_some_and(|end| end == "json" || end == "yaml")) {
+            match read(disk, &path) {
+                Ok((kind, devices)) => {
+                    let known = kinds.entry(kind).or_default();
+                    for device in devices {
+                        known.retain(|other| other.name != device.name);
+                        known.push(device);
+                    }
+                }
+                Err(error) => {
+                    tracing::warn!(path = %path.display(), error, "cannot read a CDI specification; its devices are not offered");
+                }
+            }
+        }
+    }
+    kinds
+        .into_iter()
+        .map(|(kind, devices)| (kind, merge_aliases(devices)))
+        .collect()
+}
+
+/// Entries with the same files and variables are one device. NVIDIA lists each GPU by its index and by its UUID.
+fn merge_aliases(entries: Vec<Device>) -> Vec<Device> {
+    let mut devices: Vec<Device> = Vec::new();
+    for entry in entries {
+        let files = &entry.for_engine.files;
+        let is_same = |device: &&mut Device| {
+            !files.is_empty() && device.for_engine.files == *files && device.variables == entry.variables
+        };
+        match devices.iter_mut().find(is_same) {
+            Some(device) => device.aliases.push(entry.name),
+            None => devices.push(entry),
+        }
+    }
+    devices
+}
+
+fn read(disk: &dyn Disk, path: &Path) -> Result<(String, Vec<Device>), String> {
+    let bytes = disk.read(path).map_err(|error| error.to_string())?;
+    let documents = bosun_yaml::decode(&bytes)
+        .and_then(|text| bosun_yaml::documents(&text))
+        .map_err(|error| format!("line {}: {}", error.line, error.message))?;
+    let document = documents.first().ok_or("the file is empty")?;
+    let specification: Specification =
+        serde_json::from_value(document.to_json()).map_err(|error| error.to_string())?;
+    check_resource(&specification.kind)?;
+    // By convention, this entry stands for all the others together.
+    let entries = specification.devices.iter().filter(|entry| entry.name != "all");
+    let devices = entries
+        .map(|entry| specification.device(entry))
+        .collect::<Result<_, _>>()?;
+    Ok((specification.kind, devices))
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Specification {
+    kind: String,
+    devices: Vec<Entry>,
+    /// For a container with any of the devices.
+    #[serde(default)]
+    container_edits: Edits,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Entry {
+    /// Text, or a number where YAML has no quotes.
+    name: serde_json::Value,
+    #[serde(default)]
+    container_edits: Edits,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Edits {
+    env: Vec<String>,
+    device_nodes: Vec<DeviceNode>,
+    /// Mounts, hooks and more, which only an engine with CDI can apply.
+    #[serde(flatten)]
+    others: BTreeMap<String, serde_json::Value>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct DeviceNode {
+    path: String,
+    host_path: Option<String>,
+    permissions: Option<String>,
+}
+
+impl Specification {
+    fn device(&self, entry: &Entry) -> Result<Device, String> {
+        let name = entry
+            .name
+            .as_str()
+            .map_or_else(|| entry.name.to_string(), str::to_owned);
+        check_device(&name)?;
+        let edits = [&self.container_edits, &entry.container_edits];
+        let variables = edits.iter().flat_map(|edits| &edits.env).map(|variable| {
+            let (name, value) = variable
+                .split_once('=')
+                .ok_or_else(|| format!("env {variable:?} is not NAME=VALUE"))?;
+            Ok((name.to_owned(), value.to_owned()))
+        });
+        let files = edits.iter().flat_map(|edits| &edits.device_nodes).map(|node| {
+            let file = DeviceFile::at(&node.path);
+            DeviceFile {
+                host_path: node.host_path.clone().unwrap_or(file.host_path),
+                permissions: node.permissions.clone().unwrap_or(file.permissions),
+                path: file.path,
+            }
+        });
+        Ok(Device {
+            variables: variables.collect::<Result<_, String>>()?,
+            for_engine: ContainerDevice {
+                cdi_name: Some(format!("{}={name}", self.kind)),
+                needs_cdi: edits.iter().any(|edits| !edits.others.is_empty()),
+                files: files.collect(),
+                nvidia_id: None,
+            },
+            ..Device::named(name)
+        })
+    }
+}

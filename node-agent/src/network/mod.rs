@@ -1,0 +1,301 @@
+//! The agent's side of the network (docs/design/network.md). It passes what the servers send on to the [`daemon`], or runs
+//! [`relays`] instead; it holds pods back until their rules are in place; and it writes their [`NameFiles`].
+
+mod daemon;
+mod name_files;
+mod relays;
+mod reports;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem::take;
+use std::net::{IpAddr, Ipv4Addr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bosun_host::Host;
+use bosun_network::relays::{Addresses, Plan};
+use bosun_proto::Resource;
+use bosun_proto::core_v1::Node;
+use bosun_proto::network::gateway;
+use bosun_proto::node::{NetworkChanges, NetworkPod};
+use tokio::time::{Instant, sleep_until};
+
+use self::daemon::Daemon;
+use self::name_files::NameFiles;
+use self::relays::Relays;
+use self::reports::Reports;
+use crate::api_forwarder::ApiForwarder;
+use crate::pod::names::{NameFile, name_files};
+use crate::pod::network::{Reach, choose_host_address};
+use crate::pod::{ContainerRecord, NodeFacts, PodRecord};
+use crate::reports::outbox::Outbox;
+use crate::runtime::{ContainerSpec, address_for_pod};
+use crate::sync::Pods;
+use crate::{Config, NetworkMode};
+
+/// How often the agent asks the daemon how it is, tries ports again, and looks for changes of the node's own name files.
+const TICK_INTERVAL: Duration = Duration::from_secs(1);
+
+pub(crate) struct Network {
+    /// The host for connections on behalf of pods.
+    host: Host,
+    api: Arc<ApiForwarder>,
+    /// The error says why the node leaves the routes alone.
+    daemon: Result<Daemon, String>,
+    relays: Relays,
+    files: NameFiles,
+    reports: Reports,
+    /// The parts of a change that have arrived so far.
+    incoming: NetworkChanges,
+    pods: BTreeMap<Arc<str>, LocalPod>,
+    /// Pods whose containers wait for the network.
+    held: BTreeSet<Arc<str>>,
+    /// Until the first full set, the previous daemon knows more about the node's pods than this agent.
+    has_all_pods: bool,
+    has_changes: bool,
+    next_tick: Instant,
+}
+
+struct LocalPod {
+    /// Its own address, and the address at which it reaches the node once that is known.
+    address: Option<Ipv4Addr>,
+    gateway: Option<IpAddr>,
+    /// The daemon has to have answered this many requests before a container starts.
+    requests: u64,
+}
+
+impl Network {
+    /// Adds to the Node object what the other nodes need to reach this one.
+    pub(crate) fn new(
+        config: &Config,
+        host: &Host,
+        api: Arc<ApiForwarder>,
+        facts: &mut NodeFacts,
+        node: &mut Node,
+    ) -> Self {
+        let daemon = match config.network {
+            NetworkMode::Off => Err("the agent has --network off".to_owned()),
+            NetworkMode::Relay => Err("the agent has --network relay".to_owned()),
+            NetworkMode::Routed { port, mtu } => Daemon::new(host, config, facts, port, mtu),
+        };
+        if daemon.is_err() {
+            daemon::stop_earlier(host, &config.data_directory);
+        }
+        facts.reach = match &daemon {
+            Ok(daemon) => {
+                daemon.announce(node);
+                Reach::Unused
+            }
+            Err(_) if config.network == NetworkMode::Off => Reach::Off,
+            Err(_) => Reach::Relayed,
+        };
+        Self {
+            host: host.clone(),
+            api,
+            daemon,
+            relays: Relays::new(host, &facts.volumes),
+            files: NameFiles::new(host, facts.volumes.with_file_name("names")),
+            reports: Reports::default(),
+            incoming: NetworkChanges::default(),
+            pods: BTreeMap::new(),
+            held: BTreeSet::new(),
+            has_all_pods: false,
+            has_changes: false,
+            next_tick: host.clock.instant(),
+        }
+    }
+
+    pub(crate) fn session_opened(&mut self) {
+        self.incoming = NetworkChanges::default();
+        self.reports.session_opened();
+    }
+
+    pub(crate) fn session_complete(&mut self) {
+        (self.has_all_pods, self.has_changes) = (true, true);
+    }
+
+    pub(crate) fn receive(&mut self, node: &mut NodeFacts, mut part: NetworkChanges) {
+        self.incoming.replace |= part.replace;
+        self.incoming.records.append(&mut part.records);
+        if !part.more {
+            let changed = node.network.apply(take(&mut self.incoming));
+            self.has_changes = true;
+            if let Ok(daemon) = &mut self.daemon {
+                daemon.note(changed);
+                node.reach = daemon.reach(&node.network);
+            }
+        }
+    }
+
+    /// Takes note of a pod before it is advanced. Returns whether its containers have to wait.
+    pub(crate) fn holds(&mut self, node: &mut NodeFacts, record: &mut PodRecord) -> bool {
+        if record.stopped {
+            return false;
+        }
+        choose_host_address(record, node);
+        let is_recovered =
+            !self.pods.contains_key(&record.uid) && record.containers.iter().any(ContainerRecord::is_alive);
+        if is_recovered && let Some(address) = self.files.saved_address(&record.uid) {
+            record.pod.status.get_or_insert_default().pod_ip = address.to_string();
+        }
+        let (address, paused) = (record.own_address(), record.is_paused());
+        let local = (address.is_some() || paused).then(|| NetworkPod {
+            paused,
+            ..NetworkPod::new(&record.pod, address)
+        });
+        let is_new = self.set_record(node, &record.uid, local) || !self.pods.contains_key(&record.uid);
+        if is_new {
+            let requests = self.daemon.as_ref().map_or(0, Daemon::requests_needed);
+            self.pods.insert(
+                Arc::clone(&record.uid),
+                LocalPod {
+                    address,
+                    gateway: None,
+                    requests,
+                },
+            );
+        }
+        let has_policies = address.is_some()
+            && node
+                .network
+                .policies_in(&record.pod.metadata().namespace)
+                .next()
+                .is_some();
+        let waits = match (node.reach, &self.daemon) {
+            (Reach::Starting, _) => true,
+            (Reach::Routed(_), Ok(daemon)) => {
+                !daemon.has_answered(self.pods[&record.uid].requests)
+                    || (has_policies && !daemon.status().is_applied)
+            }
+            (Reach::Relayed, _) => self.has_changes,
+            (Reach::Off | Reach::Unused | Reach::Routed(_), _) => false,
+        };
+        if waits {
+            self.held.insert(Arc::clone(&record.uid));
+        }
+        waits
+    }
+
+    /// Forgets a pod that has stopped. Another pod may get its address.
+    pub(crate) fn forget(&mut self, node: &mut NodeFacts, uid: &str) {
+        self.pods.remove(uid);
+        self.set_record(node, uid, None);
+    }
+
+    /// Writes the name files of a container that is about to start, and adds their mounts.
+    pub(crate) fn mount_name_files(
+        &mut self,
+        node: &NodeFacts,
+        record: &PodRecord,
+        spec: &mut ContainerSpec,
+    ) -> Result<(), String> {
+        if let Some(address) = record.own_address().filter(|_| node.reach.bridge().is_some()) {
+            let saved = self.files.save_address(&record.uid, address);
+            saved.map_err(|error| format!("the address of the pod cannot be saved: {error}"))?;
+        }
+        let files = self.files_of(node, record);
+        files
+            .into_iter()
+            .try_for_each(|file| self.files.mount(file, node, self.relays.plan(), spec))
+    }
+
+    /// Waits until [`settle`](Self::settle) has work. May be cancelled.
+    pub(crate) async fn next(&mut self, node: &NodeFacts) {
+        let is_idle = node.network.settings().is_none() && self.files.is_empty();
+        tokio::select! {
+            Some(()) = async { self.daemon.as_mut().ok()?.next_answer().await } => self.has_changes = true,
+            () = sleep_until(self.next_tick), if !is_idle => {}
+            else => std::future::pending().await,
+        }
+    }
+
+    /// Carries out what this turn of the main loop has changed, without waiting for another process. Returns the pods to advance.
+    pub(crate) async fn settle(
+        &mut self,
+        node: &mut NodeFacts,
+        pods: &Pods,
+        outbox: &Outbox,
+    ) -> BTreeSet<Arc<str>> {
+        let now = self.host.clock.instant();
+        let is_tick = now >= self.next_tick;
+        if is_tick {
+            self.next_tick = now + TICK_INTERVAL;
+        }
+        if !self.has_all_pods || !(take(&mut self.has_changes) || is_tick) {
+            return BTreeSet::new();
+        }
+        if let Ok(daemon) = &mut self.daemon {
+            if is_tick {
+                daemon.tick();
+            }
+            daemon.send(&node.network);
+            node.reach = daemon.reach(&node.network);
+            if let Some(bridge) = node.reach.bridge().filter(|_| daemon.status().is_applied) {
+                self.api.listen_at(gateway(bridge.pod_cidr).into()).await;
+            }
+        }
+        let gateway = self.find_gateways().await;
+        let plan = match (node.reach, node.address.parse()) {
+            (Reach::Relayed, Ok(address)) => Plan::new(
+                &node.network,
+                &node.name,
+                Addresses {
+                    node: address,
+                    gateway,
+                    offset: self.relays.offset,
+                },
+            ),
+            _ => Plan::default(),
+        };
+        self.relays.follow(plan).await;
+        let running = || pods.records.values().filter(|record| !record.stopped);
+        let files = running()
+            .filter(|record| record.has_begun())
+            .flat_map(|record| self.files_of(node, record))
+            .collect();
+        let owners = running()
+            .flat_map(|record| [&*record.uid, &record.pod.metadata().namespace])
+            .collect();
+        self.files.refresh(files, &owners, node, self.relays.plan());
+        self.reports
+            .update(outbox, node, self.daemon.as_ref(), self.relays.plan(), running());
+        take(&mut self.held)
+    }
+
+    /// Takes the node out of the network, after its pods have stopped.
+    pub(crate) async fn stop(&mut self) {
+        if let Ok(daemon) = &mut self.daemon {
+            daemon.stop().await;
+        }
+    }
+
+    /// Returns whether the record has changed.
+    fn set_record(&mut self, node: &mut NodeFacts, uid: &str, pod: Option<NetworkPod>) -> bool {
+        let Some(key) = node.network.set_local_pod(uid, pod) else {
+            return false;
+        };
+        if let Ok(daemon) = &mut self.daemon {
+            daemon.note([key].into());
+        }
+        self.has_changes = true;
+        true
+    }
+
+    /// Returns one of the gateways, if a pod has a network of its own.
+    async fn find_gateways(&mut self) -> Option<IpAddr> {
+        for pod in self.pods.values_mut() {
+            if let (Some(address), None) = (pod.address, pod.gateway) {
+                pod.gateway = address_for_pod(&*self.host.network, &address.to_string()).await;
+            }
+        }
+        self.pods.values().find_map(|pod| pod.gateway)
+    }
+
+    fn files_of(&self, node: &NodeFacts, record: &PodRecord) -> Vec<NameFile> {
+        name_files(
+            record,
+            node,
+            self.pods.get(&record.uid).and_then(|pod| pod.gateway),
+        )
+    }
+}

@@ -1,0 +1,130 @@
+//! Relays TCP connections to the backends of Services, on a node without the routed network.
+
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bosun_host::{Connection, Host, Listener};
+use bosun_network::relays::Plan;
+use tokio::io::copy_bidirectional;
+use tokio::sync::{Semaphore, watch};
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+/// How many connections are relayed at once. Each takes two files.
+const CONNECTIONS_MAX: usize = 1_024;
+/// How long a backend may take to accept a connection, before the next one is tried.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// The pause after an error of the listener, such as too many open files.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+pub(super) struct Relays {
+    host: Host,
+    /// Follows from the data directory, so that the addresses of relays survive a restart.
+    pub(super) offset: u32,
+    plan: Plan,
+    /// The backends of each listener. Dropping them closes the listener, but not its connections.
+    listeners: BTreeMap<SocketAddr, watch::Sender<Vec<SocketAddr>>>,
+    tasks: JoinSet<()>,
+    slots: Arc<Semaphore>,
+}
+
+impl Relays {
+    /// `host` is the one for connections on behalf of pods.
+    pub(super) fn new(host: &Host, directory: &Path) -> Self {
+        Self {
+            host: host.clone(),
+            offset: crc32fast::hash(directory.as_os_str().as_encoded_bytes()),
+            plan: Plan::default(),
+            listeners: BTreeMap::new(),
+            tasks: JoinSet::new(),
+            slots: Arc::new(Semaphore::new(CONNECTIONS_MAX)),
+        }
+    }
+
+    /// The latest plan, without what has failed.
+    pub(super) fn plan(&self) -> &Plan {
+        &self.plan
+    }
+
+    pub(super) async fn follow(&mut self, mut plan: Plan) {
+        while self.tasks.try_join_next().is_some() {}
+        self.listeners
+            .retain(|address, _| plan.relays.contains_key(address));
+        for (address, relay) in plan.relays.clone() {
+            if let Some(backends) = self.listeners.get(&address) {
+                backends.send_replace(relay.backends);
+                continue;
+            }
+            match self.host.network.listen(address).await {
+                Ok(listener) => {
+                    let (sender, backends) = watch::channel(relay.backends);
+                    self.listeners.insert(address, sender);
+                    bosun_host::spawn_in(
+                        &mut self.tasks,
+                        serve(self.host.clone(), listener, backends, Arc::clone(&self.slots)),
+                    );
+                }
+                Err(error) => {
+                    let way_out = match error.kind() {
+                        ErrorKind::PermissionDenied => "without root, use a port above 1023",
+                        _ => "choose another port",
+                    };
+                    plan.give_up(
+                        address,
+                        format!(
+                            "the agent cannot relay port {}: {error}; {way_out}",
+                            address.port()
+                        ),
+                    );
+                }
+            }
+        }
+        self.plan = plan;
+    }
+}
+
+async fn serve(
+    host: Host,
+    listener: Box<dyn Listener>,
+    mut backends: watch::Receiver<Vec<SocketAddr>>,
+    slots: Arc<Semaphore>,
+) {
+    let (mut connections, mut turn) = (JoinSet::new(), 0);
+    loop {
+        let accepted = tokio::select! {
+            accepted = listener.accept() => accepted,
+            Some(_ended) = connections.join_next() => continue,
+            changed = backends.changed() => if changed.is_ok() { continue } else { break },
+        };
+        let (Ok(client), Ok(slot)) = (accepted, Arc::clone(&slots).try_acquire_owned()) else {
+            tracing::warn!(address = %listener.address(), "cannot relay a connection to a Service, because too many are open");
+            sleep(ACCEPT_PAUSE).await;
+            continue;
+        };
+        let (host, mut backends) = (host.clone(), backends.borrow().clone());
+        turn = (turn + 1) % backends.len().max(1);
+        backends.rotate_left(turn);
+        bosun_host::spawn_in(&mut connections, async move {
+            relay(&host, client, backends).await;
+            drop(slot);
+        });
+    }
+    drop(listener);
+    while connections.join_next().await.is_some() {}
+}
+
+async fn relay(host: &Host, mut client: Connection, backends: Vec<SocketAddr>) {
+    for backend in backends {
+        if let Ok(Ok(mut backend)) =
+            timeout(CONNECT_TIMEOUT, host.network.connect(&backend.to_string())).await
+        {
+            // An error means that one side has disconnected.
+            drop(copy_bidirectional(&mut client, &mut backend).await);
+            return;
+        }
+    }
+}

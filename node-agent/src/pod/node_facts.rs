@@ -1,0 +1,50 @@
+//! What the lifecycle of a pod knows about its node.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use bosun_proto::scalars::Amount;
+
+use super::network;
+use super::settings::KnownSettings;
+use crate::Devices;
+
+/// The properties of the node that pods can see or depend on.
+#[derive(Clone, Debug, PartialEq)]
+pub struct NodeFacts {
+    /// Its name.
+    pub name: String,
+    /// Its address, as others see it. Pods without their own address have it, too.
+    pub address: String,
+    /// Where probes and hooks reach pods without their own address: 127.0.0.1, because some programs listen only there, or the
+    /// address in the settings.
+    pub probe_address: String,
+    /// What pods may use, by resource name.
+    pub allocatable: BTreeMap<String, Amount>,
+    /// The prefix of container IDs in statuses, such as `process`.
+    pub runtime_name: String,
+    /// Containers need an image.
+    pub has_images: bool,
+    /// Containers can have volumes.
+    pub mounts_volumes: bool,
+    /// The directory with the volumes of pods, as an absolute path.
+    pub volumes: PathBuf,
+    /// The port on which the agent forwards to the API for pods. `None` if it cannot.
+    pub api_port: Option<u16>,
+    /// The agent runs as root, and so do its processes unless their pod names a user.
+    pub is_root: bool,
+    /// How many processes and threads a container may have.
+    pub processes_max: Option<u64>,
+    /// The ConfigMaps and Secrets that pods of the node refer to.
+    pub settings: KnownSettings,
+    /// The servers have gone back to an earlier state, and some node may still run copies of fenced pods that they do not know.
+    pub holds_fenced: bool,
+    /// See [`crate::Config::is_embedded`].
+    pub is_embedded: bool,
+    /// The Services, policies and other nodes.
+    pub network: bosun_network::View,
+    /// How pods reach Services.
+    pub reach: network::Reach,
+    /// Its devices, and which pod has which.
+    pub devices: Devices,
+}

@@ -156,6 +156,11 @@ impl CommandContext {
         self.global.server.is_some() || self.environment.server.is_some()
     }
 
+    /// Whether there is a cluster to talk to, after [`Self::choose_cluster`].
+    pub(crate) async fn has_cluster(&self) -> bool {
+        self.login.is_some() || self.names_servers() || self.local_server().await != LocalServer::Absent
+    }
+
     /// Whose server listens on this machine. After other errors than [`ABSENT`] this is unknown. A command for a server that is
     /// overloaded must not go to another cluster.
     async fn local_server(&self) -> LocalServer {

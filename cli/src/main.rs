@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-/// Objects of one to a few KiB come and go on several threads at once; docs/reference/benchmarks.md has what it is worth.
+/// Objects of one to a few KiB come and go on several threads at once; Cargo.toml says what this allocator is worth.
 #[cfg(feature = "daemons")]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -16,7 +16,7 @@ pub(crate) struct Global {
         help_heading = "Global options"
     )]
     pub(crate) namespace: Option<String>,
-    /// Where the servers are, HOST:PORT, several separated by commas [env: BOSUN_SERVER, except for run] [default: 127.0.0.1:7600]
+    /// Where the servers are, HOST:PORT, several separated by commas [env: BOSUN_SERVER, except for run FILE] [default: 127.0.0.1:7600]
     #[arg(
         long,
         global = true,

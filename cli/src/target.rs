@@ -165,10 +165,10 @@ mod tests {
     #[test]
     fn absent_kinds_are_left_out() {
         for (line, expected) in [
-            ("svc x", ""),
-            ("svc,pod x", "pod x"),
-            ("pod/x svc/x job/y", "pod/x job/y"),
-            ("pod svc", "pod svc"),
+            ("hpa x", ""),
+            ("hpa,pod x", "pod x"),
+            ("pod/x hpa/x job/y", "pod/x job/y"),
+            ("pod hpa", "pod hpa"),
         ] {
             let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
             assert_eq!(without_absent_kinds(&words).join(" "), expected, "{line}");
@@ -180,7 +180,7 @@ mod tests {
         let cases = [
             ("", "name what to act on"),
             ("jbos", "Did you mean \"jobs\"?"),
-            ("ingresses", "give the container a hostPort"),
+            ("podtemplates", "put the template into a Deployment or a Job"),
             ("widgets", "The kinds are:"),
             ("pod/x y", "all must be"),
             ("pod/", "KIND/NAME"),

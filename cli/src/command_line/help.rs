@@ -9,21 +9,21 @@ const TASKS: &[(&str, &[&str])] = &[
     (
         "See what runs and what happened",
         &[
-            "get", "describe", "events", "history", "logs", "top", "ui", "wait",
+            "get", "describe", "events", "history", "logs", "queue", "top", "ui", "wait",
         ],
     ),
-    ("Keep Jobs going", &["retry", "suspend", "resume"]),
+    ("Keep Jobs going", &["trigger", "retry", "suspend", "resume"]),
     (
         "Deploy and change",
         &[
-            "run", "apply", "diff", "create", "edit", "patch", "scale", "rollout", "label", "annotate",
-            "delete",
+            "run", "apply", "diff", "create", "import", "edit", "patch", "scale", "rollout", "label",
+            "annotate", "delete",
         ],
     ),
-    ("Work in pods", &["exec", "attach", "port-forward"]),
+    ("Work in pods", &["exec", "cp", "attach", "port-forward"]),
     (
         "Look after nodes",
-        &["cordon", "uncordon", "drain", "declare-off"],
+        &["cordon", "uncordon", "drain", "declare-off", "network"],
     ),
     (
         "Run a cluster",

@@ -28,10 +28,6 @@ const VERBS: &[(&str, &str)] = &[
         "cluster-info",
         "`bosun servers` shows the servers, and `bosun get nodes` the nodes",
     ),
-    (
-        "cp",
-        "pods are not copied to or from; `bosun exec POD -- cat FILE > FILE` fetches a file",
-    ),
     ("dashboard", "`bosun ui` opens the web page of the cluster"),
     (
         "debug",
@@ -39,7 +35,7 @@ const VERBS: &[(&str, &str)] = &[
     ),
     (
         "expose",
-        "there are no Services; give the container a hostPort: other pods reach it at that port of its node",
+        "`bosun apply -f FILE` creates a Service from a manifest, and `kubectl expose` works with Bosun",
     ),
     ("delete-context", "`bosun logout NAME` leaves a cluster"),
     ("kill", "`bosun delete KIND/NAME --now` ends it quickly"),
@@ -161,13 +157,8 @@ const OPTIONS: &[(&str, &str, &str)] = &[
     ),
     (
         "run",
-        "--image",
-        "`bosun run` takes manifests; `kubectl run` works with Bosun: see `bosun kubeconfig`",
-    ),
-    (
-        "run",
         "-i",
-        "`bosun run` takes manifests; `kubectl run` works with Bosun: see `bosun kubeconfig`",
+        "`bosun run` passes no input on; `kubectl run` works with Bosun: see `bosun kubeconfig`",
     ),
     (
         "",
@@ -247,7 +238,7 @@ fn about_new(kind: &str) -> Option<String> {
     }
     Kind::parse_word(kind)?;
     Some(format!(
-        "`bosun create` makes a {kind} from a manifest only: write one, or use `kubectl create {kind}`, which works with Bosun"
+        "`bosun create` makes the kind {kind} from a manifest only: write one, or use `kubectl create {kind}`, which works with Bosun"
     ))
 }
 
@@ -268,8 +259,8 @@ mod tests {
             ("bosun restart deploy/x", "bosun rollout restart"),
             ("bosun pods", "bosun get pods"),
             (
-                "bosun create ingress x --rule=y",
-                "no objects of the kind Ingress",
+                "bosun create podtemplate x --image=y",
+                "no objects of the kind PodTemplate",
             ),
             ("bosun create deployment x --image=y", "kubectl create deployment"),
             (

@@ -44,7 +44,7 @@ pub(crate) fn read() -> Args {
 /// What to do.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Verb {
-    /// Run manifests to their end in a temporary cluster
+    /// Run manifests or a command to their end
     Run(verbs::run::Args),
     /// Run a cluster on this machine
     Up(verbs::up::Args),
@@ -52,8 +52,10 @@ pub(crate) enum Verb {
     Chaos(verbs::chaos::Args),
     /// Create or change objects so that they match manifests
     Apply(verbs::apply::Args),
-    /// Create objects from manifests, or a Job from another one
+    /// Create objects from manifests, or a Job or CronJob
     Create(verbs::create::Args),
+    /// Turn a crontab into CronJobs
+    Import(verbs::import::Args),
     /// Show what `bosun apply` would change
     Diff(verbs::diff::Args),
     /// Change an object in an editor
@@ -74,10 +76,14 @@ pub(crate) enum Verb {
     Logs(verbs::logs::Args),
     /// Show past runs of CronJobs and Jobs, also deleted ones
     History(verbs::history::Args),
+    /// Show what each namespace uses, and who waits and why
+    Queue(verbs::queue::Args),
     /// Show the CPU and memory usage of nodes and pods
     Top(verbs::top::Args),
     /// Run a command in a container
     Exec(verbs::exec::Args),
+    /// Copy files to and from pods and claims
+    Cp(verbs::cp::Args),
     /// Attach to the main process of a container
     Attach(verbs::attach::Args),
     /// Forward local ports to a pod
@@ -88,7 +94,9 @@ pub(crate) enum Verb {
     Scale(verbs::scale::Args),
     /// Follow a rollout, undo it, or restart all pods
     Rollout(verbs::rollout::Args),
-    /// Run the failed part of a Job again
+    /// Run a CronJob or a pipeline now, or for past due times
+    Trigger(verbs::trigger::Args),
+    /// Run the failed part of a Job or a pipeline again
     Retry(verbs::retry::Args),
     /// Pause Jobs, and keep CronJobs from starting any
     Suspend(verbs::suspend::Args),
@@ -102,6 +110,8 @@ pub(crate) enum Verb {
     Drain(verbs::drain::Args),
     /// Say that silent nodes are off, to replace their pods
     DeclareOff(verbs::declare_off::Args),
+    /// Check the network between nodes, or remove it from one
+    Network(verbs::network::Args),
     /// Wait until objects are in a certain state
     Wait(verbs::wait::Args),
     /// Open the web page, or make a link to it for a phone
@@ -164,7 +174,8 @@ impl Verb {
             | Self::Label(_)
             | Self::Annotate(_)
             | Self::Scale(_)
-            | Self::Retry(_)
+            | Self::Trigger(_)
+| Self::Retry(_)
             | Self::Suspend(_)
             | Self::Resume(_)
             | Self::Cordon(_)
@@ -175,7 +186,7 @@ impl Verb {
             Self::Servers(args) if args.is_change() => ClusterUse::Changed,
             Self::Keys(args) if args.is_change() => ClusterUse::Changed,
             Self::Rollout(args) if args.is_change() => ClusterUse::Changed,
-            Self::Exec(_) | Self::Attach(_) | Self::PortForward(_) => ClusterUse::Streamed,
+            Self::Exec(_) | Self::Cp(_) | Self::Attach(_) | Self::PortForward(_) => ClusterUse::Streamed,
             #[cfg(feature = "daemons")]
             Self::Backup(args) if args.needs_server() => ClusterUse::Read,
             Self::Servers(_)
@@ -184,13 +195,16 @@ impl Verb {
             | Self::Events(_)
             | Self::Logs(_)
             | Self::History(_)
+            | Self::Queue(_)
             | Self::Rollout(_)
             | Self::Top(_)
             | Self::Wait(_)
             | Self::Ui(_)
             | Self::Version(_) => ClusterUse::Read,
             Self::Login(_) | Self::Logout(_) => ClusterUse::Context,
+            Self::Network(args) if args.needs_cluster() => ClusterUse::Read,
             Self::Run(_)
+            | Self::Network(_)
             | Self::Up(_)
             | Self::Chaos(_)
             | Self::Server(_)
@@ -202,6 +216,7 @@ impl Verb {
             // Its output has a private key if it is for a login. Only --context asks for that.
             | Self::Kubeconfig(_)
             | Self::Config(_)
+            | Self::Import(_)
             | Self::Explain(_)
             | Self::Completion(_)
             | Self::Manual => ClusterUse::Unused,
@@ -252,6 +267,7 @@ mod tests {
         "logs job/x --all --tail=9 --since=1h --timestamps -c main",
         "history cronjob/x --failed --limit=0 -o json",
         "history -A",
+        "queue -A -o json",
         "delete job x y --cascade=orphan --wait=false",
         "delete -f a.yaml --now",
         "delete -k overlays/test",
@@ -270,6 +286,7 @@ mod tests {
         "rollout resume deploy/x",
         "retry job/x --dry-run=server",
         "retry cronjob x",
+        "trigger cronjob/x --from 2026-01-01 --again",
         "suspend cronjobs --all",
         "resume cronjob/x job/y",
         "events",
@@ -281,6 +298,7 @@ mod tests {
         "logs job/x --grep error --grep warning --since=7d",
         "cordon n-1 node/n-2",
         "uncordon n-1",
+        "network check",
         "declare-off n-1 node/n-2",
         "drain n-1 --force --ignore-daemonsets --delete-emptydir-data --grace-period=-1 --timeout=60s",
         "wait --for=condition=Complete job/x --timeout=10s",

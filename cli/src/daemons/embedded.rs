@@ -12,7 +12,7 @@ use bosun_control_plane::{Keys, LocalUsers, Server, TraceSettings, WebhookClient
 use bosun_core::kinds;
 use bosun_host::Host;
 use bosun_node_agent::runtime::supervisor::{Lifetime, SupervisedRuntime, own_program};
-use bosun_node_agent::{AgentError, Shutdown};
+use bosun_node_agent::{AgentError, NetworkMode, ResourceOption, Shutdown};
 use bosun_proto::Kind;
 use bosun_proto::Resource as _;
 use bosun_proto::core_v1::Node;
@@ -53,6 +53,8 @@ pub(crate) struct Settings {
     pub(crate) containers: Lifetime,
     /// What runs them.
     pub(crate) runtime: RuntimeOption,
+    /// Selects among the devices of the machine, or defines others.
+    pub(crate) resources: Vec<ResourceOption>,
 }
 
 /// A running embedded cluster.
@@ -93,6 +95,8 @@ impl Embedded {
             // Without a server on loopback, the agent uses the address for other machines.
             insecure_plaintext: settings.insecure_plaintext,
             is_embedded: true,
+            resources: settings.resources,
+            network: NetworkMode::Relay,
             shutdown: shutdown.clone(),
             ..bosun_node_agent::Config::new(NODE_NAME, servers, agent_directory.clone())
         };

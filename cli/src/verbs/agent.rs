@@ -12,9 +12,10 @@ use crate::options::{ParsedInvitation, invitation_parser};
 use crate::signals::Stop;
 use anyhow::{Context as _, Result};
 use bosun_node_agent::runtime::supervisor::{Lifetime, SupervisedRuntime, own_program};
-use bosun_node_agent::{Config, PODS_DEFAULT, ShutdownMode};
+use bosun_node_agent::{Config, NetworkMode, PODS_DEFAULT, ResourceOption, ShutdownMode};
 use bosun_proto::core_v1::Taint;
-use clap::Args as ClapArgs;
+use bosun_proto::network::TUNNEL_PORT;
+use clap::{Args as ClapArgs, ValueEnum};
 use std::net::IpAddr;
 use std::path::PathBuf;
 
@@ -43,6 +44,15 @@ pub(crate) struct Args {
     /// The node's address as others see it [default: that from which the agent reaches the servers]
     #[arg(long, value_name = "IP")]
     address: Option<IpAddr>,
+    /// How pods reach Services
+    #[arg(long, value_name = "MODE", default_value = "auto")]
+    network: Network,
+    /// The UDP port on which the other nodes reach this node's pods
+    #[arg(long, value_name = "PORT", default_value_t = TUNNEL_PORT, value_parser = clap::value_parser!(u16).range(1..))]
+    wireguard_port: u16,
+    /// The MTU of pods, the same on all nodes [default: 80 less than the node's, and at most 1420]
+    #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u32).range(576..=65_000))]
+    mtu: Option<u32>,
     /// Talk to servers on other machines although connections are not encrypted
     #[arg(long)]
     insecure_plaintext: bool,
@@ -52,6 +62,10 @@ pub(crate) struct Args {
     /// A taint that the node gets when it first joins; may be given several times. `kubectl taint node` changes it later
     #[arg(long, value_name = "KEY[=VALUE]:EFFECT", value_parser = parse_taint)]
     taint: Vec<Taint>,
+    /// Devices for containers, as a count or as a list of names or paths, such as nvidia.com/gpu=2; may be given several times
+    /// [default: NVIDIA's GPUs and the devices of CDI specifications]
+    #[arg(long, value_name = "NAME=DEVICES")]
+    resource: Vec<ResourceOption>,
     /// How many pods the node takes
     #[arg(long, value_name = "PODS", default_value_t = PODS_DEFAULT, value_parser = clap::value_parser!(u32).range(1..))]
     max_pods: u32,
@@ -66,6 +80,16 @@ pub(crate) struct Args {
     keep_pods: bool,
     #[command(flatten)]
     limit: ShutdownLimit,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Network {
+    /// By routes, nftables and WireGuard once the cluster needs them; like relay if the agent may not change routes
+    Auto,
+    /// By hosts files and relays, without encryption. Routes and firewall stay as they are
+    Relay,
+    /// Not at all
+    Off,
 }
 
 /// Runs the agent until SIGINT or SIGTERM.
@@ -99,8 +123,17 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     }
     config.insecure_plaintext = args.insecure_plaintext;
     config.address = args.address;
+    config.network = match args.network {
+        Network::Auto => NetworkMode::Routed {
+            port: args.wireguard_port,
+            mtu: args.mtu,
+        },
+        Network::Relay => NetworkMode::Relay,
+        Network::Off => NetworkMode::Off,
+    };
     config.labels = args.label.into_iter().collect();
     config.taints = args.taint;
+    config.resources = args.resource;
     config.pods_max = args.max_pods;
     config.pids_limit = args.pids_limit;
     let shutdown = config.shutdown.clone();

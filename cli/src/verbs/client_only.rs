@@ -29,3 +29,37 @@ const EXPLANATION: &str =
 pub(crate) async fn run(_context: &CommandContext, _args: Args) -> Result<()> {
     Err(UsageError::new(EXPLANATION).into())
 }
+
+/// Replaces `bosun run`. A command in an existing cluster needs only the client.
+pub(crate) mod only_commands {
+    use crate::command_context::CommandContext;
+    use crate::failure::UsageError;
+    use crate::options::ClusterUse;
+    use crate::signals::Stop;
+    use crate::verbs::run_command::{self, CommandArgs};
+    use anyhow::Result;
+    use clap::Args as ClapArgs;
+    use std::path::PathBuf;
+
+    const EXPLANATION: &str = "this build of bosun is only a client, and has only `bosun run -- COMMAND`; for manifests, use `bosun apply`";
+
+    /// The arguments of `run`.
+    #[derive(Debug, ClapArgs)]
+    #[command(after_help = EXPLANATION)]
+    pub(crate) struct Args {
+        #[arg(hide = true)]
+        files: Vec<PathBuf>,
+        #[command(flatten)]
+        command: Box<CommandArgs>,
+    }
+
+    /// Runs the command.
+    pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
+        if !args.files.is_empty() || args.command.words.is_empty() {
+            return Err(UsageError::new(EXPLANATION).into());
+        }
+        let mut context = context.clone();
+        context.choose_cluster(ClusterUse::Changed).await?;
+        run_command::run(&context, &context.client()?, &args.command, &Stop::listen()).await
+    }
+}

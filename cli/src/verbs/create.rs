@@ -1,4 +1,4 @@
-//! Owns `bosun create`: new objects from manifests, and a Job from a CronJob outside of its schedule, or from another Job.
+//! Owns `bosun create`: new objects from manifests, a CronJob for a command, and a Job from a CronJob outside of its schedule, or from another Job.
 
 use crate::command_context::CommandContext;
 use crate::failure::{AlreadyReported, UsageError};
@@ -6,6 +6,7 @@ use crate::manifest::{ManifestObject, Manifests, Purpose};
 use crate::output::names::reference;
 use crate::output::terminal::print_line;
 use crate::target;
+use crate::verbs::command_pod::CommandPod;
 use crate::verbs::recreate;
 use crate::verbs::shared_options::DryRun;
 use anyhow::Result;
@@ -14,6 +15,7 @@ use bosun_proto::batch_v1::{CronJob, Job};
 use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::{Kind, Object};
 use clap::{Args as ClapArgs, Subcommand};
+use serde_json::json;
 use std::path::PathBuf;
 
 /// The arguments of `create`.
@@ -47,6 +49,12 @@ enum CreateSource {
         #[command(flatten)]
         dry_run: DryRun,
     },
+    /// A CronJob that runs a command
+    #[command(name = "cronjob", visible_alias = "cj")]
+    #[command(
+        after_help = "Example:\n  bosun create cronjob backup --schedule '30 2 * * *' -- /usr/local/bin/backup --all"
+    )]
+    CronJob(Box<NewCronJob>),
     /// A namespace
     #[command(visible_alias = "ns")]
     Namespace {
@@ -57,12 +65,47 @@ enum CreateSource {
     },
 }
 
+#[derive(Debug, ClapArgs)]
+struct NewCronJob {
+    /// Its name
+    name: String,
+    /// When it runs, such as '30 2 * * *' or @daily
+    #[arg(long)]
+    schedule: String,
+    /// The time zone of the schedule, such as Europe/Berlin [default: UTC]
+    #[arg(long, value_name = "ZONE")]
+    time_zone: Option<String>,
+    #[command(flatten)]
+    pod: CommandPod,
+    #[command(flatten)]
+    dry_run: DryRun,
+    /// A program and its arguments, after --
+    #[arg(last = true, required_unless_present = "image")]
+    command: Vec<String>,
+}
+
+impl NewCronJob {
+    fn object(&self, namespace: &str) -> Result<Object> {
+        let job = self.pod.job_spec(&self.command)?;
+        let (object, _) = Object::from_json(json!({
+            "apiVersion": "batch/v1",
+            "kind": "CronJob",
+            "metadata": {"name": self.name, "namespace": namespace},
+            "spec": {"schedule": self.schedule, "timeZone": self.time_zone, "jobTemplate": {"spec": job}},
+        }))?;
+        Ok(object)
+    }
+}
+
 /// Creates what was asked for.
 pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     match &args.what {
         Some(CreateSource::Job { name, from, dry_run }) => {
             let job = job_from(context, name, from).await?;
             create(context, &job, *dry_run).await
+        }
+        Some(CreateSource::CronJob(new)) => {
+            create(context, &new.object(context.namespace())?, new.dry_run).await
         }
         Some(CreateSource::Namespace { name, dry_run }) => {
             let metadata = ObjectMeta {

@@ -1,6 +1,7 @@
 //! Owns `bosun describe`: one object in full, with what it owns and what happened to it.
 
 use super::ownership::controlled_by;
+use super::service_backends;
 use crate::command_context::CommandContext;
 use crate::options::Selection;
 use crate::output::age;
@@ -13,7 +14,7 @@ use crate::target::{self, Target};
 use anyhow::Result;
 use bosun_client::{ApiError, Client, Query};
 use bosun_core::kinds::{self, pod};
-use bosun_proto::core_v1::Event;
+use bosun_proto::core_v1::{Event, ResourceQuota};
 use bosun_proto::{Key, Kind, Object, Time};
 use clap::Args as ClapArgs;
 use serde_json::{Value, json};
@@ -78,7 +79,13 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
             None
         };
         let now = context.now();
-        print_lines(describe(object, &owned, events.as_deref(), now, &time_zones))?;
+        print_lines(describe(object, &owned, now, &time_zones))?;
+        if let Object::Service(service) = object {
+            print_lines(service_backends::lines(&client, service).await?)?;
+        }
+        if let Some(events) = events {
+            print_lines(events_table(&events, now))?;
+        }
     }
     Ok(())
 }
@@ -120,15 +127,13 @@ async fn events(client: &Client, object: &Object) -> Result<Vec<Arc<Event>>, Api
 }
 
 /// `time_zones` is the time zone database that schedules go by.
-fn describe(
-    object: &Object,
-    owned: &[Object],
-    events: Option<&[Arc<Event>]>,
-    now: Time,
-    time_zones: &str,
-) -> Vec<String> {
+fn describe(object: &Object, owned: &[Object], now: Time, time_zones: &str) -> Vec<String> {
     let mut lines = heading(object, now, time_zones);
     let mut value = readable(object);
+    if let Object::ResourceQuota(quota) = object {
+        lines.extend(usage_table(quota));
+        value["status"].take();
+    }
     let conditions = value.pointer_mut("/status/conditions").map(Value::take);
     lines.extend(conditions_table(conditions.as_ref(), now));
     for (field, content) in value.as_object().into_iter().flatten() {
@@ -147,9 +152,6 @@ fn describe(
     }
     lines.extend(entries(object));
     lines.extend(owned_table(owned, now));
-    if let Some(events) = events {
-        lines.extend(events_table(events, now));
-    }
     lines
 }
 
@@ -212,7 +214,9 @@ fn heading(object: &Object, now: Time, time_zones: &str) -> Vec<String> {
         .zip(kinds::cells(object, now));
     pairs.extend(
         columns
-            .filter(|(column, _)| column.name != "Age")
+            .filter(|(column, _)| {
+                column.name != "Age" && !matches!(object.kind(), Kind::ResourceQuota | Kind::LimitRange)
+            })
             .map(|(column, cell)| (column.name.to_owned(), cell)),
     );
     if object.kind() == Kind::CronJob && !time_zones.is_empty() {
@@ -300,6 +304,14 @@ fn conditions_table(conditions: Option<&Value>, now: Time) -> Vec<String> {
         ]);
     }
     headed("Conditions", &table)
+}
+
+fn usage_table(quota: &ResourceQuota) -> Vec<String> {
+    let mut table = Table::new(["  Resource", "Used", "Hard"]);
+    for [resource, used, hard] in kinds::resource_quota::rows(quota) {
+        table.push(vec![format!("  {resource}"), used.to_owned(), hard.to_owned()]);
+    }
+    headed("Usage", &table)
 }
 
 fn owned_table(owned: &[Object], now: Time) -> Vec<String> {
@@ -392,7 +404,7 @@ mod tests {
             "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True", "lastTransitionTime": "1970-01-01T00:01:00Z"}]},
         }))
         .unwrap();
-        let text = describe(&pod, &[], Some(&[]), Time::from_seconds(100), "2026f").join("\n");
+        let text = describe(&pod, &[], Time::from_seconds(100), "2026f").join("\n");
         for expected in [
             "Kind:",
             "x=y",
@@ -401,7 +413,6 @@ mod tests {
             "  Ready   True     40s",
             "Spec:",
             "    name: main",
-            "Events:  <none>",
         ] {
             assert!(text.contains(expected), "{expected} in\n{text}");
         }
@@ -415,7 +426,7 @@ mod tests {
             "metadata": {"name": "data", "deletionTimestamp": "1970-01-01T00:00:10Z", "finalizers": ["kubernetes.io/pvc-protection"]},
         }))
         .unwrap();
-        let text = describe(&claim, &[], None, Time::from_seconds(100), "").join("\n");
+        let text = describe(&claim, &[], Time::from_seconds(100), "").join("\n");
         for expected in ["(90s ago)", "kubernetes.io/pvc-protection"] {
             assert!(text.contains(expected), "{expected} in\n{text}");
         }
@@ -427,7 +438,7 @@ mod tests {
             "apiVersion": "v1", "kind": "Event", "metadata": {"name": "e"}, "involvedObject": {"kind": "Job", "name": "j"},
         }))
         .unwrap();
-        let text = describe(&event, &[], None, Time::from_seconds(0), "").join("\n");
+        let text = describe(&event, &[], Time::from_seconds(0), "").join("\n");
         assert!(text.contains("\nInvolvedObject:\n  kind: Job"), "{text}");
     }
 
@@ -438,7 +449,7 @@ mod tests {
             "spec": {"schedule": "0 9 * * *", "timeZone": "Europe/Berlin"},
         }))
         .unwrap();
-        let text = describe(&cron_job, &[], None, Time::from_seconds(0), "2026f (built in)").join("\n");
+        let text = describe(&cron_job, &[], Time::from_seconds(0), "2026f (built in)").join("\n");
         assert!(text.contains("\nTime zone data:  2026f (built in)\n"), "{text}");
     }
 
@@ -450,7 +461,7 @@ mod tests {
             "data": {"password": "aHVudGVyMg=="},
         }))
         .unwrap();
-        let text = describe(&secret, &[], None, Time::from_seconds(0), "").join("\n");
+        let text = describe(&secret, &[], Time::from_seconds(0), "").join("\n");
         assert!(text.contains("Data:\n  password: 7 bytes"), "{text}");
         assert!(
             !text.contains("hunter2") && !text.contains("aHVudGVyMg"),

@@ -190,7 +190,7 @@ mod tests {
         for (path, expected) in [
             ("job.spec.completion", "did you mean \"completions\"?"),
             ("job.metadata.name.x", "job.metadata.name has no field \"x\""),
-            ("ingresses", "give the container a hostPort"),
+            ("podtemplates", "put the template into a Deployment or a Job"),
         ] {
             let told = explain(path, false).unwrap_err().to_string();
             assert!(told.contains(expected), "{told}");

@@ -1,5 +1,6 @@
 //! Owns `bosun history`: the past runs of CronJobs and Jobs, also those whose Jobs are deleted.
 
+use super::pipeline_runs::{self, PipelineRun};
 use crate::command_context::CommandContext;
 use crate::failure::UsageError;
 use crate::output::format::{self, Format};
@@ -10,6 +11,9 @@ use crate::target::{self, Target};
 use anyhow::{Result, bail};
 use bosun_client::{ApiError, Client};
 use bosun_core::job_records::{self, COLUMNS};
+use bosun_core::kinds::age;
+use bosun_core::kinds::job::step;
+use bosun_core::pipelines::RunState;
 use bosun_proto::api::{FindJobRecordsRequest, FindJobRecordsResponse};
 use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::records_v1::JobRecord;
@@ -20,10 +24,11 @@ use std::cmp::Reverse;
 /// The arguments of `history`.
 #[derive(Debug, ClapArgs)]
 #[command(
-    after_help = "Examples:\n  bosun history cronjob/nightly\n  bosun history --failed -A\n  bosun history cronjob/nightly -o json\n  bosun logs job/nightly-29453880"
+    after_help = "Examples:\n  bosun history cronjob/nightly\n  bosun history pipeline/extract\n  \
+                  bosun history --failed -A\n  bosun history cronjob/nightly -o json\n  bosun logs job/nightly-29453880"
 )]
 pub(crate) struct Args {
-    /// cronjob/NAME or job/NAME; everything in the namespace if left out
+    /// cronjob/NAME, pipeline/NAME or job/NAME; everything in the namespace if left out
     #[arg(value_name = "WHAT")]
     words: Vec<String>,
     /// Only runs that have failed, and runs of CronJobs that were replaced or deleted before they ended
@@ -45,6 +50,9 @@ pub(crate) struct Args {
 
 /// Shows the past runs, the latest first.
 pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
+    if let Some(name) = pipeline_runs::named(&args.words) {
+        return show_pipeline(context, &args, name).await;
+    }
     let owner = owner(&args.words)?;
     let client = context.client()?;
     let mut request = FindJobRecordsRequest {
@@ -77,7 +85,74 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
         // A name that does not exist is an error.
         client.get(&Key::new(*kind, context.namespace(), name)).await?;
     }
-    show(context, &args, &found)
+    show(context, &args, &found)?;
+    let latest = found.records.first().and_then(|record| record.metadata.as_ref());
+    if let Some(name) = latest
+        .and_then(step::pipeline_of)
+        .filter(|_| owner.is_some() && args.output.is_none())
+    {
+        context.terminal.note(&format!(
+            "This is one step of a pipeline; `bosun history pipeline/{name}` shows whole runs."
+        ));
+    }
+    Ok(())
+}
+
+/// Shows one line for each run, also for those that have not ended.
+async fn show_pipeline(context: &CommandContext, args: &Args, name: &str) -> Result<()> {
+    if args.all_namespaces {
+        return Err(UsageError::new("a pipeline is in one namespace; give -n instead of -A").into());
+    }
+    let client = context.client()?;
+    let mut runs = pipeline_runs::find(&client, context.namespace(), name).await?;
+    if runs.is_empty() {
+        client
+            .get(&Key::new(Kind::CronJob, context.namespace(), name))
+            .await?;
+    }
+    runs.retain(|run| !args.failed || matches!(run.state(), RunState::Failed | RunState::Stopped));
+    let count = runs.len();
+    if args.limit != 0 {
+        runs.truncate(args.limit as usize);
+    }
+    let format = args.output.clone().unwrap_or_default();
+    match &format {
+        Format::Table | Format::Wide if runs.is_empty() => {
+            context.terminal.note(&format!(
+                "No run of a pipeline has the step {name} yet, or none that fits."
+            ));
+        }
+        Format::Table | Format::Wide => {
+            print_lines(runs_table(&runs, context.now()).lines(!args.no_headers))?;
+        }
+        Format::Name => runs.iter().try_for_each(|run| print_line(&run.name))?,
+        Format::Yaml | Format::Json | Format::Values(_) => {
+            format.print_document(&format::list(runs.iter().map(PipelineRun::document).collect()))?;
+        }
+    }
+    if runs.len() < count {
+        context
+            .terminal
+            .note("There are older ones; --limit shows more of them.");
+    }
+    Ok(())
+}
+
+fn runs_table(runs: &[PipelineRun], now: Time) -> Table {
+    let mut table =
+        Table::new(["Run", "Due", "Started", "Duration", "Result", "Retries", "Steps"].map(str::to_owned));
+    for run in runs {
+        table.push(vec![
+            run.name.clone(),
+            run.due().to_owned(),
+            format!("{} ago", age::since(run.start(), now)),
+            age::since(run.start(), run.end().unwrap_or(now)),
+            run.state().word().to_owned(),
+            run.retries().to_string(),
+            run.summary(),
+        ]);
+    }
+    table
 }
 
 /// A record does not say who has deleted a Job, so each deleted run of a CronJob counts as replaced. Other deleted Jobs were cancelled.

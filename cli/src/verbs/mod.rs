@@ -12,9 +12,11 @@ pub(crate) mod chaos;
 mod choice;
 #[cfg(not(feature = "daemons"))]
 pub(crate) mod client_only;
+mod command_pod;
 pub(crate) mod completion;
 pub(crate) mod config;
 pub(crate) mod cordon;
+pub(crate) mod cp;
 pub(crate) mod create;
 pub(crate) mod declare_off;
 pub(crate) mod delete;
@@ -28,6 +30,7 @@ pub(crate) mod exec;
 pub(crate) mod explain;
 pub(crate) mod get;
 pub(crate) mod history;
+pub(crate) mod import;
 pub(crate) mod invite;
 mod invite_program;
 pub(crate) mod keys;
@@ -37,25 +40,32 @@ pub(crate) mod login;
 pub(crate) mod logout;
 pub(crate) mod logs;
 pub(crate) mod manual;
+pub(crate) mod network;
 mod ownership;
 pub(crate) mod patch;
+mod pipeline_runs;
+mod pod_problems;
 pub(crate) mod port_forward;
+pub(crate) mod queue;
 mod recovery;
 mod recreate;
 pub(crate) mod retry;
 pub(crate) mod rollout;
 #[cfg(feature = "daemons")]
 pub(crate) mod run;
+mod run_command;
 pub(crate) mod scale;
 #[cfg(feature = "daemons")]
 pub(crate) mod server;
 pub(crate) mod servers;
-pub(crate) mod shared_options;
+pub(crate) mod service_backends;
+mod shared_options;
 mod slow_deletion;
 #[cfg(feature = "daemons")]
 pub(crate) mod supervisor;
 pub(crate) mod suspend;
 pub(crate) mod top;
+pub(crate) mod trigger;
 pub(crate) mod ui;
 #[cfg(feature = "daemons")]
 pub(crate) mod up;
@@ -66,6 +76,6 @@ pub(crate) mod wait;
 
 #[cfg(not(feature = "daemons"))]
 pub(crate) use {
-    client_only as agent, client_only as backup, client_only as chaos, client_only as run,
-    client_only as server, client_only as supervisor, client_only as up,
+    client_only as agent, client_only as backup, client_only as chaos, client_only as server,
+    client_only as supervisor, client_only as up, client_only::only_commands as run,
 };

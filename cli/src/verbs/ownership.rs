@@ -4,7 +4,7 @@ use crate::command_context::CommandContext;
 use crate::failure::UsageError;
 use crate::target::{self, Target};
 use bosun_client::{ApiError, Client, Query};
-use bosun_core::kinds::is_controlled_by;
+use bosun_core::kinds::{is_controlled_by, service};
 use bosun_proto::core_v1::Pod;
 use bosun_proto::{Key, Kind, Object, Resource as _};
 use std::sync::Arc;
@@ -47,11 +47,14 @@ pub(super) async fn pod_controllers(client: &Client, owner: Object) -> Result<Ve
     }
 }
 
-/// Those of the pods that one of the objects controls.
+/// Those of the pods that one of the objects controls or, if it is a Service, selects.
 pub(super) fn pods_of(controllers: &[Object], mut pods: Vec<Arc<Pod>>) -> Vec<Arc<Pod>> {
     pods.retain(|pod| {
         let mut controllers = controllers.iter();
-        controllers.any(|controller| is_controlled_by(pod.metadata(), controller.metadata()))
+        controllers.any(|controller| match controller {
+            Object::Service(found) => service::selects(found, pod),
+            _ => is_controlled_by(pod.metadata(), controller.metadata()),
+        })
     });
     pods
 }

@@ -1,16 +1,20 @@
 //! Owns `bosun port-forward`: ports of this machine that lead to a pod's.
 
 use super::exec::{running_pod, start_of};
+use super::ownership::parse_pod_or_owner;
 use crate::command_context::CommandContext;
 use crate::failure::{render, render_api};
 use crate::output::terminal::print_line;
 use crate::signals::Stop;
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use bosun_client::{ApiError, Client, StreamReceiver, StreamSender};
+use bosun_core::kinds::service;
 use bosun_host::{Connection, Listener as Sockets};
 use bosun_proto::api::dialogue_input::Input;
 use bosun_proto::api::dialogue_output::Output;
 use bosun_proto::api::{DataEnd, DialogueStart};
+use bosun_proto::core_v1::{Pod, Service};
+use bosun_proto::{Kind, Resource as _};
 use bytes::BytesMut;
 use clap::Args as ClapArgs;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -29,13 +33,13 @@ const READ_BYTES: usize = 32 << 10;
 /// The arguments of `port-forward`.
 #[derive(Debug, ClapArgs)]
 #[command(
-    after_help = "Examples:\n  bosun port-forward web-x7k2p 8080:80\n  bosun port-forward deploy/web :80 5432"
+    after_help = "Examples:\n  bosun port-forward web-x7k2p 8080:80\n  bosun port-forward deploy/web :80 5432\n  bosun port-forward svc/web 8080:80"
 )]
 pub(crate) struct Args {
-    /// A pod, or KIND/NAME of what owns pods: job/x, deploy/x
+    /// A pod, or KIND/NAME of what owns or selects pods: job/x, deploy/x, svc/x
     #[arg(value_name = "POD")]
     what: String,
-    /// A port of the pod, with the local one in front if that is another; :PORT takes any free one
+    /// A port of the pod or Service, with the local one in front if that is another; :PORT takes any free one
     #[arg(required = true, value_name = "[LOCAL:]PORT", value_parser = parse_ports)]
     ports: Vec<Ports>,
     /// Where to listen
@@ -72,10 +76,17 @@ fn parse_ports(text: &str) -> Result<Ports, String> {
 }
 
 /// Forwards connections until SIGINT or SIGTERM, or until the cluster refuses the user.
-pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
+pub(crate) async fn run(context: &CommandContext, mut args: Args) -> Result<()> {
     let stop = Stop::listen();
     let client = context.client()?;
     let pod = running_pod(context, &client, &args.what).await?;
+    let key = parse_pod_or_owner(context, &args.what)?;
+    if key.kind == Kind::Service {
+        let service = client.get_as::<Service>(&key.namespace, &key.name).await?;
+        for ports in &mut args.ports {
+            ports.remote = target_port(&service, ports.remote, &pod)?;
+        }
+    }
     let start = start_of(&pod);
     check_right(&client, &start).await?;
     let mut ways = JoinSet::new();
@@ -97,6 +108,23 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
         () = stop.requested() => Ok(()),
         Some(refusal) = ways.join_next() => Err(refusal?.into()),
     }
+}
+
+/// The port of the pod to which a TCP port of the Service leads.
+fn target_port(service: &Service, number: u16, pod: &Pod) -> Result<u16> {
+    let name = &service.metadata().name;
+    let mut ports = service::spec(service).ports.iter();
+    let port = ports.find(|port| port.port == i32::from(number) && port.protocol == "TCP");
+    let port = port.with_context(|| {
+        format!("service/{name} has no TCP port {number}; `bosun get service {name}` shows its ports")
+    })?;
+    let target = service::target_port(port, pod).with_context(|| {
+        format!(
+            "pod {} lacks the targetPort of port {number}; see `bosun describe service {name}`",
+            pod.metadata().name
+        )
+    })?;
+    Ok(target.try_into()?)
 }
 
 /// Lets the servers decide whether the user may forward ports of the pod, before anything listens. The port is 0 here, which they

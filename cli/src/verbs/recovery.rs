@@ -62,8 +62,8 @@ pub(crate) async fn wait(client: &Client, recovery: &RecoveryReport) -> Result<(
     print_line(&format!(
         "server {name} starts again, to go on alone; it answers in about {seconds} s"
     ))?;
-    let patience = *pause + START_TIMEOUT;
-    let client = client.clone().with_retry_timeout(RetryTimeout(patience));
+    let start_timeout = *pause + START_TIMEOUT;
+    let client = client.clone().with_retry_timeout(RetryTimeout(start_timeout));
     let started = async {
         loop {
             let state = client.server_state().await?;
@@ -76,7 +76,7 @@ pub(crate) async fn wait(client: &Client, recovery: &RecoveryReport) -> Result<(
             }
         }
     };
-    let started = tokio::time::timeout(patience, started).await;
+    let started = tokio::time::timeout(start_timeout, started).await;
     started.unwrap_or_else(|_| {
         Err(anyhow!(
             "server {name} does not answer yet; its log says what it is doing"

@@ -1,6 +1,7 @@
 //! Owns `bosun retry`: a new Job that runs what a failed one has not completed. The Job itself is made in bosun-core.
 
 use super::ownership::controlled_by;
+use super::pipeline_runs;
 use crate::command_context::CommandContext;
 use crate::failure::UsageError;
 use crate::output::names::{qualified, reference};
@@ -10,7 +11,7 @@ use crate::verbs::shared_options::DryRun;
 use anyhow::{Result, bail};
 use bosun_client::Client;
 use bosun_core::kinds::job::retry::{RETRY_OF_ANNOTATION, Unfinished, retry_name, retry_number, retry_of};
-use bosun_core::kinds::job::{self, JobOutcome};
+use bosun_core::kinds::job::{self, JobOutcome, step};
 use bosun_proto::batch_v1::Job;
 use bosun_proto::{Key, Kind, Object, Resource as _};
 use clap::Args as ClapArgs;
@@ -26,10 +27,12 @@ const RETRIES_MAX: u32 = 1_000;
                   completed; without indexes, as many pods as are missing. It starts at once, also if the failed one had to wait for other \
                   Jobs, and belongs to the same CronJob. It is refused while another Job of that CronJob runs, unless concurrencyPolicy is \
                   Allow. If the new Job fails too, the same command makes NAME-retry-2 with what is left \
-                  then.\n\nExamples:\n  bosun retry job/import\n  bosun retry cronjob/nightly      # its latest Job"
+                  then.\n\nIn a pipeline, all failed steps of the run and the steps after them run again, with their present \
+                  templates.\n\nExamples:\n  bosun retry job/import\n  bosun retry cronjob/nightly      # its latest Job\n  bosun retry \
+                  pipeline/extract     # its latest run"
 )]
 pub(crate) struct Args {
-    /// job/NAME..., or cronjob/NAME for the latest Job that it has started
+    /// job/NAME..., cronjob/NAME for the latest Job that it has started, or pipeline/NAME for its latest run
     #[arg(required = true, value_name = "WHAT")]
     words: Vec<String>,
     #[command(flatten)]
@@ -39,6 +42,10 @@ pub(crate) struct Args {
 /// Retries each Job.
 pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     let client = context.client()?;
+    if let Some(name) = pipeline_runs::named(&args.words) {
+        let job = failed_step(context, &client, name).await?;
+        return retry(context, &client, job, args.dry_run).await;
+    }
     for target in target::parse(&args.words)? {
         let Target::Named(kind, name) = &target else {
             return Err(UsageError::new("name the Job to retry, for example job/import").into());
@@ -58,7 +65,7 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     Ok(())
 }
 
-/// The Job that a CronJob has started last.
+/// The Job that a CronJob has started last or, if that is a part of a run, the failed Job of the latest run.
 async fn latest_job(context: &CommandContext, client: &Client, name: &str) -> Result<Arc<Job>> {
     let key = Key::new(Kind::CronJob, context.namespace(), name);
     let jobs = controlled_by(client, &client.get(&key).await?, Kind::Job).await?;
@@ -72,7 +79,45 @@ async fn latest_job(context: &CommandContext, client: &Client, name: &str) -> Re
             reference(Kind::CronJob, name)
         );
     };
+    if step::run_of(latest.metadata()).is_some() {
+        return failed_step(context, client, name).await;
+    }
     Ok(Arc::clone(latest))
+}
+
+/// A failed Job of the latest run of a pipeline. The server extends its retry to the other steps.
+async fn failed_step(context: &CommandContext, client: &Client, name: &str) -> Result<Arc<Job>> {
+    let runs = pipeline_runs::find(client, context.namespace(), name).await?;
+    let Some(run) = runs.first() else {
+        bail!("no run of a pipeline has a step {name}; `bosun get cronjobs` lists the steps");
+    };
+    let again = format!("`bosun trigger pipeline/{name}` starts a new run");
+    let Some(failed) = run.failed_job() else {
+        let earlier = runs.iter().find_map(pipeline_runs::PipelineRun::failed_job);
+        let hint = earlier.map_or(again, |job| {
+            format!("`bosun retry job/{job}` retries an earlier run")
+        });
+        bail!(
+            "the latest run, {}, has no failed step ({}); {hint}",
+            run.name,
+            run.summary()
+        );
+    };
+    match client.get_as::<Job>(context.namespace(), failed).await {
+        Err(error) if error.is_not_found() => {
+            bail!("the failed Job of the run {} is deleted; {again}", run.name)
+        }
+        found => Ok(found?),
+    }
+}
+
+/// Names the steps that the server has started together with this retry; `None` outside of a pipeline.
+fn describe_steps(retry: &Object) -> Option<String> {
+    let metadata = retry.metadata();
+    let run = step::run_of(metadata)?;
+    let repeated = step::steps_of(metadata).filter(|(_, retry)| *retry == step::retry_of(metadata));
+    let names: Vec<&str> = repeated.map(|(name, _)| name).collect();
+    Some(format!("the run {run} goes on with {}", names.join(", ")))
 }
 
 async fn retry(context: &CommandContext, client: &Client, job: Arc<Job>, dry_run: DryRun) -> Result<()> {
@@ -98,7 +143,7 @@ async fn retry(context: &CommandContext, client: &Client, job: Arc<Job>, dry_run
     let written = client.create(&retry, dry_run.on()).await?;
     let created = reference(Kind::Job, &name);
     context.warn_all(&created, &written.warnings);
-    let what = describe(&unfinished, &last);
+    let what = describe_steps(&written.object).unwrap_or_else(|| describe(&unfinished, &last));
     Ok(print_line(&format!(
         "{created} created{}: {what}",
         dry_run.suffix()
@@ -138,7 +183,8 @@ async fn check_server(client: &Client, retry: &Object) -> Result<()> {
     }
     let checked = client.create(retry, true).await?.object;
     let succeeded = Job::from_object(&checked).map_or(0, |job| job::status(job).succeeded);
-    if usize::try_from(succeeded) != Ok(expected) {
+    // A step of a pipeline starts from the beginning if its template has changed.
+    if usize::try_from(succeeded) != Ok(expected) && step::run_of(checked.metadata()).is_none() {
         bail!("the servers are older than this program, and would run all indexes again; upgrade them first");
     }
     Ok(())

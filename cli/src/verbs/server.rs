@@ -12,6 +12,8 @@ use crate::version::VERSION;
 use anyhow::{Result, anyhow};
 use bosun_client::endpoint;
 use bosun_control_plane::{Config, Keys, RestoreFrom, Retention, Server, TimeoutSettings};
+use bosun_core::network::RangeSettings;
+use bosun_proto::network::Ipv4Net;
 use bosun_proto::scalars::Amount;
 use clap::Args as ClapArgs;
 use std::net::SocketAddr;
@@ -59,6 +61,14 @@ pub(crate) struct Args {
     insecure_plaintext: bool,
     #[command(flatten)]
     local_users: LocalUsersOption,
+    /// The addresses of pods, of which each node gets a /24. The same for each server. A change waits until no pod has an address in the old
+    /// range [default: as the cluster has it, or 10.192.0.0/11]
+    #[arg(long, value_name = "CIDR", value_parser = parse_range)]
+    pod_cidr: Option<Ipv4Net>,
+    /// The addresses of Services. The same for each server. A change waits until no Service has an address in the old range [default: as the
+    /// cluster has it, or 10.96.0.0/16]
+    #[arg(long, value_name = "CIDR", value_parser = parse_range)]
+    service_cidr: Option<Ipv4Net>,
     /// How long the last lines of ended containers are kept, also when their pods and nodes are gone
     #[arg(long, value_name = "SPAN", default_value = "7d", value_parser = crate::duration::parse)]
     keep_logs: Duration,
@@ -106,6 +116,11 @@ fn parse_address(text: &str) -> Result<String, String> {
     }
 }
 
+fn parse_range(text: &str) -> Result<Ipv4Net, String> {
+    text.parse()
+        .map_err(|_| format!("{text:?} is not a range of IPv4 addresses; write it like 10.96.0.0/16"))
+}
+
 /// Reads a size as manifests write it.
 fn parse_bytes(text: &str) -> Result<u64, String> {
     let bytes = text
@@ -151,6 +166,10 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
             not_ready_after: args.not_ready_after,
             lease: args.lease,
             lost_after: args.lost_after,
+        },
+        ranges: RangeSettings {
+            pods: args.pod_cidr,
+            services: args.service_cidr,
         },
         ..Config::new(check_directory(args.data_dir, default)?, args.listen)
     };

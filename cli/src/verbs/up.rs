@@ -13,6 +13,7 @@ use crate::output::terminal::print_line;
 use crate::signals::Stop;
 use anyhow::Result;
 use bosun_chaos::Layout;
+use bosun_node_agent::ResourceOption;
 use bosun_node_agent::runtime::supervisor::Lifetime;
 use clap::Args as ClapArgs;
 use std::net::SocketAddr;
@@ -40,6 +41,10 @@ pub(crate) struct Args {
     /// there is one. An engine may be followed by =SOCKET
     #[arg(long, value_name = "RUNTIME", default_value = "process", value_parser = runtime::parse)]
     runtime: RuntimeOption,
+    /// Devices for containers, as a count or as a list of names or paths, such as nvidia.com/gpu=2; may be given several times
+    /// [default: NVIDIA's GPUs and the devices of CDI specifications]
+    #[arg(long, value_name = "NAME=DEVICES")]
+    resource: Vec<ResourceOption>,
     /// A name under which clients reach this machine, beside localhost and its own names. May be given several times. Requests to other
     /// names are refused, since web pages could send them
     #[arg(long = "allow-host", value_name = "NAME", value_delimiter = ',', value_parser = parse_host_name)]
@@ -71,6 +76,8 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     layout
         .agent_options
         .extend(limit.map(|limit| format!("--shutdown-timeout={}ms", limit.as_millis())));
+    let resources = args.resource.iter().map(|option| format!("--resource={option}"));
+    layout.agent_options.extend(resources);
     super::up_processes::run(context, layout).await
 }
 
@@ -86,6 +93,7 @@ async fn run_embedded(context: &CommandContext, args: Args, data_directory: Path
         traces: traces::settings(&context.environment, &*context.host.disk),
         containers: Lifetime::TheirOwn,
         runtime: args.runtime,
+        resources: args.resource,
     };
     let stop = Stop::listen();
     let mut cluster = tokio::select! {

@@ -139,10 +139,21 @@ fn add_labels(resource: &mut Resource, set: &LabelSet) {
         }
         "Job" | "PodDisruptionBudget" => ("spec/selector/matchLabels", Missing::Skip),
         "CronJob" => ("spec/jobTemplate/spec/selector/matchLabels", Missing::Skip),
+        "NetworkPolicy" => ("spec/podSelector/matchLabels", Missing::Skip),
         "Service" => ("spec/selector", Missing::Create),
         _ => return,
     };
     add(resource, path, missing, pairs);
+    if kind == "NetworkPolicy" {
+        for peers in ["ingress/from", "egress/to"] {
+            add(
+                resource,
+                &format!("spec/{peers}/podSelector/matchLabels"),
+                Missing::Skip,
+                pairs,
+            );
+        }
+    }
     if kind == "Deployment" || kind == "StatefulSet" {
         for path in POD_SELECTORS {
             let path = format!("spec/template/spec/{path}/labelSelector/matchLabels");

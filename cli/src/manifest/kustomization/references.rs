@@ -26,12 +26,35 @@ const IN_PODS: [(&str, &str); 16] = [
     ("ServiceAccount", "serviceAccountName"),
 ];
 /// References elsewhere: in which kind, to which kind, and where. For the same path, a later row sees the result of the earlier one.
-const ELSEWHERE: [(&str, &str, &str); 21] = [
+const ELSEWHERE: [(&str, &str, &str); 28] = [
     ("ClusterRole", "ConfigMap", "rules/resourceNames"),
     ("ClusterRole", "Secret", "rules/resourceNames"),
     ("ClusterRole", "PersistentVolume", "rules/resourceNames"),
     ("ClusterRoleBinding", "ServiceAccount", "subjects"),
     ("ClusterRoleBinding", "ClusterRole", "roleRef/name"),
+    (
+        "Ingress",
+        "ConfigMap",
+        "metadata/annotations/nginx.ingress.kubernetes.io~1fastcgi-params-configmap",
+    ),
+    (
+        "Ingress",
+        "Secret",
+        "metadata/annotations/ingress.kubernetes.io~1auth-secret",
+    ),
+    (
+        "Ingress",
+        "Secret",
+        "metadata/annotations/nginx.ingress.kubernetes.io~1auth-secret",
+    ),
+    (
+        "Ingress",
+        "Secret",
+        "metadata/annotations/nginx.ingress.kubernetes.io~1auth-tls-secret",
+    ),
+    ("Ingress", "Secret", "spec/tls/secretName"),
+    ("Ingress", "Service", "spec/defaultBackend/service/name"),
+    ("Ingress", "Service", "spec/rules/http/paths/backend/service/name"),
     ("Node", "ConfigMap", "spec/configSource/configMap"),
     ("PersistentVolume", "StorageClass", "spec/storageClassName"),
     ("PersistentVolume", "Secret", "spec/azureFile/secretName"),

@@ -228,7 +228,8 @@ pub(super) fn visit(value: &mut Value, path: &str, missing: Missing, change: &mu
     if list.is_none() && missing == Missing::Create && fields.get(step).is_none_or(Value::is_null) {
         fields.insert(step.to_owned(), Value::Object(Map::new()));
     }
-    if let Some(inner) = fields.get_mut(list.unwrap_or(step)) {
+    // As in a JSON pointer, `~1` stands for a slash in the name of a field.
+    if let Some(inner) = fields.get_mut(&list.unwrap_or(step).replace("~1", "/")) {
         if list.is_some() && inner.is_null() {
             *inner = Value::Array(Vec::new());
         }

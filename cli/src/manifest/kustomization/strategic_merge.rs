@@ -85,6 +85,10 @@ fn merge(old: Option<&Value>, patch: Option<&Value>, field: Option<&Field>) -> R
 }
 
 fn list_keys(field: &Field) -> Option<&'static [&'static str]> {
+    // The ports of a Service.
+    if field.merging.patch_merge_key == "port" {
+        return Some(field.merging.list_map_keys);
+    }
     let (_, keys) = MERGED_LISTS.iter().find(|(name, _)| *name == field.name)?;
     field.merging.patch_strategy.contains("merge").then_some(*keys)
 }

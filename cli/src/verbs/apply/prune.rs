@@ -15,16 +15,19 @@ use std::collections::BTreeSet;
 
 /// The kinds of which objects are deleted. Source: kubectl, without the Namespaces and PersistentVolumeClaims, which would take data
 /// along, and with the Notifications, which would go on sending messages.
-const KINDS: [Kind; 10] = [
+const KINDS: [Kind; 13] = [
     Kind::ConfigMap,
     Kind::CronJob,
     Kind::DaemonSet,
     Kind::Deployment,
+    Kind::Endpoints,
+    Kind::Ingress,
     Kind::Job,
     Kind::Notification,
     Kind::Pod,
     Kind::ReplicaSet,
     Kind::Secret,
+    Kind::Service,
     Kind::StatefulSet,
 ];
 

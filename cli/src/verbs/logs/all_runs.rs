@@ -102,7 +102,7 @@ async fn kept(
         .iter()
         .map(|owner| (owner.key(), owner.metadata().uid.clone()));
     let gone = owners.is_empty().then(|| (key.clone(), String::new()));
-    let mut tails = Vec::new();
+    let mut retained_logs = Vec::new();
     for (key, uid) in present.chain(gone).chain(past) {
         let kept = client.retained_logs(&key, &uid).await?;
         if kept.more {
@@ -110,9 +110,9 @@ async fn kept(
                 .terminal
                 .warning("more is kept of older pods than fits into an answer: it is left out");
         }
-        tails.extend(kept.tails);
+        retained_logs.extend(kept.tails);
     }
-    Ok(tails)
+    Ok(retained_logs)
 }
 
 /// What is kept, and from the nodes what is not, or not in full. Second: what could not be had.

@@ -15,18 +15,18 @@ use super::DEFAULT_CONTAINER;
 /// containers ended.
 pub(super) async fn pod(context: &CommandContext, client: &Client, name: &str) -> Result<Option<Pod>> {
     let key = Key::new(Kind::Pod, context.namespace(), name);
-    let tails = client.retained_logs(&key, "").await?.tails;
-    if tails.is_empty() {
+    let retained_logs = client.retained_logs(&key, "").await?.tails;
+    if retained_logs.is_empty() {
         return Ok(None);
     }
-    context.terminal.note(&describe_end(name, &tails));
-    Ok(Some(pod_from_logs(&tails)))
+    context.terminal.note(&describe_end(name, &retained_logs));
+    Ok(Some(pod_from_logs(&retained_logs)))
 }
 
 /// The last run of each container.
-fn last_runs(tails: &[Tail]) -> BTreeMap<&str, &Tail> {
+fn last_runs(retained_logs: &[Tail]) -> BTreeMap<&str, &Tail> {
     let mut last = BTreeMap::new();
-    for tail in tails {
+    for tail in retained_logs {
         let known = last.entry(tail.container.as_str()).or_insert(tail);
         if known.run < tail.run {
             *known = tail;
@@ -36,8 +36,8 @@ fn last_runs(tails: &[Tail]) -> BTreeMap<&str, &Tail> {
 }
 
 /// Says that a pod is gone, and how its containers ended.
-pub(super) fn describe_end(name: &str, tails: &[Tail]) -> String {
-    let ends = last_runs(tails).into_iter().map(|(container, tail)| {
+pub(super) fn describe_end(name: &str, retained_logs: &[Tail]) -> String {
+    let ends = last_runs(retained_logs).into_iter().map(|(container, tail)| {
         let cut = if tail.cut {
             ", and only its last lines were kept"
         } else {
@@ -57,9 +57,9 @@ pub(super) fn describe_end(name: &str, tails: &[Tail]) -> String {
 }
 
 /// The pod as far as it can be told from what is kept of it.
-pub(super) fn pod_from_logs(tails: &[Tail]) -> Pod {
-    let first = tails.first().cloned().unwrap_or_default();
-    let mut names: Vec<&str> = last_runs(tails).into_keys().collect();
+pub(super) fn pod_from_logs(retained_logs: &[Tail]) -> Pod {
+    let first = retained_logs.first().cloned().unwrap_or_default();
+    let mut names: Vec<&str> = last_runs(retained_logs).into_keys().collect();
     let mut annotations = BTreeMap::new();
     if !first.default_container.is_empty() {
         // It may have succeeded without output.
@@ -104,16 +104,16 @@ mod tests {
             cut,
             ..Tail::default()
         };
-        let tails = [
+        let retained_logs = [
             tail("a", 1, 3, true),
             tail("a", 0, 2, false),
             tail("b", 0, 4, false),
         ];
         assert_eq!(
-            describe_end("x", &tails),
+            describe_end("x", &retained_logs),
             "pod x is gone; a ended with exit code 3 (Error), and only its last lines were kept; b ended with exit code 4 (Error)"
         );
-        let spec = pod_from_logs(&tails).spec.unwrap();
+        let spec = pod_from_logs(&retained_logs).spec.unwrap();
         let names: Vec<_> = spec.containers.iter().map(|container| &*container.name).collect();
         assert_eq!(names, ["a", "b", "silent"]);
     }

@@ -37,9 +37,11 @@ pub(super) async fn pods(
         by_pod.entry(tail.pod_uid.clone()).or_default().push(tail);
     }
     let mut pods: Vec<Vec<Tail>> = by_pod.into_values().collect();
-    pods.sort_by_key(|tails| Reverse(tails.iter().map(|tail| tail.finished_at).max()));
-    if let Some(tails) = pods.first() {
-        context.terminal.note(&describe_end(&tails[0].pod, tails));
+    pods.sort_by_key(|retained_logs| Reverse(retained_logs.iter().map(|tail| tail.finished_at).max()));
+    if let Some(retained_logs) = pods.first() {
+        context
+            .terminal
+            .note(&describe_end(&retained_logs[0].pod, retained_logs));
     } else {
         let Some(record) = records(client, controller, 1).await.pop() else {
             return Ok(None);
@@ -50,7 +52,9 @@ pub(super) async fn pods(
             "{name} has ended with the result {result}, and no output of it is kept"
         ));
     }
-    let pods = pods.iter().map(|tails| Arc::new(pod_from_logs(tails)));
+    let pods = pods
+        .iter()
+        .map(|retained_logs| Arc::new(pod_from_logs(retained_logs)));
     Ok(Some(pods.collect()))
 }
 

@@ -2,12 +2,13 @@
 //! output and a summary.
 //!
 //! [`progress`] has the state of a run and is pure. [`summary`] describes it in text, [`display`] shows it, [`output`]
-//! reads the output of containers, and [`runner`] connects these parts.
+//! reads the output of containers, and [`runner`] connects these parts. For a command instead of manifests, this
+//! module only provides the cluster; [`run_command`] does the rest.
 
 mod cleanup;
 mod display;
+mod operands;
 mod output;
-mod pod_problems;
 mod progress;
 mod runner;
 mod summary;
@@ -18,12 +19,15 @@ use crate::daemons::embedded::{Embedded, Settings};
 use crate::daemons::local_users::LocalUsersOption;
 use crate::daemons::runtime::{self, RuntimeOption};
 use crate::daemons::traces;
-use crate::failure::AlreadyReported;
+use crate::failure::{AlreadyReported, UsageError};
 use crate::manifest::{self, Manifests, Purpose};
+use crate::options::ClusterUse;
 use crate::signals::Stop;
+use crate::verbs::run_command::{self, CommandArgs};
 use anyhow::{Context as _, Result};
 use bosun_client::{Client, RetryTimeout};
 use bosun_host::Host;
+use bosun_node_agent::runtime::RuntimeKind;
 use bosun_node_agent::runtime::supervisor::Lifetime;
 use clap::Args as ClapArgs;
 use runner::{Finish, Runner};
@@ -44,11 +48,13 @@ const REMOVAL_PAUSE: Duration = Duration::from_millis(100);
 #[command(
     after_help = "The files run in a cluster that is made for them, unless --server or --context names another. BOSUN_SERVER is for \
                   other commands.\n\nEnds when every Job in the files has ended, with 0 only if all of them completed. A Deployment without a \
-                  Job runs until Ctrl-C, even if other documents were refused.\n\nExamples:\n  bosun run job.yaml\n  bosun run --server 127.0.0.1:7600 job.yaml"
+                  Job runs until Ctrl-C, even if other documents were refused.\n\nA COMMAND runs in the cluster that other commands use. \
+                  If there is none, or with --runtime, it gets a temporary one. Its exit code is passed on.\n\nExamples:\n  bosun run job.yaml\n  bosun run --server 127.0.0.1:7600 job.yaml\n  \
+                  bosun run -- uname -a\n  bosun run --array 100 -- ./render.sh\n  bosun run --each-node -l disk=ssd -- df -h"
 )]
 pub(crate) struct Args {
     /// Manifest files, folders of them, or - for standard input
-    #[arg(value_name = "FILE", required_unless_present = "more_files")]
+    #[arg(value_name = "FILE", required_unless_present_any = ["more_files", "words"])]
     files: Vec<PathBuf>,
     /// The same, as kubectl writes it
     #[arg(short = 'f', long = "filename", value_name = "FILE")]
@@ -57,9 +63,9 @@ pub(crate) struct Args {
     #[arg(short = 'R', long)]
     recursive: bool,
     /// What runs containers: process (programs of this machine, without images), containerd, docker, or auto, which
-    /// takes an engine if there is one. An engine may be followed by =SOCKET
-    #[arg(long, value_name = "RUNTIME", default_value = "process", value_parser = runtime::parse)]
-    runtime: RuntimeOption,
+    /// takes an engine if there is one. An engine may be followed by =SOCKET [default: process]
+    #[arg(long, value_name = "RUNTIME", value_parser = runtime::parse)]
+    runtime: Option<RuntimeOption>,
     #[command(flatten)]
     local_users: LocalUsersOption,
     /// Keep the cluster's data when the run fails, and say where it is
@@ -68,11 +74,59 @@ pub(crate) struct Args {
     /// Go on after the Jobs have ended, until Ctrl-C
     #[arg(long)]
     until_interrupted: bool,
+    #[command(flatten)]
+    command: Box<CommandArgs>,
 }
 
-/// Runs the manifests.
+/// What a temporary cluster is for.
+#[derive(Clone, Copy)]
+enum Work<'a> {
+    Manifests(&'a Manifests),
+    Command,
+}
+
+/// Runs the manifests, or the command.
 pub(crate) async fn run(context: &CommandContext, mut args: Args) -> Result<()> {
-    args.files.append(&mut args.more_files);
+    let words: Vec<PathBuf> = args.command.words.iter().map(PathBuf::from).collect();
+    let has_files =
+        !args.files.is_empty() || !args.more_files.is_empty() || args.recursive || args.until_interrupted;
+    if has_files && args.command.has_options() {
+        let message = "options for a command do not go with manifests; write `bosun run OPTIONS -- COMMAND`, or `bosun run FILE`";
+        return Err(UsageError::new(message).into());
+    }
+    if has_files || (!args.command.has_options() && operands::are_manifests(&words)) {
+        args.files.extend(words);
+        args.files.append(&mut args.more_files);
+        with_manifests(context, args).await
+    } else {
+        with_command(context.clone(), args).await
+    }
+}
+
+async fn with_command(mut context: CommandContext, mut args: Args) -> Result<()> {
+    if args.runtime.is_none() || context.global.server.is_some() || context.login.is_some() {
+        context.choose_cluster(ClusterUse::Changed).await?;
+        if context.has_cluster().await {
+            return run_command::run(&context, &context.client()?, &args.command, &Stop::listen()).await;
+        }
+        if args.command.pod.image.is_some() {
+            // A host process would ignore the image, and work on the user's own files.
+            let message = "no cluster was found; to run the image in a temporary one, add --runtime docker or --runtime containerd";
+            return Err(UsageError::new(message).into());
+        }
+        context
+            .terminal
+            .note("no cluster was found; using a temporary one on this machine");
+    }
+    // A new cluster has no other namespace than the default.
+    context.global.namespace = None;
+    if args.command.pod.image.is_none() {
+        args.command.pod.workdir.get_or_insert_with(|| ".".into());
+    }
+    in_new(&context, &args, Work::Command).await
+}
+
+async fn with_manifests(context: &CommandContext, args: Args) -> Result<()> {
     let namespace = context.manifest_namespace();
     // Before anything is started, so that a file that cannot be run costs nothing.
     let manifests = manifest::load(&args.files, args.recursive, namespace, Purpose::Run)?;
@@ -81,7 +135,7 @@ pub(crate) async fn run(context: &CommandContext, mut args: Args) -> Result<()> 
     let ended = if context.global.server.is_some() || context.login.is_some() {
         in_existing(context, &args, &manifests).await
     } else {
-        in_new(context, &args, &manifests).await
+        in_new(context, &args, Work::Manifests(&manifests)).await
     };
     let count = manifests.refused.len();
     if count > 0 {
@@ -117,10 +171,10 @@ async fn in_existing(context: &CommandContext, args: &Args, manifests: &Manifest
     verdict(&runner, finish)
 }
 
-async fn in_new(context: &CommandContext, args: &Args, manifests: &Manifests) -> Result<()> {
+async fn in_new(context: &CommandContext, args: &Args, work: Work<'_>) -> Result<()> {
     let stop = Stop::listen();
     let directory = temporary_directory(context)?;
-    let result = in_directory(context, args, manifests, &directory, &stop).await;
+    let result = in_directory(context, args, work, &directory, &stop).await;
     if args.keep && result.is_err() {
         context.terminal.note(&format!(
             "The cluster's data is kept in {}; `bosun up --data-dir {0}` shows it.",
@@ -135,12 +189,13 @@ async fn in_new(context: &CommandContext, args: &Args, manifests: &Manifests) ->
 async fn in_directory(
     context: &CommandContext,
     args: &Args,
-    manifests: &Manifests,
+    work: Work<'_>,
     directory: &Path,
     stop: &Stop,
 ) -> Result<()> {
     let settings = Settings {
         host_names: Vec::new(),
+        resources: Vec::new(),
         data_directory: directory.to_owned(),
         listen: SocketAddr::from((Ipv4Addr::LOCALHOST, 0)),
         insecure_plaintext: false,
@@ -148,7 +203,10 @@ async fn in_directory(
         webhooks: None,
         traces: traces::settings(&context.environment, &*context.host.disk),
         containers: Lifetime::WithAgent,
-        runtime: args.runtime.clone(),
+        runtime: args
+            .runtime
+            .clone()
+            .unwrap_or(RuntimeOption::Kind(RuntimeKind::Process)),
     };
     let mut cluster = tokio::select! {
         cluster = Embedded::start(&context.host, settings) => cluster?,
@@ -156,7 +214,7 @@ async fn in_directory(
     };
     let address = cluster.address().to_string();
     let client = context.client_of(&[address])?.with_retry_timeout(RETRY_TIMEOUT);
-    let result = in_cluster(context, args, manifests, &mut cluster, client, stop).await;
+    let result = in_cluster(context, args, work, &mut cluster, client, stop).await;
     // The pods have had their time, unless the run has failed.
     let limit = ShutdownLimit {
         shutdown_timeout: Some(std::time::Duration::from_secs(5)),
@@ -167,7 +225,7 @@ async fn in_directory(
 async fn in_cluster(
     context: &CommandContext,
     args: &Args,
-    manifests: &Manifests,
+    work: Work<'_>,
     cluster: &mut Embedded,
     client: Client,
     stop: &Stop,
@@ -176,6 +234,10 @@ async fn in_cluster(
         ready = cluster.ready(&client, context.terminal) => ready?,
         () = stop.requested() => return Err(AlreadyReported.into()),
     }
+    let manifests = match work {
+        Work::Manifests(manifests) => manifests,
+        Work::Command => return run_command::run(context, &client, &args.command, stop).await,
+    };
     runner::make_namespaces(context, &client, &manifests.objects).await?;
     let mut runner = Runner::new(context, client.clone(), stop.clone(), args.until_interrupted);
     let finish = runner.run(manifests, cluster.failed()).await?;

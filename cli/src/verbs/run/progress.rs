@@ -1,9 +1,9 @@
 //! The progress of a run: the objects that were applied, those that they have created, and whether the work is done.
 //! Pure: it receives changes and answers questions.
 
-use super::pod_problems;
 use crate::output::rows::last_seen;
 use crate::verbs::ownership::OWNER_STEPS_MAX;
+use crate::verbs::pod_problems;
 use bosun_client::{Change, ChangeKind};
 use bosun_core::kinds;
 use bosun_proto::batch_v1::{Job, JobCondition};

@@ -184,7 +184,11 @@ impl<'a> Runner<'a> {
 
     async fn apply(&mut self, manifests: &[ManifestObject]) -> Result<()> {
         let mut told = ToldWarnings::default();
-        for manifest in manifests {
+        // Pods start within milliseconds, and must find the Services that come later in the files.
+        let (first, rest): (Vec<_>, Vec<_>) = manifests
+            .iter()
+            .partition(|manifest| matches!(manifest.object.kind(), Kind::Namespace | Kind::Service));
+        for manifest in first.into_iter().chain(rest) {
             let applied = match apply::apply(&self.client, manifest, Conflicts::Overwrite, false).await {
                 Ok(applied) => applied,
                 Err(error) => {

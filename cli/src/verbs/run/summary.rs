@@ -2,11 +2,11 @@
 //! prints it.
 
 use super::output::LastLines;
-use super::pod_problems;
 use super::progress::{self, Progress, WorkOutcome, job_condition};
 use crate::output::names::reference;
 use crate::output::table::{Table, one_line};
 use crate::output::{age, job_progress};
+use crate::verbs::pod_problems;
 use bosun_core::kinds;
 use bosun_proto::batch_v1::CronJob;
 use bosun_proto::core_v1::Pod;

@@ -37,7 +37,7 @@ const OPENER: &str = if cfg!(target_os = "macos") {
 };
 const OPENER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The kinds that have pages.
-const KINDS: [Kind; 9] = [
+const KINDS: [Kind; 10] = [
     Kind::CronJob,
     Kind::Job,
     Kind::Deployment,
@@ -45,6 +45,7 @@ const KINDS: [Kind; 9] = [
     Kind::DaemonSet,
     Kind::ReplicaSet,
     Kind::Pod,
+    Kind::Service,
     Kind::PersistentVolumeClaim,
     Kind::Node,
 ];

@@ -1,0 +1,196 @@
+//! The runs of a pipeline, put together from the Jobs that exist and from the records of those that have ended.
+
+use bosun_client::{ApiError, Client, Query};
+use bosun_core::kinds::cron_job;
+use bosun_core::kinds::job::{self, step};
+use bosun_core::pipelines::{RunState, StepState};
+use bosun_proto::api::FindJobRecordsRequest;
+use bosun_proto::batch_v1::Job;
+use bosun_proto::meta_v1::ObjectMeta;
+use bosun_proto::records_v1::JobRecord;
+use bosun_proto::{Kind, Resource as _, Time};
+use serde_json::{Value, json};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// One run with the Jobs of all its retries.
+pub(super) struct PipelineRun {
+    pub(super) name: String,
+    /// Not empty. The Jobs of the latest retry come first.
+    jobs: Vec<StepJob>,
+}
+
+/// A Job or its record.
+struct StepJob {
+    metadata: ObjectMeta,
+    step: String,
+    due: String,
+    state: StepState,
+    end: Option<Time>,
+}
+
+/// The name in `pipeline/NAME` or `pipeline NAME`.
+pub(super) fn named(words: &[String]) -> Option<&str> {
+    let (kind, name) = match words {
+        [word] => word.split_once('/')?,
+        [kind, name] => (kind.as_str(), name.as_str()),
+        _ => return None,
+    };
+    (["pipeline", "pipelines"].contains(&kind) && !name.is_empty()).then_some(name)
+}
+
+/// The runs that have this CronJob as a step, the latest first.
+pub(super) async fn find(
+    client: &Client,
+    namespace: &str,
+    cron_job: &str,
+) -> Result<Vec<PipelineRun>, ApiError> {
+    // The Jobs come first: one that is deleted afterwards has a record.
+    let query = Query {
+        label_selector: step::RUN_LABEL.to_owned(),
+        ..Query::new(Kind::Job, namespace)
+    };
+    let listed = client.list(&query).await?.items;
+    let mut jobs: Vec<StepJob> = listed
+        .iter()
+        .filter_map(|job| StepJob::of_job(Job::from_object(job)?))
+        .collect();
+    jobs.extend(
+        records_of(client, namespace, cron_job)
+            .await?
+            .into_iter()
+            .map(StepJob::of_record),
+    );
+    let own = jobs.iter().filter(|job| job.step == cron_job);
+    let steps: BTreeSet<String> = own
+        .flat_map(|job| step::steps_of(&job.metadata))
+        .map(|(step, _)| step.to_owned())
+        .collect();
+    for step in steps.iter().filter(|step| *step != cron_job) {
+        jobs.extend(
+            records_of(client, namespace, step)
+                .await?
+                .into_iter()
+                .map(StepJob::of_record),
+        );
+    }
+    jobs.sort_by_cached_key(|job| Reverse(step::retry_of(&job.metadata)));
+    let mut by_run: BTreeMap<String, Vec<StepJob>> = BTreeMap::new();
+    for job in jobs {
+        if let Some(run) = step::run_of(&job.metadata) {
+            by_run.entry(run.to_owned()).or_default().push(job);
+        }
+    }
+    by_run.retain(|_, jobs| jobs.iter().any(|job| job.step == cron_job));
+    let mut runs: Vec<PipelineRun> = by_run
+        .into_iter()
+        .map(|(name, jobs)| PipelineRun { name, jobs })
+        .collect();
+    runs.sort_by_cached_key(|run| Reverse((run.start(), run.due().to_owned())));
+    Ok(runs)
+}
+
+/// The records of a CronJob's Jobs, as many as a server sends at once.
+pub(super) async fn records_of(
+    client: &Client,
+    namespace: &str,
+    cron_job: &str,
+) -> Result<Vec<JobRecord>, ApiError> {
+    let request = FindJobRecordsRequest {
+        namespace: namespace.to_owned(),
+        cron_job: cron_job.to_owned(),
+        ..FindJobRecordsRequest::default()
+    };
+    Ok(client.job_records(request).await?.records)
+}
+
+impl PipelineRun {
+    pub(super) fn due(&self) -> &str {
+        &self.jobs[0].due
+    }
+
+    pub(super) fn retries(&self) -> u32 {
+        step::retry_of(&self.jobs[0].metadata)
+    }
+
+    pub(super) fn start(&self) -> Option<Time> {
+        self.jobs
+            .iter()
+            .filter_map(|job| job.metadata.creation_timestamp)
+            .min()
+    }
+
+    pub(super) fn end(&self) -> Option<Time> {
+        self.jobs
+            .iter()
+            .filter_map(|job| job.end)
+            .max()
+            .filter(|_| self.state() != RunState::Running)
+    }
+
+    pub(super) fn state(&self) -> RunState {
+        RunState::of(&self.states())
+    }
+
+    pub(super) fn summary(&self) -> String {
+        StepState::summary(&self.states())
+    }
+
+    /// The name of the Job of the first step that has failed.
+    pub(super) fn failed_job(&self) -> Option<&str> {
+        self.steps().find(|(_, state, _)| *state == StepState::Failed)?.2
+    }
+
+    /// For `-o json`.
+    pub(super) fn document(&self) -> Value {
+        let steps: Vec<Value> = self
+            .steps()
+            .map(|(step, state, job)| json!({"cronJob": step, "result": format!("{state:?}"), "job": job}))
+            .collect();
+        json!({
+            "name": self.name, "dueTime": self.due(), "startTime": self.start(), "endTime": self.end(),
+            "result": self.state().word(), "retries": self.retries(), "steps": steps,
+        })
+    }
+
+    fn states(&self) -> Vec<(&str, StepState)> {
+        self.steps().map(|(step, state, _)| (step, state)).collect()
+    }
+
+    /// Each step with its state and the name of its latest Job.
+    fn steps(&self) -> impl Iterator<Item = (&str, StepState, Option<&str>)> {
+        step::steps_of(&self.jobs[0].metadata).map(|(name, retry)| {
+            match self
+                .jobs
+                .iter()
+                .find(|job| job.step == name && step::retry_of(&job.metadata) == retry)
+            {
+                Some(job) => (name, job.state, Some(job.metadata.name.as_str())),
+                None => (name, StepState::Deleted, None),
+            }
+        })
+    }
+}
+
+impl StepJob {
+    fn of_job(job: &Job) -> Option<Self> {
+        let metadata = job.metadata();
+        Some(Self {
+            metadata: metadata.clone(),
+            step: cron_job::owner_name(metadata)?.to_owned(),
+            due: cron_job::due_time(metadata)?,
+            state: StepState::of_job(job),
+            end: job::finished_at(job::status(job)),
+        })
+    }
+
+    fn of_record(record: JobRecord) -> Self {
+        Self {
+            state: StepState::of_record(&record),
+            metadata: record.metadata.unwrap_or_default(),
+            step: record.cron_job,
+            due: record.due_time,
+            end: record.end_time,
+        }
+    }
+}

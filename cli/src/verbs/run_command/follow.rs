@@ -1,0 +1,215 @@
+//! Starts one Job, prints its output, and cancels it at Ctrl-C. The client resumes the output after a change of leader.
+
+use crate::command_context::CommandContext;
+use crate::failure::Advice;
+use crate::output::line_prefix::Prefixer;
+use crate::output::terminal::{Colour, print_bytes};
+use crate::signals::Stop;
+use anyhow::{Result, bail};
+use bosun_client::{ApiError, ChangeKind, Client, JobEvent, Query, Step};
+use bosun_proto::api::job_result::Outcome;
+use bosun_proto::api::run_job_request::Work;
+use bosun_proto::api::{ContainerExit, FollowJobRequest, JobOutput, JobResult, RunJobRequest};
+use bosun_proto::{Kind, Object};
+use futures::FutureExt as _;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+
+/// The exit code after Ctrl-C, as in a shell.
+const INTERRUPTED: u8 = 130;
+/// The size from which a runtime may rotate a log, and the most that it adds to each line.
+const ROTATION_BYTES: usize = 9_000_000;
+const LINE_OVERHEAD_BYTES: usize = 80;
+const LONG_OUTPUT: &str = "lines may be missing, because a node keeps only the end of long output; write it to a claim, and use `bosun cp`";
+
+/// Runs a Job for a command.
+#[derive(Clone, Copy)]
+pub(super) struct Follower<'a> {
+    pub(super) context: &'a CommandContext,
+    pub(super) client: &'a Client,
+    pub(super) stop: &'a Stop,
+    /// The node to name before each line, if the command runs on several.
+    pub(super) node: Option<&'a str>,
+}
+
+impl Follower<'_> {
+    /// Runs a Job, of which only the spec is required. Returns the exit code.
+    pub(super) async fn run(self, mut job: Value) -> Result<u8> {
+        if self.stop.requested().now_or_never().is_some() {
+            return Ok(INTERRUPTED);
+        }
+        job["apiVersion"] = json!("batch/v1");
+        job["kind"] = json!("Job");
+        let namespace = self.context.namespace();
+        let request = RunJobRequest {
+            namespace: namespace.to_owned(),
+            work: Some(Work::Manifest(job.to_string())),
+            ..RunJobRequest::default()
+        };
+        let started = match self.client.start_job(request).await {
+            Err(error) if error.is_unknown_call() => {
+                bail!("the servers are too old to run a command; upgrade them, or run a manifest")
+            }
+            started => started?,
+        };
+        let name = &started.name;
+        self.context.warn_all(&format!("job/{name}"), &started.warnings);
+        let may_run = || {
+            Advice(format!(
+                "The command may still run: see `bosun logs -f job/{name}`."
+            ))
+        };
+        let given_up = tokio::select! {
+            followed = self.follow(name) => match followed {
+                Ok(code) => return Ok(code),
+                Err(error) if error.is::<ApiError>() => return Err(error.context(may_run())),
+                // The reader of the output has left, as `head` does.
+                Err(error) => Err(error),
+            },
+            never = self.tell_refusals(name) => match never {},
+            () = self.stop.requested() => Ok(INTERRUPTED),
+        };
+        match self.client.cancel_job(namespace, name).await {
+            Ok(_) => given_up,
+            Err(error) => Err(anyhow::Error::from(error).context(may_run())),
+        }
+    }
+
+    async fn follow(self, name: &str) -> Result<u8> {
+        let terminal = self.context.terminal;
+        let subject = self
+            .node
+            .map_or_else(|| format!("job/{name}"), |node| format!("node {node}"));
+        let mut events = self.client.follow_job(FollowJobRequest {
+            namespace: self.context.namespace().to_owned(),
+            name: name.to_owned(),
+            cursor: String::new(),
+        });
+        let mut log_sizes = LogSizes::default();
+        let mut has_gap = false;
+        let mut obstacle = String::new();
+        // The exit code of the last attempt of each index.
+        let mut codes = BTreeMap::new();
+        while let Some(event) = events.next().await? {
+            match event {
+                JobEvent::Progress(progress) => {
+                    let is_trouble =
+                        !progress.obstacle.is_empty() && !progress.obstacle.ends_with("ContainerCreating");
+                    if is_trouble && progress.obstacle != obstacle && codes.is_empty() {
+                        obstacle = progress.obstacle;
+                        terminal.note(&format!("{subject} waits: {obstacle}"));
+                    }
+                }
+                JobEvent::Output(output) => {
+                    self.print(&output)?;
+                    if log_sizes.reaches_rotation(&output) {
+                        terminal.warning(&format!("{subject}: {LONG_OUTPUT}"));
+                    }
+                }
+                JobEvent::Gap(gap) => {
+                    has_gap = true;
+                    terminal.error(&format!("{subject}: the output is incomplete: {}", gap.message));
+                }
+                JobEvent::Exit(exit) => {
+                    let index = exit.source.as_ref().and_then(|source| source.index);
+                    codes.insert(index, exit.exit_code);
+                    self.tell_exit(&subject, index, &exit);
+                }
+                JobEvent::Result(result) => {
+                    let highest = codes.into_values().max().filter(|code| *code != 0);
+                    let code = self.exit_code(&subject, &result, highest);
+                    // A script must not take a part of the output for the whole.
+                    return Ok(code.max(has_gap.into()));
+                }
+            }
+        }
+        bail!("the output of job/{name} ended without a result")
+    }
+
+    /// Says why admission refuses the Job's pods, which only Events tell. The progress has the wait for room in a quota.
+    async fn tell_refusals(self, name: &str) -> Infallible {
+        let fields = format!("reason=FailedCreate,involvedObject.name={name}");
+        let mut events = self
+            .client
+            .follow(Query::new(Kind::Event, self.context.namespace()).fields(&fields));
+        // A user who may not read Events can still run commands.
+        while let Ok(step) = events.next().await {
+            if let Step::Change(change) = step
+                && let (ChangeKind::Added, Object::Event(event)) = (change.kind, change.object)
+                && !event.message.contains("exceeded quota")
+            {
+                self.context
+                    .terminal
+                    .note(&format!("job/{name} waits: {}", event.message));
+            }
+        }
+        std::future::pending().await
+    }
+
+    /// The exit code for a result. Reports a failure that no exit code of the command explains.
+    fn exit_code(self, subject: &str, result: &JobResult, highest: Option<i32>) -> u8 {
+        let why = match (result.outcome(), highest) {
+            (Outcome::Complete, _) => return 0,
+            (Outcome::Failed, Some(code)) => return u8::try_from(code).unwrap_or(1),
+            (Outcome::Deleted, _) => "the Job was deleted before it ended".to_owned(),
+            (Outcome::Failed | Outcome::Unspecified, _) => format!("{}: {}", result.reason, result.message),
+        };
+        self.context.terminal.error(&format!("{subject}: {why}"));
+        1
+    }
+
+    fn print(self, output: &JobOutput) -> std::io::Result<()> {
+        let bytes: &[u8] = if output.raw.is_empty() {
+            output.text.as_bytes()
+        } else {
+            &output.raw
+        };
+        let index = output.source.as_ref().and_then(|source| source.index);
+        let Some(label) = index
+            .map(|index| index.to_string())
+            .or_else(|| self.node.map(str::to_owned))
+        else {
+            return print_bytes(bytes);
+        };
+        let prefix = self.context.terminal.paint(Colour::Cyan, &format!("{label} | "));
+        print_bytes(&Prefixer::default().lines(&prefix, bytes))
+    }
+
+    /// Reports a failure, unless the exit code of this program says everything about it.
+    fn tell_exit(self, subject: &str, index: Option<i32>, exit: &ContainerExit) {
+        let is_ordinary = exit.reason == "Error" && exit.message.is_empty();
+        if exit.exit_code == 0 || (is_ordinary && index.is_none() && self.node.is_none()) {
+            return;
+        }
+        let mut parts = vec![subject.to_owned()];
+        parts.extend(index.map(|index| format!("index {index}")));
+        parts.push(format!("exit code {}", exit.exit_code));
+        if !is_ordinary {
+            parts.extend(
+                [&exit.reason, &exit.message]
+                    .into_iter()
+                    .filter(|text| !text.is_empty())
+                    .cloned(),
+            );
+        }
+        self.context.terminal.error(&parts.join(": "));
+    }
+}
+
+/// About how large the log of each index is. A node does not tell a slow reader that rotation has dropped lines.
+#[derive(Default)]
+struct LogSizes(BTreeMap<Option<i32>, usize>);
+
+impl LogSizes {
+    /// Counts more output. True once for each log, when it reaches [`ROTATION_BYTES`].
+    fn reaches_rotation(&mut self, output: &JobOutput) -> bool {
+        let size = self
+            .0
+            .entry(output.source.as_ref().and_then(|source| source.index))
+            .or_default();
+        let before = *size;
+        *size += output.text.len() + output.text.lines().count() * LINE_OVERHEAD_BYTES;
+        before < ROTATION_BYTES && *size >= ROTATION_BYTES
+    }
+}

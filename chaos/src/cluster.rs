@@ -172,9 +172,9 @@ impl Cluster {
     /// Waits until every server votes, and has everything that was agreed on before; false if that takes too long.
     ///
     /// The leader's list is not enough. It shows a server with damaged data as a voter until that server has joined again.
-    pub async fn all_vote(&self, patience: Duration) -> bool {
+    pub async fn all_vote(&self, wait_timeout: Duration) -> bool {
         let client = self.client(GLANCE);
-        let (deadline, mut agreed) = (Instant::now() + patience, None);
+        let (deadline, mut agreed) = (Instant::now() + wait_timeout, None);
         loop {
             if let Ok(known) = client.servers().await
                 && known.from_leader
@@ -222,14 +222,14 @@ impl Cluster {
     }
 
     /// A client of all servers.
-    pub fn client(&self, patience: Duration) -> Client {
-        client(&self.host, &self.addresses, patience)
+    pub fn client(&self, retry_timeout: Duration) -> Client {
+        client(&self.host, &self.addresses, retry_timeout)
     }
 
     /// A client for each server that talks to no other.
-    pub fn clients_of_one(&self, patience: Duration) -> Vec<(String, Client)> {
+    pub fn clients_of_one(&self, retry_timeout: Duration) -> Vec<(String, Client)> {
         let pinned = |(server, address): (&dyn Machine, &String)| {
-            let client = client(&self.host, std::slice::from_ref(address), patience);
+            let client = client(&self.host, std::slice::from_ref(address), retry_timeout);
             (server.name().to_owned(), client)
         };
         self.servers
@@ -282,7 +282,7 @@ pub(crate) fn uptime_seconds() -> Result<f64> {
         .with_context(|| format!("/proc/uptime says {text:?}"))
 }
 
-fn client(host: &Host, addresses: &[String], patience: Duration) -> Client {
+fn client(host: &Host, addresses: &[String], retry_timeout: Duration) -> Client {
     let client = Client::new(host, addresses).expect("addresses");
-    client.with_retry_timeout(RetryTimeout(patience))
+    client.with_retry_timeout(RetryTimeout(retry_timeout))
 }

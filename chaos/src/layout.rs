@@ -98,7 +98,7 @@ impl Layout {
         }
         for node in &mut nodes {
             let words = format!(
-                "agent --node-name {} --address {} --server {list}",
+                "agent --network relay --node-name {} --address {} --server {list}",
                 node.name, node.address
             );
             node.arguments = arguments(node, &words, &[&common, &self.agent_options]);

@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bosun_client::{Change, ChangeKind};
 use bosun_core::kinds::job::node_losses::lost_pods;
-use bosun_core::kinds::{controller_of, job, node, pod};
+use bosun_core::kinds::{controller_of, endpoint_slice, job, node, pod, service};
 use bosun_proto::batch_v1::Job;
 use bosun_proto::core_v1::Pod;
+use bosun_proto::discovery_v1::EndpointSlice;
 use bosun_proto::{Kind, Object, Resource as _, node_loss};
 
 use super::report::{Moment, Span};
@@ -35,9 +36,9 @@ pub(super) struct Seen {
     pub(super) since: f64,
     /// When it finished or was deleted.
     pub(super) until: Option<f64>,
-    /// When a workload first had all its replicas, or a pod of a Job first ran.
+    /// When a workload first had all its replicas, a Service a backend, or a pod of a Job first ran.
     pub(super) started: Option<f64>,
-    /// When a workload was below its replicas afterwards, or a node was not ready.
+    /// When a workload was below its replicas afterwards, a Service had no backend, or a node was not ready.
     pub(super) lows: Vec<Span>,
 }
 
@@ -69,6 +70,12 @@ impl Seen {
             Object::DaemonSet(set) => Some(set.status.as_ref()?.desired_number_scheduled.max(1)),
             _ => None,
         }
+    }
+
+    /// Whether it is a Service that selects pods.
+    pub(super) fn needs_backends(&self) -> bool {
+        matches!(&self.object, Object::Service(found) if service::selector(found).is_some())
+            && self.until.is_none()
     }
 
     /// Begins or ends a low. True if that is a change.
@@ -245,6 +252,41 @@ impl History {
                     seen.name(),
                     count.unwrap_or(0)
                 ));
+            }
+        }
+        for text in news {
+            self.tell(text);
+        }
+        self.sample_services();
+    }
+
+    /// A backend counts if a slice calls it ready, and its processes really run.
+    fn sample_services(&mut self) {
+        let existing = self.objects.values().filter(|seen| seen.until.is_none());
+        let slices = existing.filter_map(|seen| EndpointSlice::from_object(&seen.object));
+        let serving = slices.filter(|slice| {
+            let ready = slice
+                .endpoints
+                .iter()
+                .filter(|endpoint| endpoint_slice::is_ready(endpoint));
+            ready
+                .filter_map(|endpoint| endpoint.target_ref.as_ref())
+                .any(|pod| self.running.contains_key(&pod.uid))
+        });
+        let served: BTreeSet<_> = serving
+            .filter_map(|slice| endpoint_slice::service_of(slice))
+            .collect();
+        let mut news = Vec::new();
+        for seen in self.objects.values_mut().filter(|seen| seen.needs_backends()) {
+            let is_served = served.contains(&seen.object.key());
+            seen.started = seen.started.or(is_served.then_some(self.now));
+            if seen.started.is_some() && seen.set_low(!is_served, self.now, "without a ready backend") {
+                let state = if is_served {
+                    "a ready backend again"
+                } else {
+                    "no ready backend"
+                };
+                news.push(format!("{} has {state}", seen.name()));
             }
         }
         for text in news {

@@ -39,7 +39,7 @@ const START_MAX: Duration = Duration::from_secs(30);
 /// How long a request may be repeated: longer than any fault.
 const RETRY_MAX: Duration = Duration::from_mins(2);
 /// The kinds that the verdict needs.
-const KINDS: [Kind; 8] = [
+const KINDS: [Kind; 10] = [
     Kind::Node,
     Kind::Pod,
     Kind::Job,
@@ -48,6 +48,8 @@ const KINDS: [Kind; 8] = [
     Kind::Deployment,
     Kind::StatefulSet,
     Kind::DaemonSet,
+    Kind::Service,
+    Kind::EndpointSlice,
 ];
 
 /// What a trial does.

@@ -116,7 +116,10 @@ impl Report {
             bad: history.faults.clone(),
         };
         let without_owner = history.objects.values().filter(|seen| seen.owner().is_none());
-        let lanes = without_owner.map(|seen| {
+        let has_lane = |seen: &&Seen| {
+            seen.needs_backends() || !matches!(seen.object, Object::Service(_) | Object::EndpointSlice(_))
+        };
+        let lanes = without_owner.filter(has_lane).map(|seen| {
             (
                 (!matches!(seen.object, Object::Node(_)), seen.name()),
                 lane(history, seen),
@@ -159,7 +162,7 @@ fn lane(history: &History, seen: &Seen) -> Lane {
     for run in runs {
         let has_failed = match &run.object {
             Object::Job(job) => job::outcome_of(job) == Some(JobOutcome::Failed),
-            _ => run.replicas().is_some() && run.started.is_none(),
+            _ => (run.replicas().is_some() || run.needs_backends()) && run.started.is_none(),
         };
         let spans = if has_failed { &mut lane.bad } else { &mut lane.good };
         spans.push(Span {

@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bosun_core::cron::{Schedule, TimeZones};
+use bosun_core::cron::TimeZones;
 use bosun_core::kinds::cron_job::{self, SCHEDULED_ANNOTATION};
 use bosun_core::kinds::job::node_losses::lost_pods;
 use bosun_core::kinds::job::{self, JobOutcome};
-use bosun_core::kinds::pod;
+use bosun_core::kinds::{pod, service};
 use bosun_proto::batch_v1::{CronJob, Job};
-use bosun_proto::core_v1::Pod;
+use bosun_proto::core_v1::{Pod, Service};
 use bosun_proto::records_v1::JobRecord;
 use bosun_proto::{Object, Resource as _, Time, node_loss};
 
@@ -41,6 +41,7 @@ pub(super) fn is_settled(history: &History, end: Time) -> bool {
                 .last()
                 .is_none_or(|due| last >= Some(*due))
         }
+        Object::Service(service) => !seen.is_low() || has_done_its_work(history, service),
         _ => {
             seen.replicas().is_none()
                 || (seen.started.is_some() && !seen.is_low() && !may_crash_again(history, seen))
@@ -61,6 +62,7 @@ pub(super) fn findings(
             (Object::Job(job), _) => of_job(history, seen, job),
             (Object::CronJob(cron_job), _) => of_cron_job(history, cron_job, records, end),
             (Object::Pod(pod), _) => of_pod(seen, pod),
+            (Object::Service(service), _) if seen.needs_backends() => of_service(history, seen, service),
             (_, Some(wanted)) => of_workload(history, seen, wanted),
             (_, None) => continue,
         };
@@ -221,7 +223,7 @@ fn of_cron_job(history: &History, cron_job: &CronJob, records: &[JobRecord], end
 fn due_times(cron_job: &CronJob, end: Time) -> Vec<Time> {
     let spec = cron_job::spec(cron_job);
     let (Ok(schedule), Ok(zone), Some(created), None | Some(false)) = (
-        Schedule::parse(&spec.schedule),
+        cron_job::schedule(cron_job),
         TimeZones::default().find(spec.time_zone.as_deref()),
         cron_job.metadata().creation_timestamp,
         spec.suspend,
@@ -280,6 +282,39 @@ fn of_workload(history: &History, seen: &Seen, wanted: i32) -> (Status, String) 
         None => (Status::Held, format!("never below its {wanted} replicas{crash}")),
         Some(_) => (Status::Held, format!("{below}{crash}")),
     }
+}
+
+fn of_service(history: &History, seen: &Seen, service: &Service) -> (Status, String) {
+    if seen.started.is_none() {
+        return (
+            Status::Broken,
+            "it never had a ready backend; compare its selector with the labels of the pods".into(),
+        );
+    }
+    if seen.is_low() && !has_done_its_work(history, service) {
+        return (Status::Broken, "without a ready backend at the end".into());
+    }
+    let lows = || seen.lows.iter().filter_map(|low| Some(low.to? - low.from));
+    let text = match lows().reduce(f64::max) {
+        None => "never without a ready backend".into(),
+        Some(longest) => format!(
+            "without a ready backend for {:.1} s in all, {longest:.1} s at most",
+            lows().sum::<f64>()
+        ),
+    };
+    (Status::Held, text)
+}
+
+/// Whether all pods of a Service belong to Jobs that have ended, so that it needs no backend any more.
+fn has_done_its_work(history: &History, service: &Service) -> bool {
+    let neighbours = history
+        .objects
+        .values()
+        .filter(|seen| seen.object.metadata().namespace == service.metadata().namespace);
+    let pods = neighbours
+        .filter(|seen| Pod::from_object(&seen.object).is_some_and(|pod| service::selects(service, pod)));
+    let mut owners = pods.map(|pod| history.objects.get(pod.owner()?));
+    owners.all(|owner| owner.is_some_and(|owner| owner.until.is_some()))
 }
 
 /// Tells of a container of a workload that has ended by itself and was started again.

@@ -20,7 +20,8 @@ fn history() -> History {
 /// A second later, the API shows this object. Its name is its uid.
 fn show(history: &mut History, kind: &str, name: &str, owner: Option<(&str, &str)>, mut rest: Value) {
     let group = match kind {
-        "Pod" => "v1",
+        "Pod" | "Service" => "v1",
+        "EndpointSlice" => "discovery.k8s.io/v1",
         "Job" | "CronJob" => "batch/v1",
         _ => "apps/v1",
     };
@@ -241,4 +242,34 @@ fn a_workload_that_has_crashed_has_to_stay_whole_for_a_while() {
         run(&mut history, "a");
     }
     check(&history, &[], "replicaset/r", Status::Held, "exited with code 1");
+}
+
+#[test]
+fn a_service_is_judged_by_its_time_without_a_running_backend() {
+    let history = &mut history();
+    show(
+        history,
+        "Service",
+        "s",
+        None,
+        json!({"spec": {"selector": {"a": "b"}}}),
+    );
+    show(
+        history,
+        "Pod",
+        "p",
+        None,
+        json!({"metadata": {"labels": {"a": "b"}}}),
+    );
+    run(history, "p");
+    check(history, &[], "service/s", Status::Broken, "never had");
+    let labels = json!({"kubernetes.io/service-name": "s"});
+    let slice = json!({"metadata": {"labels": labels}, "endpoints": [{"targetRef": {"uid": "p"}}]});
+    show(history, "EndpointSlice", "e", Some(("Service", "s")), slice);
+    run(history, "p");
+    check(history, &[], "service/s", Status::Held, "never without");
+    run(history, "");
+    check(history, &[], "service/s", Status::Broken, "at the end");
+    run(history, "p");
+    check(history, &[], "service/s", Status::Held, "for 1.0 s in all");
 }

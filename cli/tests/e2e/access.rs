@@ -25,7 +25,9 @@ fn nodes_are_invited_before_the_first_server_runs() {
     cluster.start_as(&server, "listening on ");
     let late = format!("invite node --keys {data}/keyring --address 127.0.0.1:1");
     cluster.place.bosun(&late).refused(&["leave out --keys"]);
-    let agent = format!("agent --runtime process --node-name n --data-dir {agent} --invitation {invitation}");
+    let agent = format!(
+        "agent --network relay --runtime process --node-name n --data-dir {agent} --invitation {invitation}"
+    );
     let agent = cluster.begin(&agent);
     cluster.wait("node/n", "create");
     let credential = cluster.get(&format!("credential/{}", cluster.name("credentials")));

@@ -13,12 +13,12 @@ fn config_map(name: &str, data: &Value) -> Value {
 #[test]
 fn a_refused_document_does_not_keep_the_others_back() {
     let cluster = Cluster::up();
-    let service = json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "web"}});
+    let absent = json!({"apiVersion": "v1", "kind": "PodTemplate", "metadata": {"name": "web"}});
     let mut misspelt = config_map("misspelt", &json!({}));
     misspelt["dataa"] = json!({});
     let documents = [
         config_map("one", &json!({})).to_string(),
-        service.to_string(),
+        absent.to_string(),
         misspelt.to_string(),
         "kind: [".into(),
         config_map("two", &json!({})).to_string(),
@@ -37,8 +37,8 @@ fn a_refused_document_does_not_keep_the_others_back() {
         let told: Vec<&str> = answer.stderr.lines().collect();
         assert!(
             told[0].contains(&format!(
-                "all.yaml:3 (document 2): Service web not {participle}: kind: Bosun has no objects of the kind Service: \
-                 give the container a hostPort; other pods reach it at that port of its node"
+                "all.yaml:3 (document 2): PodTemplate web not {participle}: kind: Bosun has no objects of the kind PodTemplate: \
+                 put the template into a Deployment or a Job"
             )),
             "{answer:#?}"
         );

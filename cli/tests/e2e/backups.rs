@@ -24,7 +24,7 @@ fn a_cluster_whose_disk_is_lost_goes_on_with_its_backup() {
     login.end().succeeded();
     let invitation = cluster.ok("invite node --quiet");
     let agent = cluster.begin(&format!(
-        "agent --runtime process --node-name n --data-dir {agent} --invitation {invitation}"
+        "agent --network relay --runtime process --node-name n --data-dir {agent} --invitation {invitation}"
     ));
     cluster.apply(replica_set("web", 1));
     cluster.wait_field("rs/web", ".status.readyReplicas", "1");

@@ -68,7 +68,7 @@ impl Cluster {
     pub(crate) fn start_agent(&self) -> Program {
         let data = text(&self.place.path("agent"));
         self.begin(&format!(
-            "agent --node-name n --runtime process --data-dir {data}"
+            "agent --network relay --node-name n --runtime process --data-dir {data}"
         ))
     }
 

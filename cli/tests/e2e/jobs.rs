@@ -174,3 +174,20 @@ fn what_pods_said_is_there_when_they_are_gone() {
         .bosun("logs job/never --all")
         .refused(&["job.batch/never", "nothing is kept"]);
 }
+
+#[test]
+fn a_job_over_its_quota_says_so_and_runs_when_the_quota_is_raised() {
+    let cluster = Cluster::up();
+    cluster.apply(include_str!("../../../examples/team.yaml").replace("\"50\"", "\"0\""));
+    cluster.apply(job("held", "true"));
+    cluster.wait("job/held", "condition=bosun.dev/OverQuota");
+    assert!(cluster.ok("get jobs").contains("OverQuota"));
+    cluster.apply(include_str!("../../../examples/team.yaml"));
+    cluster.wait("job/held", "condition=Complete");
+    spin("the quota counts the Job", || {
+        let described = cluster.ok("describe quota team");
+        described
+            .lines()
+            .any(|line| line.split_whitespace().eq(["count/jobs.batch", "1", "1k"]))
+    });
+}

@@ -12,7 +12,7 @@ use crate::manifests::{cron_job, job};
 use crate::program::Program;
 
 /// Far longer than any message takes.
-const PATIENCE: Duration = Duration::from_mins(1);
+const WAIT_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// A receiver that takes everything: its address, and its requests.
 fn receiver() -> (String, Receiver<Request>) {
@@ -44,7 +44,7 @@ fn a_failed_job_and_the_runs_of_a_cron_job_reach_a_receiver() {
     let (cluster, node) = cluster("--allow-local-webhooks");
     // The first line and the body of a request.
     let next = || {
-        let Request { head, body } = requests.recv_timeout(PATIENCE).expect("a request");
+        let Request { head, body } = requests.recv_timeout(WAIT_TIMEOUT).expect("a request");
         assert!(head.to_lowercase().contains("\ncontent-length: "), "{head}");
         let line = head.lines().next().unwrap_or_default().to_owned();
         (line, String::from_utf8(body).expect("text"))
@@ -114,6 +114,6 @@ fn a_server_without_ca_certificates_posts_through_a_proxy_on_its_own_machine() {
         "it would have come before the error"
     );
     notify(&cluster, "http://chat.invalid");
-    let head = requests.recv_timeout(PATIENCE).expect("a request").head;
+    let head = requests.recv_timeout(WAIT_TIMEOUT).expect("a request").head;
     assert!(head.starts_with("POST http://chat.invalid/hook "), "{head}");
 }

@@ -79,7 +79,7 @@ fn an_agent_with_another_data_directory_waits_until_the_first_can_run_no_fenced_
 
     let copy = text(&cluster.place.path("copy"));
     let mut second = cluster.begin(&format!(
-        "agent --node-name n --runtime process --data-dir {copy}"
+        "agent --network relay --node-name n --runtime process --data-dir {copy}"
     ));
     second.until("had another data directory");
     cluster.wait("node/n", "condition=Ready=Unknown");

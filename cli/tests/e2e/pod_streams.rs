@@ -407,3 +407,27 @@ fn a_port_leads_to_the_pod() {
     forward.signal(Signal::TERM);
     assert_eq!(forward.end().code, Some(0));
 }
+
+#[test]
+fn a_service_stands_for_its_pod() {
+    let cluster = Cluster::with_pod();
+    let spec =
+        json!({"clusterIP": "None", "selector": {"app": "web"}, "ports": [{"port": 80, "targetPort": 8123}]});
+    cluster.apply(json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "web"}, "spec": spec}));
+    assert!(cluster.ok("describe svc web").contains("has the labels app=web"));
+    cluster.ok("label pod p app=web");
+    spin("a backend", || {
+        cluster.ok("describe svc web").contains("8123/TCP")
+    });
+    assert_eq!(cluster.ok("exec svc/web -- echo hello").trim(), "hello");
+    cluster.ok("logs svc/web");
+    assert!(
+        cluster
+            .bosun("port-forward svc/web :81")
+            .failed()
+            .contains("no TCP port 81")
+    );
+    cluster
+        .begin("port-forward svc/web :80")
+        .until("leads to port 8123 of pod p");
+}

@@ -14,7 +14,7 @@ fn a_pod_that_fills_the_disk_of_its_node_is_evicted() {
         return;
     };
     let agent = format!(
-        "agent --node-name small --runtime process --data-dir {}/agent",
+        "agent --network relay --node-name small --runtime process --data-dir {}/agent",
         disk.0
     );
     let agent = cluster.begin(&agent);

@@ -255,7 +255,7 @@ fn a_server_is_removed_and_joins_anew() {
 fn each_server_leads_to_the_pods_of_an_agent() {
     let servers = Servers::form();
     let line = format!(
-        "agent --runtime process --node-name n --data-dir {}",
+        "agent --network relay --runtime process --node-name n --data-dir {}",
         text(&servers.place.path("agent"))
     );
     let agent = servers.place.start_with(&line, Some(&servers.list()), "");

@@ -71,7 +71,7 @@ fn a_limit_or_a_second_signal_ends_the_grace_period() {
         let cluster = Cluster::of_server_alone();
         let data = text(&cluster.place.path("agent"));
         let mut agent = cluster.begin(&format!(
-            "agent --node-name n --runtime process --data-dir {data} {options}"
+            "agent --network relay --node-name n --runtime process --data-dir {data} {options}"
         ));
         cluster.apply(database(
             &cluster.place.path("steps"),

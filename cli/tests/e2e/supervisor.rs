@@ -30,7 +30,7 @@ impl Node {
     pub(crate) fn start_agent(&mut self, options: &str) {
         let directory = self.cluster.place.path("agent");
         let line = format!(
-            "agent --runtime process --node-name node-1 --data-dir {} {options}",
+            "agent --network relay --runtime process --node-name node-1 --data-dir {} {options}",
             directory.display()
         );
         self.agent = Some(self.cluster.begin(&line));

@@ -60,6 +60,19 @@ fn a_browser_shows_which_job_has_failed_and_why() {
 }
 
 #[test]
+fn the_queue_shows_who_waits_and_leads_to_the_job() {
+    let Some(browser) = browser() else { return };
+    let cluster = Cluster::up();
+    let mut tab = overview(browser, &cluster);
+    let mut huge = job("huge", "true");
+    huge["spec"]["template"]["spec"]["containers"][0]["resources"] = json!({"requests": {"cpu": "999"}});
+    cluster.apply(huge);
+    tab.click("Queue")
+        .shows(&["Shares", "999 cpu", "Insufficient cpu"]);
+    tab.click("huge").shows(&["Suspend"]);
+}
+
+#[test]
 fn a_handler_that_returns_false_does_not_cancel_a_key() {
     let Some(browser) = browser() else { return };
     let dom = include_str!("../../../control-plane/src/ui/page/dom.js");
@@ -125,6 +138,21 @@ fn workloads_and_claims_have_pages_with_manifest_command_and_changes() {
     }
     tab.click("Claims").click("data-db-0");
     tab.shows(&["Bound", "10Mi", "its data is deleted", "db-0 Running"]);
+}
+
+#[test]
+fn a_service_shows_its_backends() {
+    let Some(browser) = browser() else { return };
+    let cluster = Cluster::with_pod();
+    cluster.ok("label pod p app=web");
+    let spec = json!({"clusterIP": "None", "selector": {"app": "web"}, "ports": [{"port": 80}]});
+    cluster.apply(json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "web"}, "spec": spec}));
+    cluster.apply("{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: closed}}");
+    let mut tab = overview(browser, &cluster);
+    tab.click("Services")
+        .shows(&["1 of 1 ready", "closed"])
+        .click("web");
+    tab.shows(&["web.default.svc.cluster.local", "127.0.0.1 Ready 80/TCP p"]);
 }
 
 #[test]

@@ -7,13 +7,13 @@ use bosun_client::Query;
 use bosun_proto::Kind;
 use bosun_tests::linearizability::Call;
 
-use super::{Findings, PATIENCE};
+use super::{Findings, RETRY_TIMEOUT};
 use crate::clients::registers::{self, version_of};
 use crate::clients::{Evidence, work};
 use crate::cluster::Cluster;
 
 pub(super) async fn check(cluster: &Cluster, evidence: &Evidence) -> Result<Findings> {
-    let client = cluster.client(PATIENCE);
+    let client = cluster.client(RETRY_TIMEOUT);
     let mut wrong = Vec::new();
     let stored = client.list(&Query::new(Kind::Job, work::NAMESPACE)).await?;
     let submitted = evidence.work.jobs.lock().expect("its writers have ended").clone();

@@ -8,12 +8,12 @@ use bosun_proto::batch_v1::Job;
 use bosun_proto::core_v1::{Node, Pod};
 use bosun_proto::{Kind, Resource};
 
-use super::{Findings, PATIENCE};
+use super::{Findings, RETRY_TIMEOUT};
 use crate::clients::{Evidence, work};
 use crate::cluster::{Cluster, NODES};
 
 pub(super) async fn check(cluster: &Cluster, _evidence: &Evidence) -> Result<Findings> {
-    let client = cluster.client(PATIENCE);
+    let client = cluster.client(RETRY_TIMEOUT);
     let mut wrong = Vec::new();
     let nodes = client.list_as::<Node>(Query::new(Kind::Node, "")).await?;
     let is_ready = |node: &Node| {
@@ -26,7 +26,7 @@ pub(super) async fn check(cluster: &Cluster, _evidence: &Evidence) -> Result<Fin
     if ready != NODES {
         wrong.push(format!("{ready} of {NODES} nodes are ready"));
     }
-    if !cluster.all_vote(PATIENCE).await {
+    if !cluster.all_vote(RETRY_TIMEOUT).await {
         wrong.push("not all servers vote".to_owned());
     }
     let deployment = client

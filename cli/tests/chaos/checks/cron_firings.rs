@@ -12,7 +12,7 @@ use bosun_proto::scalars::Time;
 use bosun_proto::{Kind, Resource};
 use chrono::{DateTime, Utc};
 
-use super::{Findings, PATIENCE};
+use super::{Findings, RETRY_TIMEOUT};
 use crate::clients::{Evidence, work};
 use crate::cluster::Cluster;
 
@@ -22,7 +22,7 @@ const ABLE_MS: i64 = 2_500;
 const SILENCE_MS: i64 = 700;
 
 pub(super) async fn check(cluster: &Cluster, evidence: &Evidence) -> Result<Findings> {
-    let client = cluster.client(PATIENCE);
+    let client = cluster.client(RETRY_TIMEOUT);
     let jobs = client
         .list_as::<Job>(Query::new(Kind::Job, work::NAMESPACE))
         .await?;

@@ -10,7 +10,7 @@ use bosun_proto::batch_v1::Job;
 use bosun_proto::core_v1::Pod;
 
 use super::single_copy::piece_of;
-use super::{Findings, PATIENCE};
+use super::{Findings, RETRY_TIMEOUT};
 use crate::clients::{Evidence, work};
 use crate::cluster::Cluster;
 
@@ -18,7 +18,7 @@ const INDEX_ANNOTATION: &str = "batch.kubernetes.io/job-completion-index";
 const JOB_LABEL: &str = "batch.kubernetes.io/job-name";
 
 pub(super) async fn check(cluster: &Cluster, evidence: &Evidence, records: &Path) -> Result<Findings> {
-    let client = cluster.client(PATIENCE);
+    let client = cluster.client(RETRY_TIMEOUT);
     let jobs = client
         .list_as::<Job>(Query::new(Kind::Job, work::NAMESPACE))
         .await?;

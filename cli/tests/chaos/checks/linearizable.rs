@@ -4,7 +4,7 @@ use anyhow::Result;
 use bosun_proto::{Key, Kind};
 use bosun_tests::linearizability::{self, Answer, Call};
 
-use super::{Findings, PATIENCE};
+use super::{Findings, RETRY_TIMEOUT};
 use crate::clients::Evidence;
 use crate::clients::registers::{NAMESPACE, value_of};
 use crate::cluster::Cluster;
@@ -12,7 +12,7 @@ use crate::cluster::Cluster;
 pub(super) async fn check(cluster: &Cluster, evidence: &Evidence) -> Result<Findings> {
     let history = &evidence.registers.history;
     // Last of all, each server is asked once more: what is lost for good shows here at the latest.
-    for (name, client) in cluster.clients_of_one(PATIENCE) {
+    for (name, client) in cluster.clients_of_one(RETRY_TIMEOUT) {
         for register in history.registers().keys() {
             let operation = history.called(&format!("last look at {name}"), register, Call::Read);
             let found = match client.get(&Key::new(Kind::Pod, NAMESPACE, register)).await {

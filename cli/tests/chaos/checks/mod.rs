@@ -19,7 +19,7 @@ use crate::clients::Evidence;
 use crate::cluster::Cluster;
 
 /// How long one question may take now that nothing is broken any more.
-const PATIENCE: Duration = Duration::from_secs(20);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
 /// So many findings of one check are shown.
 const SHOWN_MAX: usize = 10;
 

@@ -6,14 +6,14 @@ use anyhow::{Context, Result};
 use bosun_client::{Client, Query};
 use bosun_proto::{Key, Kind, Object};
 
-use super::{Findings, PATIENCE};
+use super::{Findings, RETRY_TIMEOUT};
 use crate::cluster::Cluster;
 
 /// How often all are asked until nothing has changed between the first answer and the last.
 const ATTEMPTS_MAX: usize = 20;
 
 pub(super) async fn check(cluster: &Cluster) -> Result<Findings> {
-    let clients = cluster.clients_of_one(PATIENCE);
+    let clients = cluster.clients_of_one(RETRY_TIMEOUT);
     for _ in 0..ATTEMPTS_MAX {
         let mut states = Vec::new();
         for (name, client) in &clients {

@@ -21,7 +21,7 @@ use watches::Watched;
 use work::Work;
 
 /// How long a client tries before it says that it does not know.
-const PATIENCE: Duration = Duration::from_secs(3);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long the first objects may take: the servers have to find each other first.
 const START_MAX: Duration = Duration::from_mins(1);
 /// Clients that speak to whichever server answers, besides one for each server.
@@ -60,16 +60,16 @@ impl Clients {
         let registers = Arc::new(Registers::default());
         let (stop, stop_watches) = (CancellationToken::new(), CancellationToken::new());
         let mut watches = Vec::new();
-        let mut readers = cluster.clients_of_one(PATIENCE);
-        readers.push(("any server".to_owned(), cluster.client(PATIENCE)));
+        let mut readers = cluster.clients_of_one(RETRY_TIMEOUT);
+        readers.push(("any server".to_owned(), cluster.client(RETRY_TIMEOUT)));
         for (name, client) in readers {
             let version = watches::start_version(&first).await?;
             let watching = watches::watch(client, version, stop_watches.clone());
             watches.push((name, tokio::spawn(watching)));
         }
         let mut writers = JoinSet::new();
-        let mut all = cluster.clients_of_one(PATIENCE);
-        all.extend((0..FREE_CLIENTS).map(|number| (format!("free-{number}"), cluster.client(PATIENCE))));
+        let mut all = cluster.clients_of_one(RETRY_TIMEOUT);
+        all.extend((0..FREE_CLIENTS).map(|number| (format!("free-{number}"), cluster.client(RETRY_TIMEOUT))));
         for (stream, (name, client)) in (10..).zip(all) {
             let random = Random::new(seed, stream);
             writers.spawn(registers::use_them(
@@ -82,7 +82,7 @@ impl Clients {
         }
         writers.spawn(work::submit(
             work.clone(),
-            cluster.client(PATIENCE),
+            cluster.client(RETRY_TIMEOUT),
             Random::new(seed, 5),
             stop.clone(),
         ));

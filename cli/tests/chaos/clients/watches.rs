@@ -67,7 +67,7 @@ pub(crate) async fn watch(client: Client, from: String, stop: CancellationToken)
                     },
                 }),
                 Some(Err(ApiError::TooOld { .. })) => break,
-                // Its patience has an end, ours has not: it goes on at the same version.
+                // The client has given up its retries. The watch goes on at the same version.
                 Some(Err(_)) => {}
             }
         }

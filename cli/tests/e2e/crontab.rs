@@ -1,0 +1,141 @@
+//! `bosun import crontab`.
+
+use serde_json::{Value, json};
+
+use crate::cluster::Cluster;
+use crate::program::{Output, TestDirectory, text};
+
+const EXAMPLE: &str = include_str!("../../../examples/crontab");
+
+fn import(options: &str, crontab: impl AsRef<[u8]>) -> Output {
+    let place = TestDirectory::new();
+    let file = place.file("tab", crontab);
+    place.bosun(&format!("import crontab {file} --time-zone Asia/Tokyo {options}"))
+}
+
+/// One field of each CronJob.
+fn fields(manifests: &str, pointer: &str) -> Vec<Value> {
+    let documents = bosun_yaml::documents(manifests).expect("YAML");
+    documents
+        .iter()
+        .map(|document| document.to_json().pointer(pointer).cloned().unwrap_or_default())
+        .collect()
+}
+
+#[test]
+fn commands_print_what_they_print_under_cron() {
+    let variables =
+        "A = two  words  \nB=\"  quoted\"\nC='$A $(A) $$' \nD=x # no comment\nE=\"\"\nHOME=/usr\n";
+    let cases = [
+        (
+            r#"echo "[$A] [$B] [$C] [$D] [$E]""#,
+            "[two  words] [  quoted] [$A $(A) $$] [x # no comment] []\n",
+        ),
+        (r"echo 100\% $PWD $SHELL # comment", "100% /usr /bin/sh\n"),
+        (r"cat%one%%t\%wo $A \x%", "one\n\nt%wo $A \\x\n"),
+        (r"cat%a\\%b\", "a\\%b\\\n"),
+        ("seq 300000 | tail -n 1 & # comment", "300000\n"),
+    ];
+    let cluster = Cluster::up();
+    for (number, (command, expected)) in cases.iter().enumerate() {
+        cluster.apply(
+            import(
+                &format!("--name c{number}"),
+                format!("{variables}@yearly {command}"),
+            )
+            .succeeded(),
+        );
+        let name = cluster.name(&format!("cronjobs -l bosun.dev/crontab=c{number}"));
+        cluster.ok(&format!("create job {name} --from=cronjob/{name}"));
+        cluster.wait(&format!("job/{name}"), "condition=Complete");
+        assert_eq!(cluster.ok(&format!("logs job/{name}")), *expected);
+    }
+}
+
+#[test]
+fn schedules_and_zones_are_translated() {
+    let crontab = "0 1 * * 5-7 a\n-0 1 7 JUL Mon-7/2 a\nCRON_TZ=Europe/Berlin\n@daily a\nCRON_TZ=\"\"\n9~9 07 */2 * 7 a";
+    let manifests = import("", crontab).succeeded();
+    assert_eq!(
+        fields(&manifests, "/spec/schedule"),
+        ["0 1 * * 5,6,0", "0 1 7 JUL 1,3,5,0", "@daily", "9 07 */2 * 0"]
+    );
+    assert_eq!(
+        fields(&manifests, "/spec/timeZone")[1..],
+        ["Asia/Tokyo", "Europe/Berlin", "Asia/Tokyo"]
+    );
+    assert_eq!(fields(&manifests, "/metadata/name")[..2], ["tab-a", "tab-a-2"]);
+    assert_eq!(
+        fields(&manifests, "/metadata/annotations")[0],
+        json!({"bosun.dev/schedule-rules": "cron"})
+    );
+}
+
+#[test]
+fn a_file_may_come_from_any_editor() {
+    let plain = import("", EXAMPLE).succeeded();
+    assert_eq!(
+        fields(&plain, "/metadata/name"),
+        ["tab-echo", "tab-date", "tab-sort", "tab-df"]
+    );
+    let windows = format!("\u{feff}{}", EXAMPLE.replace('\n', "\r\n"));
+    for bytes in [
+        windows.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+        windows.into_bytes(),
+        EXAMPLE.replace('\n', "\r").into_bytes(),
+        [&b"# caf\xe9\n"[..], EXAMPLE.trim_end().as_bytes()].concat(),
+    ] {
+        assert_eq!(fields(&import("", bytes).succeeded(), ""), fields(&plain, ""));
+    }
+}
+
+#[test]
+fn a_line_that_is_left_out_is_named_and_the_rest_is_kept() {
+    for (line, why) in [
+        ("@reboot a", "@reboot"),
+        ("61 * * * * a", "61"),
+        ("5/10 * * * * a", "5-59/10"),
+        ("0 0 * * sat-sun a", "backwards"),
+        ("0 0 30 2 * a", "never"),
+        ("0 0 * * * * a", "more than five"),
+        ("0 0 * * *", "a command"),
+        ("export A=b", "export"),
+        ("A=\"b\" # c", "quotes"),
+    ] {
+        let output = import("", format!("# first\n{line}\n@daily kept\n"));
+        assert_eq!(fields(&output.stdout, "/metadata/name"), ["tab-kept"]);
+        output.refused(&["line 2 is left out", why]);
+    }
+    import("", "CRON_TZ=Mars\n@daily a").refused(&["line 2", "CRON_TZ", "Mars"]);
+    import("", "# nothing").refused(&["nothing to import"]);
+}
+
+#[test]
+fn system_crontabs_name_their_users() {
+    let user = "/spec/jobTemplate/spec/template/spec/securityContext/runAsUser";
+    assert_eq!(
+        fields(&import("", "@daily root a\n@daily nobody b").succeeded(), user),
+        [0, 65_534]
+    );
+    import("", "@daily nobody b").refused(&["--system", "--user"]);
+    import("--system", "@daily no-such-user b").refused(&["line 1", "no-such-user"]);
+    let place = TestDirectory::new();
+    std::fs::create_dir(place.path("cron.d")).unwrap();
+    place.file("cron.d/db", "@daily nobody dump");
+    place.file("cron.d/db~", "@daily nobody old");
+    let output = place.bosun(&format!(
+        "import crontab {} --time-zone UTC --node n1",
+        text(&place.path("cron.d"))
+    ));
+    assert_eq!(fields(&output.succeeded(), "/metadata/name"), ["n1-db-dump"]);
+}
+
+#[test]
+fn long_names_stay_apart() {
+    let name = |end: &str| {
+        let manifests = import(&format!("--name {}{end}", "n".repeat(60)), "@daily a").succeeded();
+        fields(&manifests, "/metadata/name").remove(0)
+    };
+    assert_ne!(name("a"), name("b"));
+    assert!(name("a").as_str().unwrap().len() <= 52);
+}

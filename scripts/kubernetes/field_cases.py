@@ -57,7 +57,8 @@ def shown(path: Path) -> str:
 
 
 class Schema:
-    def __init__(self, recorder: Recorder) -> None:
+    def __init__(self, recorder: Recorder, seeds_file: str = "seeds.yaml") -> None:
+        self.seeds_file = seeds_file
         self.types: dict[str, Json] = {}
         for path in sorted({group_path(kind) for kind in KINDS}):
             self.types.update(recorder.send("GET", "/openapi/v3" + path).body["components"]["schemas"])
@@ -147,7 +148,7 @@ class Seed(NamedTuple):
 
 
 def seeds(schema: Schema, few: bool) -> Iterator[Seed]:
-    text = pathlib.Path(__file__).with_name("seeds.yaml").read_text()
+    text = pathlib.Path(__file__).with_name(schema.seeds_file).read_text()
     kinds = yaml.safe_load(text.replace("$NAMESPACE", NAMESPACE))
     for kind, entry in kinds.items():
         for number, seed in enumerate(entry["seeds"]):

@@ -23,8 +23,9 @@ class Kind(NamedTuple):
     namespaced: bool
 
 
+PLURALS = {"Endpoints": "endpoints", "NetworkPolicy": "networkpolicies"}
 KINDS = {
-    name: Kind(version, name.lower() + ("es" if name.endswith("s") else "s"), namespaced)
+    name: Kind(version, PLURALS.get(name, name.lower() + ("es" if name.endswith("s") else "s")), namespaced)
     for version, namespaced, names in [
         ("v1", True, "Pod ConfigMap Secret ServiceAccount PersistentVolumeClaim Event"),
         ("v1", False, "Namespace Node PersistentVolume"),
@@ -36,6 +37,10 @@ KINDS = {
         ("scheduling.k8s.io/v1", False, "PriorityClass"),
         ("rbac.authorization.k8s.io/v1", True, "Role RoleBinding"),
         ("rbac.authorization.k8s.io/v1", False, "ClusterRole ClusterRoleBinding"),
+        ("v1", True, "Service Endpoints ResourceQuota LimitRange"),
+        ("discovery.k8s.io/v1", True, "EndpointSlice"),
+        ("networking.k8s.io/v1", True, "Ingress NetworkPolicy"),
+        ("networking.k8s.io/v1", False, "IngressClass"),
     ]
     for name in names.split()
 }

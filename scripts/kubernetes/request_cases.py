@@ -17,6 +17,7 @@ class Cases:
         self.samples: dict[str, Json] = {}
         for seed in seeds(schema, few=True):
             self.samples.setdefault(seed.kind, merged(seed.document, seed.quiet))
+        self.kinds = [kind for kind in KINDS if kind in self.samples]
 
     def new(self, kind: str, *patches: Json) -> tuple[Json, str]:
         """Returns a manifest with an unused name, and its path."""
@@ -37,12 +38,12 @@ def query(**parameters: Json) -> str:
 
 
 def everywhere(cases: Cases) -> None:
-    for kind in KINDS:
+    for kind in cases.kinds:
         cases.ask(kind, "POST", path_of(kind) + "?dryRun=All", cases.new(kind)[0], view="everything")
 
 
 def life(cases: Cases) -> None:
-    for kind in KINDS:
+    for kind in cases.kinds:
         document, path = cases.new(kind)
         collection = path_of(kind)
         label = {"metadata": {"labels": {"l": "1"}}}
@@ -79,7 +80,7 @@ def life(cases: Cases) -> None:
 
 
 def tables(cases: Cases) -> None:
-    for kind in KINDS:
+    for kind in cases.kinds:
         _, path = cases.stored(kind)
         cases.ask(f"columns: {kind}", "GET", path, accept=TABLE, view="columns")
         cases.ask(f"cells: {kind}", "GET", path, accept=TABLE, view="cells")
@@ -92,7 +93,7 @@ def tables(cases: Cases) -> None:
 
 
 def discovery(cases: Cases) -> None:
-    for kind in KINDS:
+    for kind in cases.kinds:
         cases.ask(kind, "GET", group_path(kind), view=f"resource {KINDS[kind].plural}")
 
 
@@ -283,7 +284,7 @@ def apply(cases: Cases) -> None:
         url = path + query(fieldManager=manager, force=str(force).lower())
         cases.ask(name, "PATCH", url, document, APPLY, view="managers")
 
-    for kind in KINDS:
+    for kind in cases.kinds:
         document, path = cases.new(kind, {"metadata": {"labels": {"a": "1"}}})
         bare = manifest(kind, document["metadata"]["name"])
         other = merged(bare, {"metadata": {"labels": {"a": "2"}}})

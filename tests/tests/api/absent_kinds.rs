@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::http::{Http, Lines};
 use crate::server::TestServer;
 
-const INGRESSES: &str = "/apis/networking.k8s.io/v1/namespaces/default/ingresses";
+const CLAIMS: &str = "/apis/resource.k8s.io/v1/namespaces/default/resourceclaims";
 
 /// Code, reason, and what the details name.
 async fn refused(http: Http, method: Method, path: &str, content_type: &str) -> (StatusCode, Value) {
@@ -31,47 +31,49 @@ async fn refused(http: Http, method: Method, path: &str, content_type: &str) -> 
 async fn an_absent_kind_looks_like_one_without_objects() {
     let server = TestServer::start().await;
     let http = server.http();
-    let list = http
-        .get(&format!("{INGRESSES}?labelSelector=a%3Db&limit=500"))
-        .await;
+    let list = http.get(&format!("{CLAIMS}?labelSelector=a%3Db&limit=500")).await;
     assert_eq!(list.code, StatusCode::OK);
     let list = list.json();
     assert_eq!(
         (&list["kind"], &list["apiVersion"], &list["items"]),
-        (&json!("IngressList"), &json!("networking.k8s.io/v1"), &json!([]))
+        (
+            &json!("ResourceClaimList"),
+            &json!("resource.k8s.io/v1"),
+            &json!([])
+        )
     );
-    let deleted = http.send(Method::DELETE, INGRESSES, &[], "").await;
+    let deleted = http.send(Method::DELETE, CLAIMS, &[], "").await;
     assert_eq!(
         (deleted.code, &deleted.json()["status"]),
         (StatusCode::OK, &json!("Success"))
     );
 
-    let one = format!("{INGRESSES}/x");
+    let one = format!("{CLAIMS}/x");
     let not_found = (
         StatusCode::NOT_FOUND,
-        json!(["NotFound", "networking.k8s.io", "ingresses", "x"]),
+        json!(["NotFound", "resource.k8s.io", "resourceclaims", "x"]),
     );
     for method in [Method::GET, Method::DELETE, Method::PUT, Method::PATCH] {
         let found = refused(http, method.clone(), &one, "application/merge-patch+json").await;
         assert_eq!(found, not_found, "{method}");
     }
-    let created = refused(http, Method::POST, INGRESSES, "application/json").await;
+    let created = refused(http, Method::POST, CLAIMS, "application/json").await;
     assert_eq!(created.0, StatusCode::METHOD_NOT_ALLOWED);
     let applied = refused(http, Method::PATCH, &one, "application/apply-patch+yaml").await;
     assert_eq!(applied.0, StatusCode::METHOD_NOT_ALLOWED);
-    let told = http.send(Method::POST, INGRESSES, &[], "{}").await.json();
+    let told = http.send(Method::POST, CLAIMS, &[], "{}").await.json();
     let message = told["message"].as_str().unwrap_or_default();
     assert!(
-        message.contains("Ingress") && message.contains("hostPort"),
+        message.contains("ResourceClaim") && message.contains("nodeSelector"),
         "{message}"
     );
 
     // An informer begins with a list or, since client-go 1.35, with a watch that has to mark the end of what is there.
     let version = list["metadata"]["resourceVersion"].as_str().expect("a version");
-    let quiet = format!("{INGRESSES}?watch=true&resourceVersion={version}&timeoutSeconds=1");
+    let quiet = format!("{CLAIMS}?watch=true&resourceVersion={version}&timeoutSeconds=1");
     assert_eq!(Lines::watch(http, &quiet, "*/*").await.next().await, None);
     let streamed = format!(
-        "{INGRESSES}?watch=true&allowWatchBookmarks=true&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&timeoutSeconds=1"
+        "{CLAIMS}?watch=true&allowWatchBookmarks=true&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&timeoutSeconds=1"
     );
     let mut watch = Lines::watch(http, &streamed, "*/*").await;
     let bookmark = watch.next().await.expect("a mark");

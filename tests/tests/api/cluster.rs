@@ -24,7 +24,7 @@ use crate::http::Http;
 use crate::server::{idle_pod, namespace, object, send_heartbeat, soon, stream_request};
 
 /// Far longer than an election takes on a loaded machine.
-const PATIENCE: RetryTimeout = RetryTimeout(Duration::from_secs(40));
+const RETRY_TIMEOUT: RetryTimeout = RetryTimeout(Duration::from_secs(40));
 
 type Book = Arc<Mutex<BTreeMap<String, SocketAddr>>>;
 
@@ -93,7 +93,7 @@ impl Cluster {
         let host_of = |name: &str| host_of(name, &book);
         let client_of = |addresses: &[String]| {
             let client = Client::new(&host_of(""), addresses).expect("addresses");
-            client.with_retry_timeout(PATIENCE)
+            client.with_retry_timeout(RETRY_TIMEOUT)
         };
         let starting = servers.iter().map(|address| {
             let directory = tempfile::tempdir().expect("a temporary directory");

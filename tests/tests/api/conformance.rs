@@ -47,7 +47,7 @@ async fn told(stream: &mut Streaming<api::WatchEvent>) -> (Type, String, String)
     (kind, object.metadata().name.clone(), event.resource_version)
 }
 
-async fn patch(server: &TestServer, object: &Object, patch: Value) -> Object {
+pub(crate) async fn patch(server: &TestServer, object: &Object, patch: Value) -> Object {
     soon(
         server
             .client
@@ -66,14 +66,14 @@ async fn relabel(server: &TestServer, object: &Object, label: &str, value: &str)
     patch(server, object, json!({"metadata": {"labels": {label: value}}})).await
 }
 
-async fn delete(server: &TestServer, object: &Object) {
+pub(crate) async fn delete(server: &TestServer, object: &Object) {
     soon(server.client.delete(&object.key(), DeleteOptions::default()))
         .await
         .expect("it is deleted");
 }
 
 /// Deletes all that a query finds, which fits into one part, and in the background what belongs to it.
-async fn delete_collection(server: &TestServer, query: &Query) -> usize {
+pub(crate) async fn delete_collection(server: &TestServer, query: &Query) -> usize {
     let options = DeleteOptions {
         propagation_policy: Some("Background".into()),
         ..DeleteOptions::default()
@@ -85,7 +85,7 @@ async fn delete_collection(server: &TestServer, query: &Query) -> usize {
     part.items.len()
 }
 
-async fn count(server: &TestServer, query: &Query) -> usize {
+pub(crate) async fn count(server: &TestServer, query: &Query) -> usize {
     soon(server.client.list(query)).await.expect("a list").items.len()
 }
 

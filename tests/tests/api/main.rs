@@ -25,6 +25,7 @@ mod jobs;
 mod kubernetes;
 mod lists;
 mod metrics;
+mod network;
 mod node;
 mod objects;
 mod pod_streams;

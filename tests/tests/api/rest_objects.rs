@@ -151,7 +151,7 @@ const REFUSED: [(&str, &str, Header, &str, u16, &str); 15] = [
     ("PUT", CONFIG_MAPS, JSON, "{}", 405, "MethodNotAllowed"),
     (
         "GET",
-        "/api/v1/namespaces/a/services/x",
+        "/api/v1/namespaces/a/podtemplates/x",
         JSON,
         "",
         404,
@@ -159,7 +159,7 @@ const REFUSED: [(&str, &str, Header, &str, u16, &str); 15] = [
     ),
     (
         "POST",
-        "/api/v1/namespaces/a/services",
+        "/api/v1/namespaces/a/podtemplates",
         JSON,
         "{}",
         405,

@@ -60,8 +60,8 @@ impl TestServer {
             .expect("an address")
             .with_retry_timeout(RetryTimeout(DEADLINE));
         // What every cluster begins with is written by the leader.
-        let mut namespaces = client.follow(Query::new(Kind::Namespace, "").named("default"));
-        while !matches!(soon(namespaces.next()).await, Ok(Step::Change(_))) {}
+        let mut services = client.follow(Query::new(Kind::Service, "default").named("kubernetes"));
+        while !matches!(soon(services.next()).await, Ok(Step::Change(_))) {}
         let endpoint = Endpoint::from_shared(format!("http://{address}")).expect("an address");
         Self {
             server,
@@ -145,6 +145,7 @@ pub(crate) fn names(items: Vec<api::Object>) -> Vec<String> {
 /// The request for the stream of a session that has just begun.
 pub(crate) fn stream_request(node: &str, boot_id: &str, joined: &JoinResponse) -> LastingSessionRequest {
     LastingSessionRequest {
+        knows_network: false,
         node_name: node.into(),
         session_id: joined.session_id.clone(),
         origin: Some(SessionOrigin {

@@ -24,12 +24,23 @@ import {
   schedule,
   statefulSetState
 } from './state.js';
+import {pipelineRuns, stepsOf} from './steps.js';
 import {readLine} from './terminal.js';
 import {yaml} from './yaml.js';
 
 const times = (schedule, zone, jitters, next, end) => upcoming(
                                                         schedule, zone, jitters, Date.parse(next), Date.parse(end)
 ).map((at) => new Date(at).toISOString().slice(0, 19));
+
+// An imported crontab keeps the rules of cron.
+for (const [schedule, next, second, third] of [
+  ['30 2 * * *', '2027-03-27T01:30Z', '2027-03-28T01:00Z', '2027-03-29T00:30Z'],
+  ['30 2 * * *', '2027-10-30T00:30Z', '2027-10-31T00:30Z', '2027-11-01T01:30Z'],
+  ['0 1 */2 * 1-5', '2027-01-01T00:00Z', '2027-01-05T00:00Z', '2027-01-07T00:00Z'],
+]) {
+  const expected = [next, second, third].map(Date.parse);
+  assert.deepEqual(upcoming(schedule, 'Europe/Berlin', false, expected[0], expected[2] + 1, 'cron'), expected);
+}
 
 // The next runs follow the rules of Kubernetes, also where clocks change.
 assert.deepEqual(
@@ -373,3 +384,27 @@ for (const [spec, ready, pressure, expected] of [
   assert.equal(nodeSince({spec, status: {conditions}}), time(expected));
 }
 console.log('all done');
+
+// A pipeline's graph has the linked CronJobs, and a run shows the Jobs of its latest retry.
+{
+  const step = ([name, after]) =>
+    ({metadata: {name}, spec: {jobTemplate: {metadata: {annotations: {'bosun.dev/after': after}}}}});
+  const steps = stepsOf('b', [['a'], ['alarm', 'a=failed'], ['b', 'a'], ['c', 'a, b, setup'], ['other']].map(step));
+  assert.deepEqual(steps.map(({name, column, row}) => `${name} ${column}/${row}`), ['a 0/0', 'b 1/0', 'alarm 1/1', 'c 2/0']);
+  assert.equal(stepsOf('a', [['a', 'b'], ['b', 'a']].map(step)).length, 2);
+  const job = (name, listed, type, reason, end) => ({
+    metadata: {
+      labels: {'bosun.dev/pipeline-run': 'a-1'},
+      annotations: {'bosun.dev/pipeline-steps': listed},
+      ownerReferences: [{name, controller: true}]
+    },
+    status: {conditions: [{type, reason, status: 'True'}, ...(end ? [{type: 'bosun.dev/RunEnded', reason: end}] : [])]},
+  });
+  const shown = (jobs) => pipelineRuns(steps, jobs).flatMap(
+    (run) => [run.state.word, ...[...run.jobs.values()].map((found) => found && jobState(found).word)]
+  );
+  const failed = [job('a', 'a,b', 'Failed', '', 'Failed'), job('b', 'a,b', 'Failed', 'Skipped', 'Failed')];
+  assert.deepEqual(shown(failed), ['Failed', 'Failed', 'Skipped']);
+  assert.deepEqual(shown([...failed, job('a', 'a=1,b=1', 'Complete')]), ['Running', 'Succeeded', undefined]);
+  assert.deepEqual(shown([job('a', 'a,b', 'Complete', '', 'Stopped')]), ['Stopped', 'Succeeded', undefined]);
+}

@@ -12,6 +12,7 @@ use bosun_client::{ApiError, Client, Query, RetryTimeout};
 use bosun_control_plane::{Config, NodeTimeouts, Server, StorageLimits, TimeoutSettings};
 use bosun_core::kinds::{job, node};
 use bosun_host::Host;
+use bosun_node_agent::runtime::StreamError;
 use bosun_node_agent::runtime::{
     Cleanup, ContainerId, ContainerSpec, LogRequest, LogStream, Recovery, Runtime, RuntimeError,
     RuntimeEvent, StopSignal,
@@ -377,7 +378,7 @@ impl<R: Runtime> Runtime for WatchedContainers<R> {
         self.containers.stop_all().await;
     }
 
-    async fn logs(&self, request: LogRequest) -> Result<LogStream, String> {
+    async fn logs(&self, request: LogRequest) -> Result<LogStream, StreamError> {
         self.containers.logs(request).await
     }
 }

@@ -6,13 +6,15 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bosun_control_plane::{Config, Keys, Server, StorageLimits};
+use bosun_core::network::RangeSettings;
 use bosun_host::{Disk, OpenMode, PeerIdentity};
 use bosun_host_testing::SimulatedDisk;
 use bosun_proto::api::InvitationProof;
 use bosun_proto::scalars::Amount;
 
 use crate::settings::{PORT, SERVERS, TICK, names, node_times};
-use crate::world::{Care, Machine, key_of};
+use crate::workload::queue;
+use crate::world::{Care, DEVICE_RESOURCE, Machine, key_of};
 
 /// The keyring of the cluster, the same in each run. It has an invitation for nodes, which is valid for a day.
 const KEYRING: &[u8] = include_bytes!("keyring.json");
@@ -70,6 +72,11 @@ pub(crate) async fn serve(machine: Machine) -> turmoil::Result {
     });
     let listen = SocketAddr::new(turmoil::lookup(&*machine.name), PORT);
     let config = Config {
+        // So small that concurrent Services pick the same address.
+        ranges: RangeSettings {
+            pods: None,
+            services: "10.96.0.0/28".parse().ok(),
+        },
         keys: Keys::File(KEYS.into()),
         storage: storage(),
         nodes: node_times(),
@@ -121,12 +128,18 @@ pub(crate) async fn attend(machine: Machine) -> turmoil::Result {
     let host = machine.host();
     let runtime = machine.containers.runtime(host.clone());
     let mut config = bosun_node_agent::Config::new(&*machine.name, addresses(), "/agent");
+    config.resources.push(format!("{DEVICE_RESOURCE}=3").parse()?);
     config.has_tls = true;
     config.invitation = Some(InvitationProof {
         invitation: "nodes".to_owned(),
         secret: INVITATION_SECRET.to_owned(),
         machine: String::new(),
     });
+    for resource in queue::RESOURCES {
+        config
+            .capacity
+            .insert(resource.to_owned(), Amount::from_value(queue::PER_NODE.into()));
+    }
     config.capacity.insert("cpu".to_owned(), Amount::from_value(4));
     config
         .capacity

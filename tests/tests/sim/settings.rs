@@ -22,6 +22,12 @@ pub(crate) const RARE_CRON_JOB: &str = "rare";
 /// Also the deadline of each Job, and its time to live. Only a wrong clock lets so much time pass.
 pub(crate) const LONGER_THAN_A_RUN: Duration = Duration::from_mins(30);
 
+/// The namespace of the pipeline, its steps in order, how often it is due, and the due time of its triggered run.
+pub(crate) const PIPELINE_NAMESPACE: &str = "pipeline";
+pub(crate) const PIPELINE_STEPS: [&str; 3] = ["extract", "load", "report"];
+pub(crate) const PIPELINE_PERIOD: Duration = Duration::from_secs(3);
+pub(crate) const TRIGGERED_TIME: &str = "2000-01-01T00:00:00Z";
+
 pub(crate) const SERVERS: usize = 3;
 pub(crate) const NODES: usize = 3;
 pub(crate) const CLIENTS: usize = 2;

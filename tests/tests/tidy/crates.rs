@@ -4,13 +4,14 @@ use crate::expect_none;
 use crate::repository::{files, read};
 
 /// Each crate of ours with the crates of ours it may use. The floors of ARCHITECTURE.md, spelled out.
-const ALLOWED: [(&str, &[&str]); 17] = [
+const ALLOWED: [(&str, &[&str]); 18] = [
     ("proto", &[]),
     ("proto/generator", &[]),
     ("host", &[]),
     ("host/testing", &["bosun-host"]),
     ("identity", &["bosun-proto", "bosun-host", HOST_TESTING]),
     ("linux", &[]),
+    ("network", &["bosun-linux", "bosun-proto"]),
     ("yaml", &[]),
     ("control-plane/core", &["bosun-proto"]),
     ("control-plane/raft-histogram", &[]),
@@ -42,8 +43,10 @@ const ALLOWED: [(&str, &[&str]); 17] = [
             "bosun-client",
             "bosun-identity",
             "bosun-linux",
+            "bosun-network",
             "bosun-proto",
             "bosun-host",
+            "bosun-yaml",
             HOST_TESTING,
         ],
     ),
@@ -66,7 +69,8 @@ const ALLOWED: [(&str, &[&str]); 17] = [
 const FUZZ: &str = "fuzz";
 /// Only for tests, whichever crate uses it.
 const HOST_TESTING: &str = "bosun-host-testing";
-const BELOW_CLI: [&str; 11] = [
+const BELOW_CLI: [&str; 12] = [
+    "bosun-network",
     "bosun-chaos",
     "bosun-yaml",
     "bosun-control-plane",
@@ -80,7 +84,8 @@ const BELOW_CLI: [&str; 11] = [
     // For its tests: the checker of histories. The library of that crate uses no other one of ours.
     "bosun-tests",
 ];
-const ALL: [&str; 9] = [
+const ALL: [&str; 10] = [
+    "bosun-tests",
     "bosun-cli",
     "bosun-control-plane",
     "bosun-core",

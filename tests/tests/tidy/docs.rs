@@ -4,13 +4,14 @@ use crate::expect_none;
 use crate::repository::{exists, files};
 
 /// Folders that a path in a page may begin with, seen from the root.
-const TOP: [&str; 14] = [
+const TOP: [&str; 15] = [
     "chaos/",
     "proto/",
     "host/",
     "linux/",
     "control-plane/",
     "client/",
+    "network/",
     "node-agent/",
     "cli/",
     "tests/",
@@ -69,7 +70,11 @@ fn docs_name_files_that_exist() {
 fn every_example_is_named_by_a_test() {
     let tests: Vec<_> = files(&["rs", "txt"])
         .into_iter()
-        .filter(|file| file.path.starts_with("tests/") || file.path.ends_with("_tests.rs"))
+        .filter(|file| {
+            file.path.starts_with("tests/")
+                || file.path.starts_with("cli/tests/")
+                || file.path.ends_with("_tests.rs")
+        })
         .collect();
     let untested: Vec<_> = files(&["yaml"])
         .into_iter()

@@ -10,7 +10,7 @@ const LINES_MAX: usize = 500;
 const PAUSE_MAX_MS: u32 = 20;
 
 /// The folders that a release is built from.
-const PRODUCTION: [&str; 10] = [
+const PRODUCTION: [&str; 11] = [
     "chaos/",
     "identity/",
     "linux/",
@@ -19,6 +19,7 @@ const PRODUCTION: [&str; 10] = [
     "host/",
     "control-plane/",
     "client/",
+    "network/",
     "node-agent/",
     "cli/",
 ];
@@ -46,8 +47,10 @@ const LAYERS: [(&str, &[&str]); 6] = [
             "event",
             "job_dependencies",
             "kinds",
+            "network",
             "node_health",
             "managed_fields",
+            "pipelines",
             "plan",
             "refusal",
             "stamp",
@@ -232,6 +235,8 @@ fn no_test_is_ignored_and_none_sleeps() {
         let time_is_simulated = file.path.starts_with("tests/tests/sim/")
             // Faults last for a while there, in real machines.
             || file.path.starts_with("cli/tests/chaos/")
+            // The pause between two polls.
+            || file.path == "tests/src/lab/machine.rs"
             || file.text.contains("start_paused")
             || file.text.contains("time::pause()");
         if !time_is_simulated {

@@ -6,7 +6,11 @@
 const INTENDED: &[(&str, &[&str])] = &[
     (
         "Kubernetes fails with an error of its own. Bosun applies what is meant, or says what is wrong.",
-        &["| 500 : ", "| 599 : "],
+        &[
+            "| 500 : ",
+            "| 500 InternalError: *HealthCheck NodePort",
+            "| 599 : ",
+        ],
     ),
     (
         "Kubernetes lets through a value that can never work.",
@@ -16,8 +20,10 @@ const INTENDED: &[(&str, &[&str])] = &[
             "/ 422 Invalid: *].values: Required value: *t compares",
             "/ 422 Invalid: *is too long for the names of its pods",
             "| update: StatefulSet metadata.generateName*/ 422",
+            "| update: Service metadata.generateName*/ 422",
             "/ 422 Invalid: *restartPolicyRules are exceptions",
             "/ 422 Invalid: count: ",
+            "/ 422 Invalid: spec.limits*is negative",
             "/ 422 Invalid: *only one owner may control",
             "/ 422 Invalid: *another template is called",
             "/ 422 Invalid: *nfs.server: Required",
@@ -47,6 +53,7 @@ const INTENDED: &[(&str, &[&str])] = &[
             "Object | remove: *resources.*= null",
             "Object | remove: *volumes[*= null",
             "Object | apply: label null",
+            "Object | remove: ResourceQuota spec.hard.*= null",
             "Decision | apply: *null: second manager | 409",
         ],
     ),
@@ -67,6 +74,10 @@ const INTENDED: &[(&str, &[&str])] = &[
             "| create: Pod spec.priority = *| 403 ",
             "| create: Pod spec.preemptionPolicy = *| 403 ",
         ],
+    ),
+    (
+        "With a system class, any team could preempt the pods of all others.",
+        &["/ 403 Forbidden: *PriorityClass \"system-*is not for namespace"],
     ),
     (
         "Nothing is ignored in silence.",
@@ -115,6 +126,8 @@ const INTENDED: &[(&str, &[&str])] = &[
             "Object | life: *: Deployment | .metadata.generation: ",
             "| *metadata.generation = *.metadata.generation: ",
             "| create: * metadata.generation = -1",
+            "Object | *EndpointSlice*| .metadata.generation: ",
+            "Object | *: NetworkPolicy * = [] *.metadata.generation: 2 / 1",
         ],
     ),
     (
@@ -130,6 +143,8 @@ const INTENDED: &[(&str, &[&str])] = &[
             "Object | everywhere: ",
             "Object | *: 0 / absent",
             "Object | *.rules: null / []",
+            "Object | *.spec.limits: null / []",
+            "Object | *: EndpointSlice *: null / []",
             ".preference: {} / absent",
             r#"volumeClaimTemplates[0].status.phase: "Pending" / absent"#,
             "Object | apply: managers after a create",
@@ -168,6 +183,7 @@ const INTENDED: &[(&str, &[&str])] = &[
         "Bosun has a limit: 253 letters for any name, and 68 years for a grace period.",
         &[
             "| 201  / 422 Invalid: metadata.name: *cannot be part of a path",
+            "| create: Ingress*| 201  / 422 Invalid: *... cannot be part of a path",
             "Object | create: Pod spec.terminationGracePeriodSeconds = 2147483648",
         ],
     ),
@@ -185,6 +201,26 @@ const INTENDED: &[(&str, &[&str])] = &[
             "Decision | *serviceAccountToken: Forbidden",
             "Object | lists: list limit=5",
         ],
+    ),
+    (
+        "Bosun has only IPv4, also for a headless Service without a selector.",
+        &[
+            "Object | *: Service *(in seed-1*| .spec.ipFamil",
+            r#"Object | create: Service spec.clusterIP = "None" (in seed-5) | .spec.ipFamil"#,
+            r#"Decision | update: Service *(in seed-1) | 422 *"RequireDualStack""#,
+        ],
+    ),
+    (
+        "Kubernetes does not ask its allocator of node ports in a dry run.",
+        &["Decision | *odePort = *| 20*/ 422 *must be from 30000 to 32767"],
+    ),
+    (
+        "Every object needs a name. Kubernetes makes one up for a LimitRange.",
+        &["| create: LimitRange metadata.name = *| 201 "],
+    ),
+    (
+        "Node ports are picked at random.",
+        &[r#"Object | rows: Service *.Port(s): "80:3*/ "80:3"#],
     ),
 ];
 

@@ -8,22 +8,53 @@ mod recording;
 mod views;
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use differences::{Difference, Level};
+use tokio::time::Instant;
 
 use crate::server::TestServer;
 
 /// How many differences a failure prints. A file has all of them.
 const SHOWN_MAX: usize = 30;
+/// How long a controller may take to write a status.
+const SETTLE_MAX: Duration = Duration::from_secs(10);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bosun_answers_as_kubernetes_does() {
+    // A little below the shares in docs/reference/conformance.md, because a few differences depend on how far a controller is.
+    check("answers", [99.0, 96.9]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn bosun_answers_about_the_network_as_kubernetes_does() {
+    check("network", [99.2, 95.9]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn bosun_answers_about_limits_as_kubernetes_does() {
+    check("limits", [99.6, 97.4]).await;
+}
+
+/// Sends a case. A read of what a controller writes is repeated until the answers agree, or the time is over.
+async fn differences_in(case: &recording::Case, server: &TestServer) -> Vec<Difference> {
+    let deadline = Instant::now() + SETTLE_MAX;
+    loop {
+        let found = differences::between(case, &case.send(server.http()).await);
+        if found.is_empty() || case.request["settles"] != true || Instant::now() > deadline {
+            return found;
+        }
+    }
+}
+
+/// Replays a recording. At least these percentages must get the same decision, and the same answer.
+#[expect(clippy::print_stderr, reason = "the shares are the result of these tests")]
+async fn check(recording: &str, [decisions_min, answers_min]: [f64; 2]) {
     let server = TestServer::start().await;
     let (mut all, mut same_decision, mut same_answer) = (0_u32, 0_u32, 0_u32);
     let (mut lines, mut unexplained, mut needed) = (Vec::new(), Vec::new(), BTreeSet::new());
-    for case in recording::cases() {
-        let ours = case.send(server.http()).await;
-        let found = differences::between(&case, &ours);
+    for case in recording::cases(recording) {
+        let found = differences_in(&case, &server).await;
         all += 1;
         same_decision += u32::from(found.iter().all(|one| one.level != Level::Decision));
         same_answer += u32::from(found.is_empty());
@@ -43,8 +74,11 @@ async fn bosun_answers_as_kubernetes_does() {
     eprintln!(
         "{all} requests: {decisions:.1} % get the same decision, {answers:.1} % also the same code, reason and object"
     );
-    let file = concat!(env!("CARGO_TARGET_TMPDIR"), "/differences-from-kubernetes.txt");
-    std::fs::write(file, lines.join("\n")).expect("a file");
+    let file = format!(
+        "{}/differences-from-kubernetes-{recording}.txt",
+        env!("CARGO_TARGET_TMPDIR")
+    );
+    std::fs::write(&file, lines.join("\n")).expect("a file");
     assert!(
         unexplained.is_empty(),
         "{} new differences; {file} has these and the known ones. Mend them, or say in intended.rs why they stay:\n{}",
@@ -53,8 +87,10 @@ async fn bosun_answers_as_kubernetes_does() {
     );
     // No failure, because a few differences depend on how far a controller is.
     for unused in intended::patterns().filter(|pattern| !needed.contains(pattern)) {
-        eprintln!("intended.rs no longer needs the pattern {unused}");
+        eprintln!("the recording {recording} does not need the pattern {unused}");
     }
-    // A little below the shares in docs/reference/conformance.md, for the same reason.
-    assert!(decisions >= 99.0 && answers >= 96.9, "the shares have fallen");
+    assert!(
+        decisions >= decisions_min && answers >= answers_min,
+        "the shares have fallen"
+    );
 }

@@ -1,4 +1,4 @@
-//! The recorded requests, and how they are sent again. `answers.jsonl.gz` has one case on each line, in the order in which they were sent.
+//! The recorded requests, and how they are sent again. A recording has one case on each line, in the order in which they were sent.
 
 use std::io::{BufRead, BufReader, Cursor};
 use std::process::Command;
@@ -15,7 +15,7 @@ pub(super) struct Case {
     pub(super) view: String,
     pub(super) theirs: Answer,
     /// `method`, `path`, `type` and `accept`. Also `body` as text, or `edit`: a field and its new value, for a dry run that reads the
-    /// object, changes that field and writes it back.
+    /// object, changes that field and writes it back. `settles` marks a read of what a controller writes.
     pub(super) request: Value,
 }
 
@@ -27,12 +27,12 @@ pub(super) struct Answer {
     pub(super) warnings: Vec<String>,
 }
 
-pub(super) fn cases() -> impl Iterator<Item = Case> {
-    let file = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/tests/api/kubernetes/answers.jsonl.gz"
+pub(super) fn cases(recording: &str) -> impl Iterator<Item = Case> {
+    let file = format!(
+        "{}/tests/api/kubernetes/{recording}.jsonl.gz",
+        env!("CARGO_MANIFEST_DIR")
     );
-    let unpacked = Command::new("gzip").args(["-dc", file]).output().expect("gzip");
+    let unpacked = Command::new("gzip").args(["-dc", &file]).output().expect("gzip");
     assert!(unpacked.status.success(), "{file} cannot be unpacked");
     BufReader::new(Cursor::new(unpacked.stdout)).lines().map(|line| {
         let mut request: Value = serde_json::from_str(&line.expect("text")).expect("JSON");

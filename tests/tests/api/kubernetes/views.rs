@@ -119,6 +119,7 @@ fn resources(plural: &str, body: &Value) -> Value {
 fn normal(value: Value) -> Value {
     match value {
         Value::String(text) if is_uid(&text) => "<uid>".into(),
+        Value::String(text) if is_drawn_address(&text) => "<cluster IP>".into(),
         Value::Array(elements) => elements.into_iter().map(normal).collect(),
         Value::Object(fields) => {
             let is_of_controllers =
@@ -126,7 +127,7 @@ fn normal(value: Value) -> Value {
             let mut kept = Map::new();
             for (name, value) in fields {
                 let is_by_chance = BY_CHANCE.contains(&name.as_str()) && !text(&value).is_empty();
-                let value = if is_by_chance {
+                let value = if is_by_chance || is_drawn_port(&name, &value) {
                     "<set>".into()
                 } else {
                     normal(value)
@@ -146,6 +147,17 @@ fn normal(value: Value) -> Value {
         }
         other => other,
     }
+}
+
+/// Cases ask only for addresses at the start of the range. Kubernetes answers a dry run with the range's own address.
+fn is_drawn_address(text: &str) -> bool {
+    let octets = text.parse().map(|address: std::net::Ipv4Addr| address.octets());
+    matches!(octets, Ok([10, 96, 1..=255, _] | [10, 96, 0, 0 | 16..=255]))
+}
+
+/// Cases ask only for ports at the start of the range.
+fn is_drawn_port(field: &str, value: &Value) -> bool {
+    ["nodePort", "healthCheckNodePort"].contains(&field) && value.as_u64() > Some(30_050)
 }
 
 fn is_uid(text: &str) -> bool {

@@ -1,5 +1,6 @@
 //! Once nothing goes wrong any more, all Jobs complete, all ReplicaSets are full, all Deployments and StatefulSets have
-//! all their pods from the latest template, all nodes are ready, and all servers are at the same version.
+//! all their pods from the latest template, all Services have their ready pods as backends, all nodes are ready, and all
+//! servers are at the same version.
 //!
 //! This is all that is said of a rollout. How many pods are available meanwhile also depends on faults, and on whatever
 //! has happened since the servers last heard of a pod.

@@ -9,7 +9,7 @@ use bosun_proto::batch_v1::{CronJob, Job};
 use bosun_proto::{Kind, Resource};
 
 use crate::evidence::{Evidence, Notes};
-use crate::settings::{CRON_PERIOD, RARE_CRON_JOB, SAFETY};
+use crate::settings::{CRON_PERIOD, PIPELINE_NAMESPACE, RARE_CRON_JOB, SAFETY};
 use crate::world::epoch;
 
 /// The annotation of a Job with the time it was made for.
@@ -24,7 +24,7 @@ const PROMPT: Duration = Duration::from_millis(150);
 pub(super) fn check(_: &Evidence, notes: &Notes) -> Result<(), String> {
     for cron_job in notes.at_the_end(Kind::CronJob).filter_map(CronJob::from_object) {
         let key = cron_job.key();
-        if cron_job.metadata().name == RARE_CRON_JOB {
+        if cron_job.metadata().name == RARE_CRON_JOB || key.namespace == PIPELINE_NAMESPACE {
             continue;
         }
         let created = cron_job

@@ -244,6 +244,16 @@ pub(super) fn stateful_set(name: &str, replicas: u64) -> Object {
     }))
 }
 
+/// A LoadBalancer for the pods of a workload. All ask for the same port.
+pub(super) fn service(name: &str) -> Object {
+    object(json!({
+        "apiVersion": "v1",
+        "kind": "Service",
+        "metadata": {"name": name, "namespace": "default"},
+        "spec": {"type": "LoadBalancer", "selector": {APP: name}, "ports": [{"port": 80}]},
+    }))
+}
+
 /// A patch that gives a Deployment or a StatefulSet the template of this release.
 pub(super) fn release(number: u64) -> Value {
     let template = json!({"metadata": {"annotations": {RELEASE: number.to_string()}}});

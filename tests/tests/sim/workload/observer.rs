@@ -10,6 +10,7 @@ use futures::future::try_join_all;
 use tokio::time::sleep;
 
 use super::operator::all_vote;
+use super::services::wrong_backends;
 use super::settled::{unsettled, wrong_pods};
 use crate::evidence::{Evidence, Listed, Seen};
 use crate::programs::addresses;
@@ -20,7 +21,7 @@ use crate::world::{Machine, elapsed};
 const LOOK: Duration = Duration::from_millis(250);
 
 /// The kinds whose objects change all the time. The others are only compared at the end.
-const WATCHED: [Kind; 9] = [
+const WATCHED: [Kind; 10] = [
     Kind::Pod,
     Kind::Job,
     Kind::CronJob,
@@ -30,6 +31,7 @@ const WATCHED: [Kind; 9] = [
     Kind::Event,
     Kind::ConfigMap,
     Kind::PersistentVolume,
+    Kind::Service,
 ];
 
 /// The kinds that have a state to wait for, those first that take longest.
@@ -164,5 +166,7 @@ fn missing(listed: &[Listed]) -> Option<String> {
     let of_one = listed.iter().filter(|listed| listed.server == first.server);
     let objects: Vec<&Object> = of_one.flat_map(|listed| &listed.objects).collect();
     let unsettled = objects.iter().copied().find_map(unsettled);
-    unsettled.or_else(|| wrong_pods(&objects))
+    unsettled
+        .or_else(|| wrong_pods(&objects))
+        .or_else(|| wrong_backends(&objects))
 }

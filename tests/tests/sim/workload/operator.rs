@@ -1,5 +1,5 @@
 //! What the operator of the cluster does in a run: lets people in and deletes one of them, rotates the data keys,
-//! changes a server, and renews a claim.
+//! changes a server, and renews a claim and Services.
 //!
 //! The operator is careful, and changes a server only while all of them vote, so that the others have everything.
 
@@ -16,7 +16,12 @@ use tokio::time::{sleep, timeout};
 
 use super::GUEST;
 use super::claims::renew_claim;
+use super::devices::compete_for_devices;
 use super::manifests;
+use super::pipeline::run_pipeline;
+use super::queue::compete;
+use super::quota::compete_for_quota;
+use super::services::renew_services;
 use crate::evidence::Evidence;
 use crate::faults::{Change, Jump, Plan};
 use crate::programs::addresses;
@@ -63,7 +68,12 @@ pub(crate) async fn operate(machine: Machine, tasks: Tasks, evidence: Arc<Eviden
         change_server(&host, tasks.change),
         rotate_data_key(&host, tasks.rotation),
         let_calendar_jump(&host, tasks.jump),
+        compete(&host),
+        compete_for_quota(&host),
+        compete_for_devices(&host),
+        run_pipeline(&host),
         renew_claim(&host, &evidence),
+        renew_services(&host),
         OptionFuture::from(tasks.is_only_slow.then(|| look_for_leader(&host, &evidence))),
     );
     evidence.notes().at_work -= 1;
@@ -114,8 +124,8 @@ pub(super) async fn create(host: &Host, object: &Object) -> Object {
     until_done(host, ANSWER_MAX, create).await
 }
 
-/// Asks one server after the other until one of them has carried out `call`. Each may take `patience`.
-pub(super) async fn until_done<T, A>(host: &Host, patience: Duration, call: impl Fn(Client) -> A) -> T
+/// Asks one server after the other until one of them has carried out `call`. Each may take `call_timeout`.
+pub(super) async fn until_done<T, A>(host: &Host, call_timeout: Duration, call: impl Fn(Client) -> A) -> T
 where
     A: Future<Output = Result<T, ApiError>>,
 {
@@ -123,7 +133,7 @@ where
     loop {
         let client = Client::new(host, &servers).expect("addresses");
         let client = client.with_retry_timeout(RetryTimeout(ANSWER_MAX));
-        if let Ok(Ok(done)) = timeout(patience, call(client)).await {
+        if let Ok(Ok(done)) = timeout(call_timeout, call(client)).await {
             return done;
         }
         servers.rotate_left(1);

@@ -1,6 +1,7 @@
 //! What every object has to be like at the end of a run: Jobs are complete, workloads have their pods, nodes are ready,
 //! and volumes without a claim are deleted or keep their data for good.
 
+use bosun_core::kinds::cron_job::triggers;
 use bosun_core::kinds::persistent_volume::phase::RELEASED;
 use bosun_core::kinds::persistent_volume::{self, DELETE};
 use bosun_proto::apps_v1::{Deployment, ReplicaSet, StatefulSet};
@@ -17,6 +18,7 @@ pub(super) fn unsettled(object: &Object) -> Option<String> {
     }
     let well = match object {
         Object::Job(job) => is_complete(job),
+        Object::CronJob(cron_job) => triggers::of(cron_job).is_empty(),
         Object::ReplicaSet(set) => is_full(set),
         Object::Deployment(deployment) => is_rolled_out(deployment),
         Object::StatefulSet(set) => is_updated(set),

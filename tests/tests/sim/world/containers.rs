@@ -10,6 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_host::Host;
+use bosun_node_agent::runtime::HostPathError;
+use bosun_node_agent::runtime::StreamError;
 use bosun_node_agent::runtime::{
     Cleanup, ContainerId, ContainerSpec, Ended, HostPathKind, Inventory, LEASE_EXPIRED, LogRequest,
     LogStream, Mount, MountSource, Recovery, RunState, Runtime, RuntimeError, RuntimeEvent, StopSignal,
@@ -288,7 +290,8 @@ fn drop_pod(state: &mut State, pod_uid: &Arc<str>) {
             !of_pod || container.end.is_some(),
             "the agent forgets {id}, which runs"
         );
-        !of_pod
+        // A supervisor reports every end.
+        !of_pod || !container.end_told
     });
 }
 
@@ -342,9 +345,11 @@ impl Runtime for PlayedRuntime {
         })
     }
 
-    fn check_host_path(&self, path: &Path, _: HostPathKind) -> Result<(), String> {
+    fn check_host_path(&self, path: &Path, _: HostPathKind) -> Result<(), HostPathError> {
         let listed = self.host.disk.list(path);
-        listed.map(drop).map_err(|error| error.to_string())
+        listed
+            .map(drop)
+            .map_err(|error| HostPathError::Missing(path.to_owned(), error))
     }
 
     fn start(&self, spec: ContainerSpec) {
@@ -475,15 +480,15 @@ impl Runtime for PlayedRuntime {
                 // The agent stops containers that still run, and removes their pods then.
                 state
                     .containers
-                    .retain(|id, container| container.end.is_none() || kept.contains(&id.pod_uid));
+                    .retain(|id, container| !container.end_told || kept.contains(&id.pod_uid));
                 state.finished.retain(|uid| kept.contains(uid));
             }
             Cleanup::UnusedImages => {}
         }
     }
 
-    async fn logs(&self, _: LogRequest) -> Result<LogStream, String> {
-        Err("played containers say nothing".to_owned())
+    async fn logs(&self, _: LogRequest) -> Result<LogStream, StreamError> {
+        Err(StreamError::Unsupported)
     }
 
     fn stop_all(&self) -> impl Future<Output = ()> + Send {

@@ -12,6 +12,10 @@ use parking_lot::Mutex;
 pub(crate) const JOB: &str = "SIM_JOB";
 /// The environment variable of a container with the name of its pod, if a StatefulSet has given that.
 pub(crate) const MEMBER: &str = "SIM_MEMBER";
+/// The resource of which each node has a few devices.
+pub(crate) const DEVICE_RESOURCE: &str = "example.com/device";
+/// The environment variable of a container with how many of those devices it requests.
+pub(crate) const DEVICES_REQUESTED: &str = "SIM_DEVICES";
 
 /// One run of one container.
 #[derive(Clone, Debug)]
@@ -24,6 +28,9 @@ pub(crate) struct Life {
     pub(crate) member: Option<String>,
     /// The names of the PersistentVolumes that it has.
     pub(crate) volumes: Vec<String>,
+    /// The devices that it was told to use.
+    pub(crate) devices: Vec<String>,
+    pub(crate) devices_requested: usize,
     pub(crate) from: Duration,
     /// `None` while it runs.
     pub(crate) end: Option<(Duration, i32)>,
@@ -41,11 +48,14 @@ impl Life {
             let found = environment.iter().find(|(key, _)| key == name);
             found.and_then(|(_, value)| value.to_str().map(str::to_owned))
         };
+        let devices = variable("BOSUN_DEVICES_EXAMPLE_COM_DEVICE").unwrap_or_default();
         Self {
             node: node.to_owned(),
             id: id.clone(),
             job: variable(JOB).map(|job| (job, variable("JOB_COMPLETION_INDEX"))),
             member: variable(MEMBER),
+            devices: devices.split_terminator(',').map(str::to_owned).collect(),
+            devices_requested: variable(DEVICES_REQUESTED).map_or(0, |count| count.parse().expect("a count")),
             volumes,
             from,
             end: None,

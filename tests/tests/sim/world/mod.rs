@@ -22,7 +22,7 @@ pub(crate) use disk_damage::DiskDamage;
 use identity::Identities;
 pub(crate) use identity::key_of;
 pub(crate) use links::Links;
-pub(crate) use lives::{JOB, Life, Lives, MEMBER};
+pub(crate) use lives::{DEVICE_RESOURCE, DEVICES_REQUESTED, JOB, Life, Lives, MEMBER};
 pub(crate) use machine::{Care, Machine};
 pub(crate) use trace::{Sum, Trace};
 pub(crate) use volumes::{VolumeData, Volumes};

@@ -1,0 +1,47 @@
+//! Jobs that compete for a small quota, in a namespace of their own.
+
+use bosun_host::Host;
+use bosun_proto::Object;
+use futures::future::join_all;
+use serde_json::{Value, json};
+
+use super::operator::create;
+
+/// The namespace with the quota.
+pub(crate) const NAMESPACE: &str = "limited";
+/// How many unfinished pods the quota allows.
+pub(crate) const PODS_MAX: usize = 3;
+
+/// Creates the quota, and then all Jobs at once.
+pub(super) async fn compete_for_quota(host: &Host) {
+    let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}});
+    create(host, &object(namespace)).await;
+    let quota = json!({
+        "apiVersion": "v1",
+        "kind": "ResourceQuota",
+        "metadata": {"name": "pods", "namespace": NAMESPACE},
+        "spec": {"hard": {"pods": PODS_MAX}},
+    });
+    create(host, &object(quota)).await;
+    let jobs = ["limited-a", "limited-b", "limited-c"].map(job);
+    join_all(jobs.iter().map(|job| create(host, job))).await;
+}
+
+fn job(name: &str) -> Object {
+    let container = json!({"name": "main", "image": "played", "command": ["work", "1000", "0"]});
+    object(json!({
+        "apiVersion": "batch/v1",
+        "kind": "Job",
+        "metadata": {"name": name, "namespace": NAMESPACE},
+        "spec": {
+            "completions": 3,
+            "parallelism": 2,
+            "backoffLimit": 1_000,
+            "template": {"spec": {"restartPolicy": "Never", "containers": [container]}},
+        },
+    }))
+}
+
+fn object(value: Value) -> Object {
+    Object::from_json(value).expect("a manifest").0
+}

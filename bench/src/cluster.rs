@@ -49,6 +49,12 @@ impl Cluster {
         )?;
         let agent_arguments = [
             "agent",
+            // An engine would start the network of pods, and change the routes of this machine.
+            if runtime == "process" {
+                "--network=auto"
+            } else {
+                "--network=relay"
+            },
             "--runtime",
             runtime,
             "--node-name",

@@ -98,7 +98,7 @@ fn run(settings: &Settings, pods: usize) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn prepare(leader: &mut Leader, nodes: usize) -> anyhow::Result<()> {
+pub(crate) fn prepare(leader: &mut Leader, nodes: usize) -> anyhow::Result<()> {
     let metadata = |name: String| {
         Some(ObjectMeta {
             labels: [("kubernetes.io/hostname".to_owned(), name.clone())].into(),
@@ -139,7 +139,7 @@ fn prepare(leader: &mut Leader, nodes: usize) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn create(leader: &mut Leader, object: impl Into<Object>) -> anyhow::Result<()> {
+pub(crate) fn create(leader: &mut Leader, object: impl Into<Object>) -> anyhow::Result<()> {
     let begin = busy();
     let (snapshot, object) = (leader.snapshot.clone(), object.into());
     let admitted = leader.stamp(|stamp| admission::create(&snapshot, object, stamp));
@@ -189,7 +189,7 @@ fn new_job(number: usize, pods: usize) -> Job {
 }
 
 /// The agents' reports of these pods arrive.
-fn report(leader: &mut Leader, pods: &[Key], say: fn(Time) -> PodStatus) -> anyhow::Result<()> {
+pub(crate) fn report(leader: &mut Leader, pods: &[Key], say: fn(Time) -> PodStatus) -> anyhow::Result<()> {
     for keys in pods.chunks(COMMANDS_PER_ENTRY) {
         let statuses: Vec<PodStatus> = keys.iter().map(|_| say(leader.now)).collect();
         let begin = busy();
@@ -222,7 +222,7 @@ fn started(now: Time) -> PodStatus {
     status(pod::phase::RUNNING, state, ["True", "True", "True"], now)
 }
 
-fn ended(now: Time) -> PodStatus {
+pub(crate) fn ended(now: Time) -> PodStatus {
     let terminated = ContainerStateTerminated {
         reason: "Completed".into(),
         started_at: Some(now),

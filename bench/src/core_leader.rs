@@ -121,7 +121,7 @@ impl Leader {
         let plans: Vec<(Item, Plan)> = items
             .into_iter()
             .map(|item| {
-                let plan = CONTROLLERS[item.controller].reconcile(&self.snapshot, &item.key, self.now);
+                let plan = CONTROLLERS[item.controller].decide(&self.snapshot, &item.key, self.now);
                 (item, plan)
             })
             .collect();
@@ -158,11 +158,20 @@ impl Leader {
         for (key, plan) in silent {
             self.to_schedule.settled(&item(key), plan.requeue_at);
         }
+        let binds = |plan: &Plan| -> Vec<Key> {
+            plan.writes
+                .iter()
+                .filter(|write| matches!(write, Write::Bind { .. }))
+                .map(Write::key)
+                .collect()
+        };
+        let bound: Vec<_> = written.iter().map(|(_, plan)| binds(plan)).collect();
         let written = written.into_iter().map(|(key, plan)| (item(key), plan)).collect();
-        for (item, requeue_at, outcome) in self.carry_out(written, |_| scheduler::NAME) {
+        let ends = self.carry_out(written, |_| scheduler::NAME);
+        for ((item, requeue_at, outcome), pods) in ends.into_iter().zip(bound) {
             finish(&mut self.to_schedule, &item, requeue_at, &outcome, self.now);
             if matches!(outcome, Outcome::Applied(_)) {
-                self.bound.push(item.key);
+                self.bound.extend(pods);
             }
         }
         true

@@ -22,11 +22,13 @@ mod lasting_pods;
 mod latency;
 mod load;
 mod machine;
+mod network;
 mod peers;
 mod process;
 mod replacement;
 mod scale;
 mod servers;
+mod shares;
 mod statistics;
 mod throughput;
 mod writes;
@@ -94,8 +96,12 @@ enum What {
     KubernetesApi(kubernetes_api::Settings),
     /// Bosun beside Nomad and Kubernetes, where they are installed: idle memory, short tasks, binding of pods.
     Peers(peers::Settings),
+    /// Services and the tunnel, on three nodes in network namespaces. Needs root, wireguard-go and wg.
+    Network(network::Settings),
     /// The core alone, without disk, network and processes: its time per pod of a Job, for few and for many pods.
     Core(core::Settings),
+    /// Fair shares in the core alone: pods per second with one namespace and with many, and how soon two teams have their shares.
+    Shares(shares::Settings),
     /// Up to thousands of nodes: their start, Jobs large and small, CronJobs that are due together, the death of the leader and of nodes.
     Scale(scale::Settings),
     /// Runs the agents of `scale`, which starts this by itself.
@@ -126,7 +132,9 @@ async fn main() -> anyhow::Result<()> {
         What::Writes(settings) => writes::measure(&settings).await,
         What::KubernetesApi(settings) => kubernetes_api::measure(&settings).await,
         What::Peers(settings) => peers::measure(&settings).await,
+        What::Network(settings) => network::measure(&settings),
         What::Core(settings) => core::measure(&settings),
+        What::Shares(settings) => shares::measure(&settings),
         What::Scale(settings) => scale::measure(&settings).await,
         What::Agents(settings) => scale::agents::run(&settings).await,
         What::All => {

@@ -17,7 +17,7 @@ const START_MAX: Duration = Duration::from_secs(30);
 /// The pause between two looks at what is awaited.
 const LOOK: Duration = Duration::from_millis(10);
 /// How long a client tries: longer than any failover.
-const PATIENCE: Duration = Duration::from_secs(30);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 /// A server is in step when the leader has heard it within this.
 const HEARD_MAX: Duration = Duration::from_secs(1);
 /// Under full load, a restarted server needs long to read its log and to catch up.
@@ -172,7 +172,7 @@ impl Servers {
         let mut addresses = self.addresses.clone();
         addresses.rotate_left(server);
         let client = Client::new(&self.host, &addresses)?;
-        Ok(client.with_retry_timeout(RetryTimeout(PATIENCE)))
+        Ok(client.with_retry_timeout(RetryTimeout(RETRY_TIMEOUT)))
     }
 
     /// Which server leads.

@@ -9,6 +9,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bosun_host::Clock;
+use bosun_node_agent::runtime::StreamError;
 use bosun_node_agent::runtime::{
     Cleanup, ContainerId, ContainerSpec, Ended, LogRequest, LogStream, Recovery, Runtime, RuntimeError,
     RuntimeEvent, StopSignal, Usage,
@@ -154,8 +155,8 @@ impl<F: Fn(AgentNews) + Send + Sync + 'static> Runtime for PretendedRuntime<F> {
 
     async fn stop_all(&self) {}
 
-    async fn logs(&self, _: LogRequest) -> Result<LogStream, String> {
-        Err("these containers print nothing".to_owned())
+    async fn logs(&self, _: LogRequest) -> Result<LogStream, StreamError> {
+        Err(StreamError::Unsupported)
     }
 
     /// Real agents send this with some of their heartbeats, so it is part of the load.

@@ -1,17 +1,17 @@
-# The image of servers and nodes alike: the program, and busybox for the shell that pods expect. `docker compose up` builds it.
+# The image of servers and nodes alike: the program, nft for Services, and busybox for the shell that pods expect. `docker compose up` builds it.
 # On a machine with Rust, scripts/image makes the same image without a registry.
 
 # Debian with Rust and a C compiler.
 ARG BUILDER=rust:1.95-bookworm
 
 FROM $BUILDER AS tools
-RUN apt-get update -q && apt-get install -q -y --no-install-recommends busybox-static ca-certificates
+RUN apt-get update -q && apt-get install -q -y --no-install-recommends busybox-static nftables ca-certificates
 WORKDIR /source
 
 # The workspace with empty crates. It stays the same when code changes, so Docker keeps the layer with the compiled dependencies.
 FROM tools AS skeleton
 COPY . .
-# The two crates that replace dependencies of openraft keep their code.
+# The crate that replaces a dependency of openraft keeps its code.
 RUN find . -type f ! -path '*/raft-*' ! -name 'Cargo.*' ! -path './.cargo/*' ! -name lib.rs ! -name main.rs ! -name build.rs -delete \
     && find . -type d -empty -delete \
     && find . -name '*.rs' ! -path '*/raft-*' -exec sh -c 'for file; do echo "#![allow(warnings)] fn main() { }" >"$file"; done' - {} +

@@ -3,6 +3,7 @@
 # Data directories have the same path inside and outside, since Docker mounts the pods' volumes from there; and each node sees the
 # machine's processes, by which it notices ends without asking Docker. The containers of a node that is killed go on until it is back,
 # also when their pods were replaced: here what would end them in time dies with the node. So delete pods before docker-compose down.
+# Services do not work here, because the pods are not in the network namespace of their node.
 
 x-node: &node
   pid: host
@@ -11,7 +12,7 @@ x-node: &node
   command:
     - >-
       export BOSUN_INVITATION="$$(cat /invitation/nodes)";
-      exec bosun agent --runtime docker --node-name "$$(hostname)" --data-dir "$$DIRECTORY/$$(hostname)"
+      exec bosun agent --runtime docker --network off --node-name "$$(hostname)" --data-dir "$$DIRECTORY/$$(hostname)"
   volumes:
     - /var/run/docker.sock:/var/run/docker.sock
     - ${BOSUN_COMPOSE_DATA:-/var/lib/bosun-compose}:${BOSUN_COMPOSE_DATA:-/var/lib/bosun-compose}

@@ -45,6 +45,42 @@ a deleted Service:
     {apiVersion: v1, kind: Service, metadata: {name: a}}
   p: |
     {apiVersion: v1, kind: Service, metadata: {name: a}, $patch: delete}
+ports of a Service:
+  top: |
+    {resources: [r], patches: [{path: p}]}
+  r: |
+    {apiVersion: v1, kind: Service, metadata: {name: a}, spec: {ports: [{port: 1}, {port: 2, name: a}]}}
+  p: |
+    {apiVersion: v1, kind: Service, metadata: {name: a}, spec: {ports: [{port: 2, targetPort: 5}, {port: 3}]}}
+ports of a Service with protocols:
+  top: |
+    {resources: [r], patches: [{path: p}]}
+  r: |
+    {apiVersion: v1, kind: Service, metadata: {name: a}, spec: {ports: [{port: 1, protocol: TCP}, {port: 2, protocol: TCP}]}}
+  p: |
+    {apiVersion: v1, kind: Service, metadata: {name: a}, spec: {ports: [{port: 2, protocol: TCP, name: a}, {port: 1, protocol: UDP}]}}
+the kinds of the network:
+  top: |
+    {resources: [r], namePrefix: x-, namespace: other, labels: [{pairs: {l: m}, includeSelectors: true}]}
+  r: |
+    {apiVersion: v1, kind: Service, metadata: {name: a}}
+    ---
+    {apiVersion: v1, kind: Secret, metadata: {name: a}}
+    ---
+    {apiVersion: v1, kind: ConfigMap, metadata: {name: a}}
+    ---
+    {apiVersion: v1, kind: Endpoints, metadata: {name: a}}
+    ---
+    {apiVersion: discovery.k8s.io/v1, kind: EndpointSlice, metadata: {name: a}}
+    ---
+    {apiVersion: networking.k8s.io/v1, kind: IngressClass, metadata: {name: a}}
+    ---
+    {apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {name: a, annotations: {ingress.kubernetes.io/auth-secret: a, nginx.ingress.kubernetes.io/auth-secret: a,
+      nginx.ingress.kubernetes.io/auth-tls-secret: a, nginx.ingress.kubernetes.io/fastcgi-params-configmap: a}},
+      spec: {ingressClassName: a, tls: [{secretName: a}], defaultBackend: {service: {name: a}}, rules: [{http: {paths: [{backend: {service: {name: a}}}]}}]}}
+    ---
+    {apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: a}, spec: {podSelector: {matchLabels: {a: b}},
+      ingress: [{from: [{podSelector: {}}, {podSelector: {matchLabels: {a: b}}}]}], egress: [{to: [{podSelector: {matchLabels: {a: b}}}]}]}}
 an image with a tag:
   top: |
     {resources: [r], images: [{name: "a:1", newTag: "3"}]}

@@ -269,6 +269,27 @@ async fn following_sees_every_line_across_a_rotation_and_ends_with_the_run() {
     assert!(receiver.recv().await.is_none());
 }
 
+#[tokio::test]
+async fn a_slow_follower_gets_each_line_that_is_still_on_disk_once() {
+    // Two records fit into a file.
+    for (written, expected) in [(4, "123"), (6, "12345"), (8, "14567")] {
+        let host = host();
+        let mut out = output(&host, 0).with_file_bytes_max(100);
+        let request = LogRequest {
+            follow: true,
+            ..LogRequest::default()
+        };
+        let mut stream = open(&host, 0, Some(Follow::Notified(out.progress())), &request);
+        out.append(Stream::Stdout, b"0\n", at(0));
+        assert_eq!(stream.recv().await.unwrap().unwrap(), "0\n");
+        for second in 1..written {
+            out.append(Stream::Stdout, format!("{second}\n").as_bytes(), at(second));
+        }
+        out.close(at(9));
+        assert_eq!(all(stream).await.replace('\n', ""), expected);
+    }
+}
+
 /// Only the supervisor's log mentioned that.
 #[tokio::test]
 async fn output_lost_on_a_full_disk_is_marked() {

@@ -64,7 +64,7 @@ pub(in crate::runtime) struct AddedOutput {
 impl AddedOutput {
     /// Begins at the present end of the log file at `path`.
     pub(in crate::runtime) fn from_now(disk: &dyn Disk, path: &Path, tty: bool) -> io::Result<Self> {
-        let mut file = LogFile::open(disk, path, 0)?;
+        let mut file = LogFile::open(disk, path)?;
         file.offset = file.length()?;
         Ok(Self {
             file,
@@ -78,8 +78,8 @@ impl AddedOutput {
         path: &Path,
         tty: bool,
     ) -> io::Result<(EarlyOutput, Self)> {
-        let mut rotated = LogFile::open(disk, &rotated_path(path), 0)?;
-        let file = LogFile::open(disk, path, 0)?;
+        let mut rotated = LogFile::open(disk, &rotated_path(path))?;
+        let file = LogFile::open(disk, path)?;
         let mut added = Self {
             file,
             line_end: line_end(tty),
@@ -134,41 +134,44 @@ impl FileReader {
             return Ok(());
         }
         current.end = u64::MAX;
+        let sent_first = rotated.first_time();
         loop {
             // Asked before reading, so that everything that was written before the end is read.
-            let progress = self.progress();
+            let has_ended = self.has_ended();
             if self.send(&mut current).await? == Reading::Finished {
                 return Ok(());
             }
-            if current.file.is_none() || self.is_rotated(&current, progress) {
+            if current.file.is_none() || self.is_rotated(&current) {
                 // By now the old file is complete.
                 if self.send(&mut current).await? == Reading::Finished {
                     return Ok(());
                 }
-                let next = LogFile::open(&*self.disk, &self.path, progress.rotations)?;
+                let [mut between, next] = self.open_files()?;
                 if next.file.is_some() {
-                    current = next;
+                    // The log may have been rotated more than once while the client was slow.
+                    let is_sent = [&sent_first, &current.first_time()].contains(&&between.first_time());
+                    if !is_sent && self.send(&mut between).await? == Reading::Finished {
+                        return Ok(());
+                    }
+                    current = LogFile {
+                        end: u64::MAX,
+                        ..next
+                    };
                     continue;
                 }
             }
-            if progress.closed || self.wait().await == Reading::Finished {
+            if has_ended || self.wait().await == Reading::Finished {
                 return Ok(());
             }
         }
     }
 
-    /// The state of the writer.
-    fn progress(&mut self) -> LogProgress {
+    /// Whether the run writes nothing more.
+    fn has_ended(&mut self) -> bool {
         match &mut self.follow {
-            Some(Follow::Notified(progress)) => *progress.borrow_and_update(),
-            Some(Follow::Polled(runs)) => LogProgress {
-                closed: !runs(),
-                ..LogProgress::default()
-            },
-            None => LogProgress {
-                closed: true,
-                ..LogProgress::default()
-            },
+            Some(Follow::Notified(progress)) => progress.borrow_and_update().closed,
+            Some(Follow::Polled(runs)) => !runs(),
+            None => true,
         }
     }
 
@@ -197,14 +200,12 @@ impl FileReader {
 
     /// The rotated file and the current one, with what is in them now: a container that writes without a pause would
     /// otherwise never be caught up with.
-    fn open_files(&mut self) -> io::Result<[LogFile; 2]> {
+    fn open_files(&self) -> io::Result<[LogFile; 2]> {
         loop {
-            let rotations = self.progress().rotations;
-            let rotated = LogFile::open(&*self.disk, &rotated_path(&self.path), rotations)?;
-            let mut current = LogFile::open(&*self.disk, &self.path, rotations)?;
+            let rotated = LogFile::open(&*self.disk, &rotated_path(&self.path))?;
+            let mut current = LogFile::open(&*self.disk, &self.path)?;
             // Otherwise the log was rotated in between.
-            let is_same = !rotated.is_replaced_at(&*self.disk, &rotated_path(&self.path));
-            if is_same && self.progress().rotations == rotations {
+            if !rotated.is_replaced_at(&*self.disk, &rotated_path(&self.path)) {
                 current.end = current.length()?;
                 return Ok([rotated, current]);
             }
@@ -212,13 +213,8 @@ impl FileReader {
     }
 
     /// Whether another file has this name by now.
-    fn is_rotated(&self, current: &LogFile, progress: LogProgress) -> bool {
-        match &self.follow {
-            Some(Follow::Notified(_)) | None => progress.rotations > current.rotations,
-            Some(Follow::Polled(_)) => {
-                current.offset >= TIME_BYTES as u64 && current.is_replaced_at(&*self.disk, &self.path)
-            }
-        }
+    fn is_rotated(&self, current: &LogFile) -> bool {
+        current.offset >= TIME_BYTES as u64 && current.is_replaced_at(&*self.disk, &self.path)
     }
 
     /// Sends the rest of the file.
@@ -263,14 +259,12 @@ struct LogFile {
     offset: u64,
     /// Nothing is read from here on.
     end: u64,
-    /// How often the log had been rotated when this file was opened.
-    rotations: u32,
     /// The start of a record whose end was not written yet.
     carry: Vec<u8>,
 }
 
 impl LogFile {
-    fn open(disk: &dyn Disk, path: &Path, rotations: u32) -> io::Result<Self> {
+    fn open(disk: &dyn Disk, path: &Path) -> io::Result<Self> {
         let file = match disk.open(path, OpenMode::Read) {
             Ok(file) => Some(file),
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
@@ -280,7 +274,6 @@ impl LogFile {
             file,
             offset: 0,
             end: u64::MAX,
-            rotations,
             carry: Vec::new(),
         })
     }
@@ -304,15 +297,19 @@ impl LogFile {
         Ok(())
     }
 
-    /// Whether another file is at `path` by now. Each file begins with the time of its first record, to the nanosecond.
+    /// Whether another file is at `path` by now.
     fn is_replaced_at(&self, disk: &dyn Disk, path: &Path) -> bool {
-        let first_time = |file: &dyn DiskFile| {
-            let mut time = [0; TIME_BYTES];
-            let count = file.read_at(0, &mut time).unwrap_or(0);
-            time[..count].to_vec()
-        };
-        let present = disk.open(path, OpenMode::Read).ok();
-        self.file.as_deref().map(first_time) != present.as_deref().map(first_time)
+        self.first_time()
+            != Self::open(disk, path)
+                .ok()
+                .and_then(|present| present.first_time())
+    }
+
+    /// Tells the files of a run apart: each begins with the time of its first record, to the nanosecond.
+    fn first_time(&self) -> Option<Vec<u8>> {
+        let mut time = [0; TIME_BYTES];
+        let count = self.file.as_ref()?.read_at(0, &mut time).unwrap_or(0);
+        Some(time[..count].to_vec())
     }
 
     /// Reads a chunk and passes on its whole records. False at the end of the file.

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use bosun_core::admission::priority;
 use bosun_core::controllers::node_lifecycle::fail_pods_of_dead_nodes::awaits_report;
 use bosun_core::kinds::node::unknown_pods;
 use bosun_core::kinds::pod;
@@ -29,6 +30,7 @@ pub(super) fn full_set(snapshot: &Snapshot, node: &str) -> Vec<FullSet> {
     let empty_part = FullSet {
         after_restore: stored.is_some_and(|node| unknown_pods::is_set(node)),
         hold_fenced: snapshot.has_nodes_with_unknown_pods(),
+        priority_without_class: priority::without_class(snapshot),
         ..FullSet::default()
     };
     let mut parts: Vec<FullSet> = others
@@ -54,10 +56,12 @@ pub(super) fn increments(snapshot: &Snapshot, node: &str, changes: Changes) -> V
         .filter_map(|key| snapshot.find_key::<Pod>(key))
         .filter(|pod| pod::spec(pod).node_name == node && !pod::awaits_node_admission(pod))
         .collect();
+    let priority_without_class = priority::without_class(snapshot);
     let mut messages: Vec<Assignments> = pods
         .chunks(PODS_PER_MESSAGE_MAX)
         .map(|pods| Assignments {
             pods: pods.iter().map(|pod| pod.as_ref().clone()).collect(),
+            priority_without_class,
             ..Assignments::default()
         })
         .collect();
@@ -66,6 +70,7 @@ pub(super) fn increments(snapshot: &Snapshot, node: &str, changes: Changes) -> V
             pods: Vec::new(),
             removed_uids: changes.removed_uids,
             surplus_uids: changes.surplus_uids,
+            priority_without_class,
         });
     }
     messages

@@ -29,7 +29,8 @@ impl<R: Runtime> Agent<R> {
             return BTreeSet::new();
         }
         let Shortage { scarce, takes, least } = shortage;
-        let Some(uid) = pod_to_evict(&self.pods.records, *scarce, takes, *least) else {
+        let without_class = self.node.priority_without_class;
+        let Some(uid) = pod_to_evict(&self.pods.records, *scarce, takes, *least, without_class) else {
             return BTreeSet::new();
         };
         let Some(record) = self.pods.records.get_mut(&uid) else {

@@ -230,6 +230,7 @@ impl<R: Runtime> Agent<R> {
             }
             Input::Server(ServerMessage::FullSet(part)) => {
                 self.node.holds_fenced = part.hold_fenced;
+                self.node.priority_without_class = part.priority_without_class;
                 self.after_restore.note(&part);
                 if part.complete {
                     self.fencing.completed(self.session);
@@ -240,6 +241,7 @@ impl<R: Runtime> Agent<R> {
             }
             Input::Server(ServerMessage::Assignments(assignments)) => {
                 self.node.settings.forget_tokens(&assignments.removed_uids);
+                self.node.priority_without_class = assignments.priority_without_class;
                 self.pods.assignments(assignments, now)
             }
             Input::Server(ServerMessage::Replaced(uids)) => self.pods.replaced(uids, now),

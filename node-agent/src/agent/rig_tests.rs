@@ -178,6 +178,7 @@ impl NodeAgents for Server {
             complete: true,
             after_restore: is_restored,
             hold_fenced: is_restored,
+            priority_without_class: None,
         };
         let event = SessionEvent {
             sequence: 1,

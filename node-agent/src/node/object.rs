@@ -149,6 +149,7 @@ pub(crate) fn facts(
         processes_max: config.pids_limit.or(by_default.filter(|_| has_images)),
         settings: KnownSettings::default(),
         holds_fenced: false,
+        priority_without_class: None,
         is_embedded: config.is_embedded,
         network: Default::default(),
         reach: Reach::Off,

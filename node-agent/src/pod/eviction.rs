@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use bosun_proto::Resource as _;
 use bosun_proto::scalars::Amount;
 
 use super::PodRecord;
@@ -42,12 +43,14 @@ impl ScarceResource {
 /// uses at least `least`.
 ///
 /// Pods that use more than they requested come first, then those with the lowest priority, then those that exceed
-/// their request the most. Source: the kubelet.
+/// their request the most. Source: the kubelet. With `priority_without_class`, the own priority of a pod without a
+/// PriorityClass only decides which pod of its namespace goes.
 pub fn pod_to_evict(
     records: &BTreeMap<Arc<str>, PodRecord>,
     scarce: ScarceResource,
     takes: &BTreeMap<Arc<str>, u64>,
     least: u64,
+    priority_without_class: Option<i32>,
 ) -> Option<Arc<str>> {
     // Disk space of a pod is only freed when the servers know that it has ended.
     let is_under_way =
@@ -60,14 +63,25 @@ pub fn pod_to_evict(
     let may_go = records.iter().filter(|(uid, record)| {
         !record.stopped && record.has_begun() && !is_critical(record) && taken(uid) >= least.max(1)
     });
-    let chosen = may_go.max_by_key(|(uid, record)| {
-        let (takes, asked) = (taken(uid), requested(record, scarce));
-        (
-            takes > asked,
-            Reverse(priority(record)),
-            takes.saturating_sub(asked),
-        )
-    });
+    let excess = |uid: &Arc<str>, record: &PodRecord| taken(uid).saturating_sub(requested(record, scarce));
+    let rank = |uid: &Arc<str>, record: &PodRecord| {
+        let has_class = record
+            .pod
+            .spec
+            .as_ref()
+            .is_some_and(|spec| !spec.priority_class_name.is_empty());
+        let against_all = priority_without_class
+            .filter(|_| !has_class)
+            .unwrap_or(priority(record));
+        (excess(uid, record) > 0, Reverse(against_all))
+    };
+    let (worst_uid, worst) = may_go
+        .clone()
+        .max_by_key(|(uid, record)| (rank(uid, record), excess(uid, record)))?;
+    let chosen = may_go
+        .filter(|(_, record)| record.pod.metadata().namespace == worst.pod.metadata().namespace)
+        .filter(|(uid, record)| rank(uid, record) == rank(worst_uid, worst))
+        .max_by_key(|(uid, record)| (Reverse(priority(record)), excess(uid, record)));
     chosen.map(|(uid, _)| Arc::clone(uid))
 }
 
@@ -102,8 +116,9 @@ mod tests {
         let mut records = BTreeMap::new();
         let mut takes = BTreeMap::new();
         for (name, priority, asks, taken) in pods {
+            let namespace = name.split_once('/').map_or("default", |(namespace, _)| namespace);
             let pod = pod(&format!(
-                r#"{{"metadata": {{"uid": "{name}"}}, "spec": {{"priority": {priority}, "containers": [
+                r#"{{"metadata": {{"uid": "{name}", "namespace": "{namespace}"}}, "spec": {{"priority": {priority}, "containers": [
                     {{"name": "a", "resources": {{"requests": {{"memory": "{asks}"}}}}}}]}}}}"#
             ));
             let mut record = new_record(pod, &[], at(0));
@@ -116,7 +131,7 @@ mod tests {
 
     fn chosen(pods: &[(&str, i32, &str, u64)]) -> Option<String> {
         let (records, takes) = running(pods);
-        pod_to_evict(&records, ScarceResource::Memory, &takes, 1).map(|uid| uid.to_string())
+        pod_to_evict(&records, ScarceResource::Memory, &takes, 1, None).map(|uid| uid.to_string())
     }
 
     #[test]
@@ -137,9 +152,21 @@ mod tests {
     }
 
     #[test]
+    fn a_priority_without_a_class_does_not_push_eviction_onto_another_namespace() {
+        let (database, hog) = (("shop/db", 0, "0", 1 << 20), ("lab/hog", 1_000_000, "0", 1 << 30));
+        let scoped = |pods: &[_]| {
+            let (records, takes) = running(pods);
+            pod_to_evict(&records, ScarceResource::Memory, &takes, 1, Some(0)).unwrap()
+        };
+        assert_eq!(&*scoped(&[database, hog]), "lab/hog");
+        assert_eq!(&*scoped(&[database, hog, ("lab/minor", 5, "0", 1)]), "lab/minor");
+        assert_eq!(chosen(&[database, hog]).as_deref(), Some("shop/db"));
+    }
+
+    #[test]
     fn one_pod_is_evicted_at_a_time() {
         let (mut records, takes) = running(&[("a", 0, "0", 2), ("b", 0, "0", 1)]);
-        let first = pod_to_evict(&records, ScarceResource::Memory, &takes, 1).unwrap();
+        let first = pod_to_evict(&records, ScarceResource::Memory, &takes, 1, None).unwrap();
         // It may be stopping already, with a very long grace period.
         records.get_mut(&first).unwrap().ending = Some(PodTermination {
             cause: Cause::Deleted,
@@ -147,15 +174,18 @@ mod tests {
             at_once: false,
         });
         lifecycle::evict(records.get_mut(&first).unwrap(), ScarceResource::Memory, at(1));
-        assert_eq!(pod_to_evict(&records, ScarceResource::Memory, &takes, 1), None);
+        assert_eq!(
+            pod_to_evict(&records, ScarceResource::Memory, &takes, 1, None),
+            None
+        );
         records.get_mut(&first).unwrap().stopped = true;
         assert_eq!(
-            pod_to_evict(&records, ScarceResource::Disk, &takes, 1),
+            pod_to_evict(&records, ScarceResource::Disk, &takes, 1, None),
             None,
             "it is still there"
         );
         assert_eq!(
-            pod_to_evict(&records, ScarceResource::Memory, &takes, 1).as_deref(),
+            pod_to_evict(&records, ScarceResource::Memory, &takes, 1, None).as_deref(),
             Some("b")
         );
     }

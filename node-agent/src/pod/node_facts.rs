@@ -39,6 +39,8 @@ pub struct NodeFacts {
     pub settings: KnownSettings,
     /// The servers have gone back to an earlier state, and some node may still run copies of fenced pods that they do not know.
     pub holds_fenced: bool,
+    /// The priority of a pod without a PriorityClass against other namespaces; `None` if its `spec.priority` counts there too.
+    pub priority_without_class: Option<i32>,
     /// See [`crate::Config::is_embedded`].
     pub is_embedded: bool,
     /// The Services, policies and other nodes.

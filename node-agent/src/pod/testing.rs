@@ -36,6 +36,7 @@ pub(crate) fn node() -> NodeFacts {
         processes_max: Some(1_000),
         settings: KnownSettings::default(),
         holds_fenced: false,
+        priority_without_class: None,
         is_embedded: false,
         network: Default::default(),
         reach: Reach::Off,

@@ -441,6 +441,9 @@ pub struct FullSet {
     /// gets a full set without this.
     #[prost(bool, tag = "5")]
     pub hold_fenced: bool,
+    /// The priority that a pod without a PriorityClass has against other namespaces. Absent if its spec.priority counts there too.
+    #[prost(int32, optional, tag = "6")]
+    pub priority_without_class: ::core::option::Option<i32>,
 }
 impl ::prost::Name for FullSet {
     const NAME: &'static str = "FullSet";
@@ -464,6 +467,9 @@ pub struct Assignments {
     /// grace period.
     #[prost(string, repeated, tag = "3")]
     pub surplus_uids: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// As in FullSet.
+    #[prost(int32, optional, tag = "4")]
+    pub priority_without_class: ::core::option::Option<i32>,
 }
 impl ::prost::Name for Assignments {
     const NAME: &'static str = "Assignments";

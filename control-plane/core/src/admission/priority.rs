@@ -70,6 +70,12 @@ pub(crate) fn is_scoped_to_namespaces(snapshot: &Snapshot) -> bool {
     scope.is_some_and(|scope| scope == "namespace")
 }
 
+/// The priority that a pod without a class has against other namespaces: that of a pod that sets none. `None` if its own
+/// `spec.priority` counts there too.
+pub fn without_class(snapshot: &Snapshot) -> Option<i32> {
+    is_scoped_to_namespaces(snapshot).then(|| default_class(snapshot).map_or(0, |class| class.value))
+}
+
 fn may_use(snapshot: &Snapshot, namespace: &str, class: &PriorityClass) -> bool {
     let is_built_in = priority_class::is_built_in(&class.metadata().name);
     if is_built_in && namespace == SETTINGS_NAMESPACE {

@@ -2,7 +2,7 @@
 
 use bosun_proto::core_v1::PodSpec;
 
-use crate::admission::priority::{default_class, is_scoped_to_namespaces};
+use crate::admission::priority::{is_scoped_to_namespaces, without_class};
 use crate::state::Snapshot;
 
 /// Higher is more important. The order of the whole value holds only among pods of one namespace.
@@ -31,15 +31,10 @@ impl Priority {
 
     /// The priority of a pod with this `spec.priority` and no PriorityClass.
     pub(super) fn without_class(snapshot: &Snapshot, value: i32) -> Self {
-        if !is_scoped_to_namespaces(snapshot) {
-            return Self::cluster_wide(value);
-        }
-        // For other namespaces, the pod is like one that sets no priority.
-        let cluster = default_class(snapshot).map_or(0, |class| class.value);
-        Self {
+        without_class(snapshot).map_or(Self::cluster_wide(value), |cluster| Self {
             cluster,
             local: value,
-        }
+        })
     }
 
     /// Whether `local` may let the pod preempt others. False for nearly all pods.

@@ -77,6 +77,22 @@ fn small_pods_do_not_starve_a_gang_and_a_hopeless_gang_reserves_nothing() {
 }
 
 #[test]
+fn a_team_that_waits_for_its_own_pod_holds_up_only_itself() {
+    for (pods, requests, in_job) in [(4, "cpu: 1", GANG), (1, "cpu: 4", "")] {
+        let mut fixture = cluster(&["4"]);
+        submit(&mut fixture, "a/long", 1, "cpu: 100m");
+        submit_with(&mut fixture, "a/large", pods, requests, (in_job, ""));
+        submit(&mut fixture, "a/small", 1, "cpu: 1");
+        submit(&mut fixture, "b/small", 30, "cpu: 1");
+        end(&mut fixture, "b/small", 5);
+        assert_eq!(counts(&fixture, ["a/small", "b/small"]), [0, 3]);
+        end(&mut fixture, "a/long", 1);
+        end(&mut fixture, "b/small", 3);
+        assert_eq!(counts(&fixture, ["a/large", "b/small"]), [pods, 0]);
+    }
+}
+
+#[test]
 fn a_gang_preempts_only_if_all_of_it_fits_then() {
     for (pods, expected) in [(5, [3, 0]), (3, [1, 3])] {
         let mut fixture = cluster(&["2", "2"]);

@@ -25,8 +25,8 @@ pub(super) struct Group<'a> {
     pub(super) unschedulable: Option<(String, usize)>,
     /// Preemption would help on no node.
     pub(super) preemption_is_futile: bool,
-    /// No reserved node has a gap for pods that end at this time or later.
-    pub(super) no_gap_from: Option<i64>,
+    /// No reserved node has a gap for pods of this namespace that end at this time or later.
+    pub(super) no_gap_from: Option<(&'a str, i64)>,
     /// The last gang of such pods that has found no room.
     pub(super) gang_miss: Option<GangMiss>,
     /// How many pods and gangs were noted for a reservation, by namespace and number of pods.
@@ -37,6 +37,7 @@ pub(super) struct Group<'a> {
 
 /// Why there is no room for so many pods at once or more, if they end at this time or later.
 pub(super) struct GangMiss {
+    pub(super) namespace: String,
     pub(super) pods: usize,
     pub(super) end: i64,
     pub(super) lack: String,

@@ -248,14 +248,15 @@ fn a_reservation_outlasts_a_change_of_the_order() {
 fn a_reservation_gives_way_to_a_higher_priority_and_ends_beside_an_overdue_pod() {
     let mut fixture = cluster(&["4"]);
     fixture.apply("{apiVersion: v1, kind: Namespace, metadata: {name: kube-system, annotations: {bosun.dev/priority-scope: namespace}}}");
-    submit(&mut fixture, "a/first", 1, "cpu: 1");
+    submit(&mut fixture, "heavy/first", 1, "cpu: 1");
     submit(&mut fixture, "a/large", 1, "cpu: 4");
     submit(&mut fixture, "a/small", 1, "cpu: 1");
-    for job in ["a/urgent", "b/urgent"] {
-        submit_with(&mut fixture, job, 1, "cpu: 1", ("", "priority: 5"));
-    }
+    submit_with(&mut fixture, "a/urgent", 1, "cpu: 1", ("", "priority: 5"));
+    assert_eq!(counts(&fixture, ["a/urgent"]), [1]);
+    end(&mut fixture, "a/urgent", 1);
+    submit_with(&mut fixture, "b/urgent", 1, "cpu: 1", ("", "priority: 5"));
     fixture.advance(23 * 3_600);
-    assert_eq!(counts(&fixture, ["a/small", "a/urgent", "b/urgent"]), [0, 1, 0]);
+    assert_eq!(counts(&fixture, ["a/small", "b/urgent"]), [0, 0]);
     fixture.advance(3 * 3_600);
     assert_eq!(counts(&fixture, ["a/small", "b/urgent"]), [1, 1]);
 }

@@ -20,37 +20,43 @@ const NEVER: i64 = i64::MAX;
 const EXPECTED_SECONDS_MAX: i64 = 86_400;
 
 /// The idle room on a reserved node.
-pub(super) struct Gap {
+pub(super) struct Gap<'a> {
     /// The gap counts only while this is what is reserved on the node.
     reserved: ResourceAmounts,
     /// By the deadlines of running pods, the reservation has its room by then. [`NEVER`] if that is not known.
     until: i64,
     /// At least this much becomes free before the reservation has its room, whichever pod ends.
     freed: ResourceAmounts,
+    /// The namespace of the reservation, while its own pods are in the way. Other namespaces may use the gap for that long, or a team
+    /// could keep the cluster idle with one small pod and one large gang.
+    binds_only: Option<&'a str>,
 }
 
-impl Batch<'_> {
+impl<'a> Batch<'a> {
     /// Finds the gaps of the reservations in the snapshot.
     pub(super) fn find_gaps(&mut self) {
-        let mut by_holder: BTreeMap<&str, BTreeSet<usize>> = BTreeMap::new();
+        let mut by_holder: BTreeMap<(&str, &str), BTreeSet<usize>> = BTreeMap::new();
         let snapshot = self.snapshot;
         for pod in snapshot.nominated_pods() {
             if let Some(node_index) = self.nominated(pod) {
                 let holder = gang::job_uid(pod).unwrap_or(&pod.metadata().uid);
-                by_holder.entry(holder).or_default().insert(node_index);
+                by_holder
+                    .entry((holder, &pod.metadata().namespace))
+                    .or_default()
+                    .insert(node_index);
                 self.reserving
                     .entry(&pod.metadata().namespace)
                     .or_default()
                     .add(&ResourceAmounts::of_pod(pod::spec(pod)));
             }
         }
-        for nodes in by_holder.values() {
-            self.add_gaps(nodes);
+        for ((_, namespace), nodes) in by_holder {
+            self.add_gaps(namespace, &nodes);
         }
     }
 
     /// Adds the gaps on the nodes of one reservation.
-    pub(super) fn add_gaps(&mut self, nodes: &BTreeSet<usize>) {
+    pub(super) fn add_gaps(&mut self, namespace: &'a str, nodes: &BTreeSet<usize>) {
         let node_infos = || nodes.iter().map(|node_index| &self.node_infos[*node_index]);
         // Terminating pods, such as preempted ones, make room at any moment.
         if node_infos()
@@ -62,6 +68,9 @@ impl Batch<'_> {
         let end_of = |pod: &Pod| deadline(self.snapshot, pod, self.now);
         let times = node_infos().map(|node_info| room_at(node_info, &node_info.reserved(), end_of));
         let until = times.max().unwrap_or(NEVER);
+        let binds_only = node_infos()
+            .any(|node_info| is_in_the_way(namespace, node_info))
+            .then_some(namespace);
         for (node_index, node_info) in nodes.iter().zip(node_infos()) {
             let reserved = node_info.reserved();
             let lacks_room = !node_info.used().leaves_room(node_info.allocatable, &reserved);
@@ -78,6 +87,7 @@ impl Batch<'_> {
                     reserved,
                     until,
                     freed: freed.unwrap_or_default(),
+                    binds_only,
                 },
             );
         }
@@ -92,10 +102,14 @@ impl Batch<'_> {
         }
     }
 
-    /// A reserved node on which the pod ends in time, or takes only what the reservation will leave over.
-    pub(super) fn gap_for(&mut self, group: usize, pod: &Pod) -> Option<usize> {
-        let end = self.end_in_gap(pod);
-        if self.gaps.is_empty() || self.groups[group].no_gap_from.is_some_and(|missed| end >= missed) {
+    /// A reserved node on which the pod is exempt, ends in time, or takes only what the reservation will leave over.
+    pub(super) fn gap_for(&mut self, group: usize, pod: &'a Pod) -> Option<usize> {
+        let (namespace, end) = (pod.metadata().namespace.as_str(), self.end_in_gap(pod));
+        if self.gaps.is_empty()
+            || self.groups[group]
+                .no_gap_from
+                .is_some_and(|(of, missed)| of == namespace && end >= missed)
+        {
             return None;
         }
         let requests = &self.groups[group].requirements.requests;
@@ -105,17 +119,30 @@ impl Batch<'_> {
             used_then.add(&gap.reserved);
             used_then.subtract(&gap.freed);
             let ends_in_time = gap.until != NEVER && end <= gap.until;
-            let fits = (ends_in_time || used_then.leaves_room(node_info.allocatable, requests))
+            let is_exempt = gap.binds_only.is_some_and(|bound| bound != namespace);
+            let fits = (is_exempt || ends_in_time || used_then.leaves_room(node_info.allocatable, requests))
                 && node_info.used().leaves_room(node_info.allocatable, requests)
                 && node_info.reserved() == gap.reserved
                 && self.suits_but_for_room(group, *node_index);
             fits.then_some(*node_index)
         });
         if found.is_none() {
-            self.groups[group].no_gap_from = Some(end);
+            self.groups[group].no_gap_from = Some((namespace, end));
         }
         found
     }
+}
+
+/// Whether the reservation on the node would lack room even after the pods of all other namespaces have ended.
+fn is_in_the_way(namespace: &str, node_info: &NodeInfo<'_>) -> bool {
+    let end_of = |pod: &Pod| {
+        if pod.metadata().namespace == namespace {
+            NEVER
+        } else {
+            0
+        }
+    };
+    room_at(node_info, &node_info.reserved(), end_of) == NEVER
 }
 
 /// Whether a pod that should end by itself has run for too long to wait for.

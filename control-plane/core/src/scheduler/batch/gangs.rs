@@ -76,11 +76,11 @@ impl<'a> Batch<'a> {
                 group.gang_miss = None;
             }
         }
-        let end = self.end_in_gap(pods[0]);
+        let (namespace, end) = (&pods[0].metadata().namespace, self.end_in_gap(pods[0]));
         let known = self.groups[group]
             .gang_miss
             .as_ref()
-            .filter(|miss| miss.pods <= pods.len() && miss.end <= end);
+            .filter(|miss| miss.namespace == *namespace && miss.pods <= pods.len() && miss.end <= end);
         let mut lack = known.map(|miss| miss.lack.clone());
         let is_news = lack.is_none() && !is_nominated;
         let told = |lack: &str| {
@@ -120,6 +120,7 @@ impl<'a> Batch<'a> {
             self.requeue(asked_by, at);
         } else if is_news && self.groups[group].topology_counts.is_none() {
             self.groups[group].gang_miss = Some(GangMiss {
+                namespace: namespace.clone(),
                 pods: pods.len(),
                 end,
                 lack,

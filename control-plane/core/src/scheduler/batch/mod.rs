@@ -70,7 +70,7 @@ pub(super) struct Batch<'a> {
     /// False once a pod has found its nodes reserved for others.
     may_reserve: bool,
     /// By node index.
-    gaps: BTreeMap<usize, Gap>,
+    gaps: BTreeMap<usize, Gap<'a>>,
     /// The plans that write or note something.
     pub(super) decisions: Vec<Decision<'a>>,
     /// How many of them only say why a pod waits.

@@ -155,7 +155,11 @@ impl<'a> Batch<'a> {
         self.decisions
             .retain(|decision| !pods.iter().any(|pod| Arc::ptr_eq(pod, decision.pod)));
         self.nominate(blocked.asked_by, &assignments, &blocked.message);
-        self.add_gaps(&assignments.iter().map(|it| it.node_index).collect());
+        let first: &'a Pod = pods[0];
+        self.add_gaps(
+            &first.metadata().namespace,
+            &assignments.iter().map(|it| it.node_index).collect(),
+        );
     }
 
     /// Whether this is the first reservation of a namespace, or leaves its share within that of the namespace that gives way.

@@ -24,3 +24,12 @@ spec:
     limits.memory: 16Gi
     requests.storage: 100Gi
     count/jobs.batch: "1000"
+---
+# A pod whose anti-affinity names other namespaces would keep their pods off its node.
+apiVersion: v1
+kind: ResourceQuota
+metadata:
+  name: no-cross-namespace-affinity
+spec:
+  hard: {pods: "0"}
+  scopes: [CrossNamespacePodAffinity]

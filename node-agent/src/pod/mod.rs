@@ -53,7 +53,7 @@ pub use self::new_record::{forgotten_record, new_record};
 pub use self::node_facts::NodeFacts;
 use self::pause::{AfterPause, Pause};
 pub use self::restart::BackOff;
-use crate::runtime::{ContainerId, Ended, LEASE_EXPIRED, RuntimeEvent};
+use crate::runtime::{ContainerId, Ended, KILLED, LEASE_EXPIRED, RuntimeEvent};
 
 /// The phase of a pod. It only moves forward.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -403,6 +403,7 @@ impl PodRecord {
     pub fn observe(&mut self, event: &RuntimeEvent, now: WallTime) -> Option<Note> {
         lifecycle::adopt_late_start(self, event);
         let index = self.current(event.id())?;
+        let mut resumed = None;
         let state = match event {
             RuntimeEvent::Started { .. } if self.containers[index].is_paused() => {
                 return self.resumed(index, now);
@@ -417,6 +418,10 @@ impl PodRecord {
             RuntimeEvent::Ended { ended, .. } => {
                 if ended.reason == LEASE_EXPIRED && ended.started_at.is_some() {
                     termination::fence(self, now);
+                }
+                // The exit can overtake the news that the container goes on. While it is paused, it can only be killed.
+                if self.containers[index].is_paused() && ended.exit_code != KILLED {
+                    resumed = self.resumed(index, now);
                 }
                 let mut ended = ended.clone();
                 if let Some(Cause::Shutdown | Cause::ShutdownUntilNextAgent) =
@@ -444,7 +449,7 @@ impl PodRecord {
                     container.name, ended.message
                 ),
             }),
-            RuntimeEvent::Ended { .. } if !missed_start => None,
+            RuntimeEvent::Ended { .. } if !missed_start => resumed,
             RuntimeEvent::Started { .. } | RuntimeEvent::Paused { .. } | RuntimeEvent::Ended { .. } => {
                 self.update_health(index);
                 None

@@ -67,6 +67,22 @@ fn a_pod_goes_on_where_it_was_and_says_how_long_it_was_paused() {
 }
 
 #[test]
+fn a_pause_is_told_if_the_exit_overtakes_the_news_of_its_end() {
+    for (exit_code, has_resumed) in [(0, true), (1, true), (143, true), (137, false)] {
+        let mut life = paused("");
+        life.record.after_pause = AfterPause::Resume;
+        let notes = ["a", "b"].map(|name| {
+            let (id, ended) = (life.id(name), ended(exit_code, "Error"));
+            life.record
+                .observe(&RuntimeEvent::Ended { id, ended }, at(20))
+                .is_some()
+        });
+        assert_eq!(notes, [false, has_resumed], "{exit_code}");
+        assert_eq!(life.record.last_pause.is_some(), has_resumed);
+    }
+}
+
+#[test]
 fn a_deadline_counts_the_pause_and_kills_without_letting_the_pod_run() {
     let mut life = paused(r#", "activeDeadlineSeconds": 60, "terminationGracePeriodSeconds": 5"#);
     assert_eq!((life.at(60).step().as_str(), life.requeue_at), ("", Some(65)));

@@ -4,7 +4,7 @@ use bosun_host::WallTime;
 pub use bosun_proto::node_loss::{LEASE_EXPIRED, NODE_SHUTDOWN};
 
 /// The exit code of a container that was killed, as shells report it: 128 + SIGKILL.
-pub(super) const KILLED: i32 = 137;
+pub(crate) const KILLED: i32 = 137;
 
 /// Whether a container ended through no fault of its own: its node stopped it.
 pub fn is_of_node(reason: &str) -> bool {

@@ -50,6 +50,7 @@ pub use self::container::{
 };
 pub use self::device::{ContainerDevice, DeviceFile};
 pub use self::error::{HostPathError, RuntimeError, StreamError};
+pub(crate) use self::exit::KILLED;
 pub use self::exit::{Ended, LEASE_EXPIRED, NODE_SHUTDOWN, is_of_node};
 pub use self::hosts_file::HostAlias;
 pub(crate) use self::hosts_file::{HOSTS, NSSWITCH, alias_lines, own_hosts, write_in_place};

@@ -80,7 +80,7 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
             suffix: (args.from.is_none() || had.contains(due)).then(|| suffix(number)),
         })
         .collect();
-    change(&client, &key, args.dry_run.on(), |current| {
+    let written = change(&client, &key, args.dry_run.on(), |current| {
         let waiting = CronJob::from_object(current)
             .map(|current| triggers::of(current))
             .unwrap_or_default();
@@ -90,8 +90,12 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
             .then(|| json!({"metadata": {"annotations": {TRIGGER_ANNOTATION: entries.join(" ")}}})))
     })
     .await?;
+    let name = reference(Kind::CronJob, &name);
+    if let Some(written) = written {
+        context.warn_all(&name, &written.warnings);
+    }
     for due in times {
-        let (name, due) = (reference(Kind::CronJob, &name), zone.render(due.into()));
+        let due = zone.render(due.into());
         print_line(&format!("{name} triggered for {due}{}", args.dry_run.suffix()))?;
     }
     Ok(())

@@ -58,4 +58,9 @@ fn a_past_run_fails_is_retried_and_is_not_run_twice() {
     cluster.ok(&format!("{trigger} --again"));
     cluster.ok("trigger pipeline/second");
     until("Complete Complete Complete");
+    cluster.apply(
+        "{apiVersion: v1, kind: ResourceQuota, metadata: {name: q}, spec: {hard: {count/jobs.batch: 3}}}",
+    );
+    let told = cluster.bosun("trigger pipeline/second").stderr;
+    assert!(told.contains("room for 0 of its 4 Jobs"), "{told}");
 }

@@ -80,6 +80,7 @@ fn warnings(snapshot: &Snapshot, object: &Object) -> Vec<String> {
     warnings.extend(default_role_warning(object));
     warnings.extend(missing_account::warning(snapshot, object));
     warnings.extend(pipeline::warning(snapshot, object));
+    warnings.extend(priority::warning(snapshot, object));
     warnings.extend(missing_role::warning(snapshot, object));
     warnings.extend(network::policy_warning(snapshot, object));
     if warnings.iter().any(|text| kinds::is_about_processes(text)) && !may_run_processes(snapshot) {

@@ -46,6 +46,23 @@ pub(super) fn warning(snapshot: &Snapshot, object: &Object) -> Option<String> {
     ))
 }
 
+/// The warning about a new trigger whose run has to wait for room in a quota.
+pub(super) fn trigger_warning(snapshot: &Snapshot, stored: &Object, object: &Object) -> Option<String> {
+    let (old, new) = (CronJob::from_object(stored)?, CronJob::from_object(object)?);
+    if triggers::of(new).len() <= triggers::of(old).len() {
+        return None;
+    }
+    let mut job = Job::default();
+    job.metadata_mut().namespace.clone_from(&new.metadata().namespace);
+    let room = snapshot.quota_room(&job.into())?.count;
+    let needed = Membership::of(snapshot, new)
+        .pipeline()
+        .map_or(1, |pipeline| pipeline.steps.len());
+    (room < needed).then(|| {
+        format!("the run waits, because a quota has room for {room} of its {needed} Jobs: delete finished Jobs, or have the quota raised")
+    })
+}
+
 fn obstacle(snapshot: &Snapshot, cron_job: &Arc<CronJob>) -> Option<String> {
     match Membership::of(snapshot, cron_job) {
         Membership::Blocked(why) => Some(why),

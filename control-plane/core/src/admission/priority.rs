@@ -8,6 +8,7 @@ use bosun_proto::network::SETTINGS_NAMESPACE;
 use bosun_proto::scheduling_v1::PriorityClass;
 use bosun_proto::{Object, Resource};
 
+use super::pod_security::template;
 use crate::kinds::namespace::PRIORITY_SCOPE_ANNOTATION;
 use crate::kinds::priority_class::{self, NAMESPACES_ANNOTATION};
 use crate::refusal::Refusal;
@@ -39,11 +40,7 @@ pub fn resolve(snapshot: &Snapshot, namespace: &str, spec: &mut PodSpec) -> Resu
     };
     let Some(class) = class else { return Ok(()) };
     if !may_use(snapshot, namespace, &class) {
-        return Err(format!(
-            "PriorityClass \"{}\" is not for namespace \"{namespace}\": name another class, or have an administrator add the \
-             namespace to the class's annotation {NAMESPACES_ANNOTATION}",
-            class.metadata().name
-        ));
+        return Err(not_for(namespace, &class));
     }
     spec.priority_class_name.clone_from(&class.metadata().name);
     agree("priority", &mut spec.priority, Some(class.value), &class)?;
@@ -52,6 +49,23 @@ pub fn resolve(snapshot: &Snapshot, namespace: &str, spec: &mut PodSpec) -> Resu
         &mut spec.preemption_policy,
         class.preemption_policy.clone(),
         &class,
+    )
+}
+
+/// The warning about a pod template with a class of other namespaces. A missing class may follow in the same file.
+pub(super) fn warning(snapshot: &Snapshot, object: &Object) -> Option<String> {
+    let namespace = &object.metadata().namespace;
+    let class =
+        snapshot.find::<PriorityClass>("", &template(object)?.spec.as_deref()?.priority_class_name)?;
+    (!may_use(snapshot, namespace, class))
+        .then(|| format!("its pods will be refused: {}", not_for(namespace, class)))
+}
+
+fn not_for(namespace: &str, class: &PriorityClass) -> String {
+    format!(
+        "PriorityClass \"{}\" is not for namespace \"{namespace}\": name another class, or have an administrator add the \
+         namespace to the class's annotation {NAMESPACES_ANNOTATION}",
+        class.metadata().name
     )
 }
 

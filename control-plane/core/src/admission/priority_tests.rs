@@ -7,7 +7,7 @@ use super::bootstrap;
 use crate::kinds::pod;
 use crate::refusal::Refusal;
 use crate::state::Write;
-use crate::testing::Fixture;
+use crate::testing::{Fixture, objects_from_yaml};
 
 const CLASSES: &str = "
 {apiVersion: scheduling.k8s.io/v1, kind: PriorityClass, metadata: {name: high}, value: 1000, preemptionPolicy: Never}
@@ -149,4 +149,20 @@ fn one_class_at_most_is_for_all_others_and_the_systems_own_stay() {
     };
     let refused = crate::admission::delete(&fixture.snapshot(), &request, fixture.now()).map(|_| ());
     assert!(matches!(refused, Err(Refusal::Forbidden(..))), "{refused:?}");
+}
+
+#[test]
+fn a_template_with_a_class_of_other_namespaces_gets_a_warning() {
+    let mut fixture = Fixture::default();
+    fixture.apply(&format!(
+        "{{apiVersion: scheduling.k8s.io/v1, kind: PriorityClass, metadata: {{name: high, annotations: {{{}: shop}}}}, value: 1}}",
+        super::NAMESPACES_ANNOTATION
+    ));
+    for (namespace, is_refused) in [("shop", false), ("research", true)] {
+        let job = format!(
+            "{{apiVersion: batch/v1, kind: Job, metadata: {{namespace: {namespace}}}, spec: {{template: {{spec: {{priorityClassName: high}}}}}}}}"
+        );
+        let warnings = crate::admission::warnings(&fixture.snapshot(), &objects_from_yaml(&job).unwrap()[0]);
+        assert_eq!(warnings.concat().contains("will be refused"), is_refused);
+    }
 }

@@ -53,6 +53,7 @@ pub fn update(snapshot: &Snapshot, mut object: Object, now: Time) -> Result<Admi
         warnings.retain(|warning| !known.contains(warning));
     }
     warnings.extend(kinds::update_warnings(stored, &object));
+    warnings.extend(pipeline::trigger_warning(snapshot, stored, &object));
     warnings.extend(ignored);
     warnings.extend(pod_security::check(snapshot, Some(stored), &object)?);
     network::allocate(snapshot, &mut object)?;

@@ -243,7 +243,11 @@ pub(super) fn new_jobs(
         .snapshot
         .exceeded_quota(context.plan.writes.iter().chain(&creates))
     {
-        context.note_state("FailedCreate", format!("Error creating job {run}: {why}"), true);
+        let what = match jobs.len() {
+            1 => format!("job {run}"),
+            count => format!("one of the {count} jobs of run {run}, so none is created"),
+        };
+        context.note_state("FailedCreate", format!("Error creating {what}: {why}"), true);
         context.plan.requeue_at(context.now.plus_seconds(REFUSED_SECONDS));
         return None;
     }

@@ -229,9 +229,13 @@ impl CommandContext {
 
     /// The namespace to work in.
     pub(crate) fn namespace(&self) -> &str {
+        self.chosen_namespace().unwrap_or(DEFAULT_NAMESPACE)
+    }
+
+    /// The namespace that `-n` or the login names.
+    pub(crate) fn chosen_namespace(&self) -> Option<&str> {
         let of_login = || self.login.as_ref()?.namespace.as_deref();
-        let chosen = self.global.namespace.as_deref().or_else(of_login);
-        chosen.unwrap_or(DEFAULT_NAMESPACE)
+        self.global.namespace.as_deref().or_else(of_login)
     }
 
     /// The addresses of the servers: from the command line, the login or the environment.

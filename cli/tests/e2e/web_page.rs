@@ -73,6 +73,18 @@ fn the_queue_shows_who_waits_and_leads_to_the_job() {
 }
 
 #[test]
+fn the_page_opens_in_the_namespace_of_the_command() {
+    let Some(browser) = browser() else { return };
+    let cluster = Cluster::up();
+    let address = cluster.ok("ui -n kube-system --no-browser");
+    let mut tab = Tab::open(browser, &cluster.place, address.trim());
+    assert_eq!(
+        tab.evaluate("localStorage.getItem('bosun-namespace') + location.search"),
+        "kube-system"
+    );
+}
+
+#[test]
 fn a_handler_that_returns_false_does_not_cancel_a_key() {
     let Some(browser) = browser() else { return };
     let dom = include_str!("../../../control-plane/src/ui/page/dom.js");

@@ -81,7 +81,10 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
         return print_link(context, &args).await;
     }
     let place = args.object.as_deref().map(|object| place_of(context, object));
-    let place = place.transpose()?.unwrap_or_default();
+    let overview = context
+        .chosen_namespace()
+        .map(|name| format!("?namespace={name}"));
+    let place = place.transpose()?.or(overview).unwrap_or_default();
     // The reason for a refusal is easier to read here.
     context.client()?.server_state().await?;
     let (addresses, sudo_user) = (context.addresses()?, context.environment.sudo_user);

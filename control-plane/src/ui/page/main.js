@@ -201,6 +201,12 @@ async function start() {
 }
 
 onChange(drawSoon);
+// `bosun ui -n NAME` selects a namespace. The name leaves the address, so that a reload keeps a later choice.
+const named = new URLSearchParams(location.search).get('namespace');
+if (named !== null) {
+  selectNamespace(named);
+  history.replaceState(null, '', location.pathname + location.hash);
+}
 setInterval(drawSoon, CLOCK_INTERVAL);
 addEventListener('hashchange', () => {
   // A tab that shows the page already does not load it for a link.

@@ -49,6 +49,7 @@ pub(crate) mod port_forward;
 pub(crate) mod queue;
 mod recovery;
 mod recreate;
+mod restricted_container;
 pub(crate) mod retry;
 pub(crate) mod rollout;
 #[cfg(feature = "daemons")]

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::cluster::Cluster;
 use crate::manifests::job;
-use crate::program::{Program, TestDirectory};
+use crate::program::{Program, TestDirectory, spin};
 
 #[test]
 fn a_command_has_its_output_and_exit_code() {
@@ -126,4 +126,12 @@ fn a_manifest_of_any_name_is_no_command() {
         let output = Program::start(command, words, &manifest).end().succeeded();
         assert!(output.contains(expected), "{words}: {output}");
     }
+}
+
+#[test]
+fn the_pod_of_a_command_is_admitted_to_a_restricted_namespace() {
+    let cluster = Cluster::of_server_alone();
+    cluster.ok("label namespace default pod-security.kubernetes.io/enforce=restricted");
+    let _run = cluster.begin("run --image busybox -- true");
+    spin("the pod", || cluster.names("pods").len() == 1);
 }

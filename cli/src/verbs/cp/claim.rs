@@ -6,12 +6,12 @@ use super::{Args, Direction, Transfer};
 use crate::command_context::CommandContext;
 use crate::signals::Stop;
 use crate::verbs::exec::start_of;
-use crate::verbs::pod_problems;
+use crate::verbs::{pod_problems, restricted_container};
 use anyhow::{Context as _, Result, bail, ensure};
 use bosun_client::{ApiError, Client, Query};
 use bosun_core::kinds::{self, persistent_volume_claim};
 use bosun_proto::api::DialogueStart;
-use bosun_proto::core_v1::{LimitRange, Namespace, PersistentVolumeClaim, Pod};
+use bosun_proto::core_v1::{LimitRange, PersistentVolumeClaim, Pod};
 use bosun_proto::meta_v1::DeleteOptions;
 use bosun_proto::scalars::Quantity;
 use bosun_proto::{Key, Kind, Object, Resource as _};
@@ -30,8 +30,6 @@ const START_TIMEOUT: Duration = Duration::from_mins(2);
 const DELETION_TIMEOUT: Duration = Duration::from_secs(10);
 /// What the pod asks for if it has to say so.
 const RESOURCES: [(&str, &str); 2] = [("cpu", "100m"), ("memory", "64Mi")];
-/// The user `nobody`.
-const NOBODY: u32 = 65_534;
 
 /// Carries out a transfer whose remote path begins at the root of the claim.
 pub(super) async fn copy(
@@ -147,25 +145,7 @@ async fn temporary_pod(
         "command": ["sh", "-c", WHILE_COPYING],
         "volumeMounts": [{"name": "claim", "mountPath": MOUNT_PATH, "readOnly": direction == Direction::Download}],
     });
-    let is_restricted = client
-        .get_as::<Namespace>("", &metadata.namespace)
-        .await
-        .is_ok_and(|namespace| {
-            let level = namespace
-                .metadata()
-                .labels
-                .get("pod-security.kubernetes.io/enforce");
-            level.is_some_and(|level| level == "restricted")
-        });
-    if is_restricted {
-        container["securityContext"] = json!({
-            "runAsUser": NOBODY,
-            "runAsNonRoot": true,
-            "allowPrivilegeEscalation": false,
-            "capabilities": {"drop": ["ALL"]},
-            "seccompProfile": {"type": "RuntimeDefault"},
-        });
-    }
+    restricted_container::adapt(client, &metadata.namespace, &mut container).await;
     if let Some(user) = args.user {
         container["securityContext"]["runAsUser"] = json!(user);
     }

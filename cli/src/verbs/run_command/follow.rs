@@ -5,6 +5,7 @@ use crate::failure::Advice;
 use crate::output::line_prefix::Prefixer;
 use crate::output::terminal::{Colour, print_bytes};
 use crate::signals::Stop;
+use crate::verbs::restricted_container;
 use anyhow::{Result, bail};
 use bosun_client::{ApiError, ChangeKind, Client, JobEvent, Query, Step};
 use bosun_proto::api::job_result::Outcome;
@@ -42,6 +43,8 @@ impl Follower<'_> {
         job["apiVersion"] = json!("batch/v1");
         job["kind"] = json!("Job");
         let namespace = self.context.namespace();
+        let container = &mut job["spec"]["template"]["spec"]["containers"][0];
+        restricted_container::adapt(self.client, namespace, container).await;
         let request = RunJobRequest {
             namespace: namespace.to_owned(),
             work: Some(Work::Manifest(job.to_string())),

@@ -42,7 +42,7 @@ const FIRST: &str = "BOSUN_SIM_FIRST";
 /// The same ones each time unless others are asked for: what fails then is a change, not bad luck.
 const FIRST_DEFAULT: u64 = 1_000;
 /// How many seeds every `cargo test` tries here, beside the four of the other tests. Without optimisation, each takes 10 s. `.ci/run`
-/// tries 200, with it.
+/// tries 12 more.
 const COUNT_DEFAULT: u64 = 1;
 
 fn number(variable: &str) -> Option<u64> {

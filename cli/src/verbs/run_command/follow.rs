@@ -45,6 +45,9 @@ impl Follower<'_> {
         let namespace = self.context.namespace();
         let container = &mut job["spec"]["template"]["spec"]["containers"][0];
         restricted_container::adapt(self.client, namespace, container).await;
+        if container["securityContext"].is_object() && container["image"].is_null() {
+            bail!("namespace {namespace} is restricted, so it runs no host processes; add --image");
+        }
         let request = RunJobRequest {
             namespace: namespace.to_owned(),
             work: Some(Work::Manifest(job.to_string())),

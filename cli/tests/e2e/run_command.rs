@@ -131,8 +131,12 @@ fn a_manifest_of_any_name_is_no_command() {
 #[test]
 fn the_pod_of_a_command_is_admitted_to_a_restricted_namespace() {
     let cluster = Cluster::of_server_alone();
-    cluster.ok("label namespace default pod-security.kubernetes.io/enforce=restricted");
-    cluster.bosun("run -- true").refused(&["add --image"]);
+    for level in ["baseline", "restricted"] {
+        cluster.ok(&format!(
+            "label namespace default --overwrite pod-security.kubernetes.io/enforce={level}"
+        ));
+        cluster.bosun("run -- true").refused(&["add --image"]);
+    }
     let _run = cluster.begin("run --image busybox -- true");
     spin("the pod", || cluster.names("pods").len() == 1);
 }

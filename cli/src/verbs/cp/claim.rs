@@ -11,7 +11,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use bosun_client::{ApiError, Client, Query};
 use bosun_core::kinds::{self, persistent_volume_claim};
 use bosun_proto::api::DialogueStart;
-use bosun_proto::core_v1::{LimitRange, PersistentVolumeClaim, Pod};
+use bosun_proto::core_v1::{LimitRange, Namespace, PersistentVolumeClaim, Pod};
 use bosun_proto::meta_v1::DeleteOptions;
 use bosun_proto::scalars::Quantity;
 use bosun_proto::{Key, Kind, Object, Resource as _};
@@ -145,7 +145,9 @@ async fn temporary_pod(
         "command": ["sh", "-c", WHILE_COPYING],
         "volumeMounts": [{"name": "claim", "mountPath": MOUNT_PATH, "readOnly": direction == Direction::Download}],
     });
-    restricted_container::adapt(client, &metadata.namespace, &mut container).await;
+    if let Ok(namespace) = client.get_as::<Namespace>("", &metadata.namespace).await {
+        restricted_container::adapt(&namespace, &mut container);
+    }
     if let Some(user) = args.user {
         container["securityContext"]["runAsUser"] = json!(user);
     }

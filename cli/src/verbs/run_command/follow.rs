@@ -8,9 +8,11 @@ use crate::signals::Stop;
 use crate::verbs::restricted_container;
 use anyhow::{Result, bail};
 use bosun_client::{ApiError, ChangeKind, Client, JobEvent, Query, Step};
+use bosun_core::kinds::pod_security::needs_isolation;
 use bosun_proto::api::job_result::Outcome;
 use bosun_proto::api::run_job_request::Work;
 use bosun_proto::api::{ContainerExit, FollowJobRequest, JobOutput, JobResult, RunJobRequest};
+use bosun_proto::core_v1::Namespace;
 use bosun_proto::{Kind, Object};
 use futures::FutureExt as _;
 use serde_json::{Value, json};
@@ -43,10 +45,15 @@ impl Follower<'_> {
         job["apiVersion"] = json!("batch/v1");
         job["kind"] = json!("Job");
         let namespace = self.context.namespace();
-        let container = &mut job["spec"]["template"]["spec"]["containers"][0];
-        restricted_container::adapt(self.client, namespace, container).await;
-        if container["securityContext"].is_object() && container["image"].is_null() {
-            bail!("namespace {namespace} is restricted, so it runs no host processes; add --image");
+        // A user who may not read the namespace can still run commands.
+        if let Ok(stored) = self.client.get_as::<Namespace>("", namespace).await {
+            let container = &mut job["spec"]["template"]["spec"]["containers"][0];
+            if needs_isolation(&stored) && container["image"].is_null() {
+                bail!(
+                    "the Pod Security level of namespace {namespace} allows no host processes; add --image"
+                );
+            }
+            restricted_container::adapt(&stored, container);
         }
         let request = RunJobRequest {
             namespace: namespace.to_owned(),

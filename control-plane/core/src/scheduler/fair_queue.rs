@@ -84,9 +84,7 @@ impl<'a> FairQueue<'a> {
             let mut sources = vec![source(named.into_iter())];
             if lookahead.misses_max > 0 {
                 for part in [BacklogPart::WithClass, BacklogPart::WithoutClass] {
-                    let pods = backlog
-                        .pods(snapshot, part)
-                        .map(move |pod| (lookahead.asked_by, pod));
+                    let pods = backlog.pods(part).map(move |pod| (lookahead.asked_by, pod));
                     sources.push(source(candidates::with_priorities(snapshot, pods)));
                 }
             }

@@ -146,7 +146,7 @@ fn in_order<'a>(snapshot: &'a Snapshot) -> Vec<Waiting<'a>> {
     let held = snapshot
         .backlogs()
         .values()
-        .flat_map(|backlog| backlog.pods(snapshot, BacklogPart::Held));
+        .flat_map(|backlog| backlog.pods(BacklogPart::Held));
     held.filter(|pod| pod::is_active(pod)).for_each(|pod| add(pod));
     order
 }

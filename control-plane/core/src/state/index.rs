@@ -134,8 +134,8 @@ impl Index {
         let (old, new) = (old.and_then(Pod::from_object), new.and_then(Pod::from_object));
         if old.is_some() || new.is_some() {
             self.update_control(key, old, new);
-            let (old, new) = (old.map(AsRef::as_ref), new.map(AsRef::as_ref));
             self.unassigned.update(key, old, new);
+            let (old, new) = (old.map(AsRef::as_ref), new.map(AsRef::as_ref));
             self.waiting.update(old, new);
             self.update_claim_users(key, old, new);
             self.occupancy.update(key, old, new);

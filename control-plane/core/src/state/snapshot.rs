@@ -304,7 +304,7 @@ impl Snapshot {
 
     /// The pods that have no node and have not finished, by namespace.
     pub fn unassigned_pods(&self) -> impl Iterator<Item = &Arc<Pod>> {
-        self.index.unassigned.keys().filter_map(|key| self.find_key(key))
+        self.index.unassigned.pods()
     }
 
     /// How many of them the scheduler has not tried yet.

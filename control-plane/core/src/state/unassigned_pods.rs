@@ -1,5 +1,5 @@
-//! The pods that have no node and have not finished: by namespace, in the order in which the scheduler tries them. So a batch reads
-//! only the first of them, however many wait.
+//! The pods that have no node and have not finished: by namespace, in the order in which the scheduler tries them. So a batch for new
+//! pods reads only the first of them, however many wait.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bosun_proto::core_v1::Pod;
 use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Name, Resource};
-use imbl::{OrdMap, OrdSet};
+use imbl::OrdMap;
 
 use super::snapshot::Snapshot;
 use crate::kinds::pod;
@@ -29,8 +29,8 @@ pub(super) struct UnassignedPods {
 /// The unassigned pods of one namespace.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Backlog {
-    /// By [`BacklogPart`].
-    parts: [OrdSet<(Rank, Key)>; 3],
+    /// By [`BacklogPart`]. They hold the pods themselves, because a batch on a full cluster reads all of them.
+    parts: [OrdMap<(Rank, Name), Arc<Pod>>; 3],
     /// The namespace draws a higher number when it begins to wait, and when one of its pods gets a node or finishes. So namespaces
     /// with equal shares take turns. A restored state numbers them anew, so `apply` must not read this.
     pub(crate) ticket: u64,
@@ -49,19 +49,13 @@ pub(crate) enum BacklogPart {
 
 impl Backlog {
     /// By priority, then age, then name.
-    pub(crate) fn pods<'a>(
-        &'a self,
-        snapshot: &'a Snapshot,
-        part: BacklogPart,
-    ) -> impl Iterator<Item = &'a Arc<Pod>> {
-        self.parts[part as usize]
-            .iter()
-            .filter_map(|(_, key)| snapshot.find_key(key))
+    pub(crate) fn pods(&self, part: BacklogPart) -> impl Iterator<Item = &Arc<Pod>> {
+        self.parts[part as usize].values()
     }
 
     /// How many pods it has.
     pub(crate) fn count(&self) -> usize {
-        self.parts.iter().map(OrdSet::len).sum()
+        self.parts.iter().map(OrdMap::len).sum()
     }
 
     /// How many of its pods wait for our scheduler.
@@ -78,9 +72,9 @@ impl Snapshot {
 }
 
 impl UnassignedPods {
-    pub(super) fn keys(&self) -> impl Iterator<Item = &Key> {
+    pub(super) fn pods(&self) -> impl Iterator<Item = &Arc<Pod>> {
         let parts = self.by_namespace.values().flat_map(|backlog| &backlog.parts);
-        parts.flatten().map(|(_, key)| key)
+        parts.flat_map(OrdMap::values)
     }
 
     /// How many of the pods the scheduler has not tried yet.
@@ -88,10 +82,10 @@ impl UnassignedPods {
         self.untried
     }
 
-    pub(super) fn update(&mut self, key: &Key, old: Option<&Pod>, new: Option<&Pod>) {
-        let is_unfinished = |pod: &&Pod| !pod::is_finished(pod);
+    pub(super) fn update(&mut self, key: &Key, old: Option<&Arc<Pod>>, new: Option<&Arc<Pod>>) {
+        let is_unfinished = |pod: &&Arc<Pod>| !pod::is_finished(pod);
         let (old, new) = (old.filter(is_unfinished), new.filter(is_unfinished));
-        let has_node = |pod: &Pod| !pod::spec(pod).node_name.is_empty();
+        let has_node = |pod: &Arc<Pod>| !pod::spec(pod).node_name.is_empty();
         if old.is_some_and(has_node) != new.is_some_and(has_node)
             && let Some(backlog) = self.by_namespace.get_mut(&key.namespace)
         {
@@ -99,11 +93,12 @@ impl UnassignedPods {
             backlog.ticket = self.last_ticket;
         }
         let (old, new) = (old.filter(|pod| !has_node(pod)), new.filter(|pod| !has_node(pod)));
-        let is_untried = |pod: &Pod| pod::needs_node(pod) && pod::condition(pod, "PodScheduled").is_none();
+        let is_untried =
+            |pod: &Arc<Pod>| pod::needs_node(pod) && pod::condition(pod, "PodScheduled").is_none();
         self.untried += usize::from(new.is_some_and(is_untried));
         self.untried -= usize::from(old.is_some_and(is_untried));
         let (was, is) = (old.map(position), new.map(position));
-        if was == is {
+        if was.is_none() && is.is_none() {
             return;
         }
         let backlog = self.by_namespace.entry(key.namespace.clone()).or_default();
@@ -111,11 +106,13 @@ impl UnassignedPods {
             self.last_ticket += 1;
             backlog.ticket = self.last_ticket;
         }
-        if let Some((part, rank)) = was {
-            backlog.parts[part as usize].remove(&(rank, key.clone()));
+        if let Some((part, rank)) = was
+            && was != is
+        {
+            backlog.parts[part as usize].remove(&(rank, key.name.clone()));
         }
-        if let Some((part, rank)) = is {
-            backlog.parts[part as usize].insert((rank, key.clone()));
+        if let Some(((part, rank), pod)) = is.zip(new) {
+            backlog.parts[part as usize].insert((rank, key.name.clone()), Arc::clone(pod));
         }
         if backlog.count() == 0 {
             self.by_namespace.remove(&key.namespace);
@@ -123,7 +120,7 @@ impl UnassignedPods {
     }
 }
 
-fn position(pod: &Pod) -> (BacklogPart, Rank) {
+fn position(pod: &Arc<Pod>) -> (BacklogPart, Rank) {
     let spec = pod::spec(pod);
     let part = if !pod::needs_node(pod) {
         BacklogPart::Held

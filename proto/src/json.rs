@@ -20,6 +20,8 @@ pub struct SchemaError {
     pub path: String,
     /// What is wrong there, and what would be right.
     pub message: String,
+    /// For a value of the wrong type, the right one with its article, such as "a string".
+    pub expected: Option<String>,
 }
 
 impl Display for SchemaError {
@@ -34,18 +36,27 @@ impl Display for SchemaError {
 impl SchemaError {
     /// An error at the value being read; the readers around it put their part of the path in front.
     pub fn new(message: impl Into<String>) -> Self {
+        Self::at("", message)
+    }
+
+    /// An error at this path.
+    pub(crate) fn at(path: impl Into<String>, message: impl Into<String>) -> Self {
         Self {
-            path: String::new(),
+            path: path.into(),
             message: message.into(),
+            expected: None,
         }
     }
 
     /// `wanted` with its article: "a string".
     pub(crate) fn mismatch(wanted: &str, found: &Value) -> Self {
-        Self::new(format!("expected {wanted}, found {}", describe(found)))
+        Self {
+            expected: Some(wanted.to_owned()),
+            ..Self::new(format!("expected {wanted}, found {}", describe(found)))
+        }
     }
 
-    fn below(mut self, segment: &str) -> Self {
+    pub(crate) fn below(mut self, segment: &str) -> Self {
         prefix(&mut self.path, segment);
         self
     }
@@ -405,10 +416,7 @@ pub fn read_strict<T: ReadJson>(value: Value) -> Result<T, SchemaError> {
     let message = T::read(value, &mut unknown)?;
     match unknown.into_iter().next() {
         None => Ok(message),
-        Some(path) => Err(SchemaError {
-            path,
-            message: "unknown field".to_owned(),
-        }),
+        Some(path) => Err(SchemaError::at(path, "unknown field")),
     }
 }
 

@@ -338,42 +338,41 @@ impl Object {
 }
 
 fn take_text(fields: &mut serde_json::Map<String, Value>, field: &str) -> Result<String, SchemaError> {
-    let error = |message: String| SchemaError {
-        path: field.to_owned(),
-        message,
-    };
     match fields.remove(field) {
         Some(Value::String(text)) if !text.is_empty() => Ok(text),
         None | Some(Value::Null | Value::String(_)) => {
             // The apiVersion follows from the kind.
             let kind = fields.get("kind").and_then(Value::as_str);
             let known = Kind::ALL.iter().find(|known| kind == Some(known.info().kind));
-            Err(error(match known {
-                Some(known) => format!("missing; write {:?}", known.api_version()),
-                None => format!("missing; supported kinds are {}", Kind::supported()),
-            }))
+            Err(SchemaError::at(
+                field,
+                match known {
+                    Some(known) => format!("missing; write {:?}", known.api_version()),
+                    None => format!("missing; supported kinds are {}", Kind::supported()),
+                },
+            ))
         }
-        Some(other) => Err(error(SchemaError::mismatch("a string", &other).message)),
+        Some(other) => Err(SchemaError::mismatch("a string", &other).below(field)),
     }
 }
 
 fn unsupported(api_version: &str, kind: &str) -> SchemaError {
     match Kind::ALL.iter().find(|known| known.info().kind == kind) {
-        Some(known) => SchemaError {
-            path: "apiVersion".to_owned(),
-            message: format!(
+        Some(known) => SchemaError::at(
+            "apiVersion",
+            format!(
                 "{api_version:?} has no kind {kind}; write {:?}{}",
                 known.api_version(),
                 other_changes(api_version, *known)
             ),
-        },
-        None => SchemaError {
-            path: "kind".to_owned(),
-            message: format!(
+        ),
+        None => SchemaError::at(
+            "kind",
+            format!(
                 "{kind:?} of {api_version:?} is not supported; supported are {}",
                 Kind::supported()
             ),
-        },
+        ),
     }
 }
 

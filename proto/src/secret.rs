@@ -87,8 +87,5 @@ pub(crate) fn without_content(kind: Kind, error: SchemaError) -> SchemaError {
     } else {
         return error;
     };
-    SchemaError {
-        path: error.path,
-        message: message.to_owned(),
-    }
+    SchemaError::at(error.path, message)
 }

@@ -249,24 +249,24 @@ impl<'a> Reader<'a> {
 
     /// A value of the wrong type, as it is written in the file, and what it should have been.
     fn explained(&self, node: &YamlNode, error: &SchemaError) -> Mistake {
-        let SchemaError { path, message } = error;
+        let SchemaError { path, expected, .. } = error;
         let (line, value) = (node.line_of(path), node.value_at(path));
         if let Some((line, cause)) = self.cause_in(value) {
             return mistake(line, format!("{path}: {cause}"));
         }
-        let (Some(written), Some((wanted, _))) = (&value.written, message.split_once(", found ")) else {
+        let (Some(written), Some(expected)) = (&value.written, expected) else {
             return mistake(line, error.to_string());
         };
         let is_number = matches!(value.content, YamlContent::Number(_));
         let sort = if is_number { "number" } else { "truth value" };
-        let way_out = if wanted == "expected a string" {
+        let way_out = if expected == "a string" {
             format!("; write it in quotes: \"{written}\"")
         } else {
             String::new()
         };
         mistake(
             line,
-            format!("{path}: {wanted}, found the {sort} {written}{way_out}"),
+            format!("{path}: expected {expected}, found the {sort} {written}{way_out}"),
         )
     }
 

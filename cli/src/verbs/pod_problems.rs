@@ -3,9 +3,6 @@
 use bosun_core::kinds;
 use bosun_proto::core_v1::{ContainerStateTerminated, ContainerStatus, Pod};
 
-/// Reasons of waiting that are no trouble.
-const HARMLESS: &[&str] = &["", "ContainerCreating", "PodInitializing"];
-
 /// Whether a container's present run has begun (and may have ended), so that there is output to read.
 pub(super) fn has_begun(container: &ContainerStatus) -> bool {
     container.state.as_ref().is_some_and(|state| {
@@ -24,7 +21,7 @@ pub(super) fn trouble(pod: &Pod) -> Option<String> {
     }
     let waits = kinds::pod::container_statuses(pod).find_map(|container| {
         let waiting = container.state.as_ref()?.waiting.as_ref()?;
-        (!HARMLESS.contains(&waiting.reason.as_str())).then_some((container, waiting))
+        (!kinds::pod::STARTING_REASONS.contains(&waiting.reason.as_str())).then_some((container, waiting))
     });
     let (container, waiting) = waits?;
     let last = container

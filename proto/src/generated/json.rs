@@ -8240,6 +8240,7 @@ match field {
 "endTime" => self.end_time = ReadJson::read(value, unknown)?,
 "untoldSince" => self.untold_since = ReadJson::read(value, unknown)?,
 "toldTime" => self.told_time = ReadJson::read(value, unknown)?,
+"reason" => self.reason = ReadJson::read(value, unknown)?,
 _ => return Ok(Some(value)),
 }
 Ok(None)
@@ -8256,6 +8257,7 @@ crate::json::write_entry(map, "count", &self.count)?;
 crate::json::write_entry(map, "endTime", &self.end_time)?;
 crate::json::write_entry(map, "untoldSince", &self.untold_since)?;
 crate::json::write_entry(map, "toldTime", &self.told_time)?;
+crate::json::write_entry(map, "reason", &self.reason)?;
 Ok(())
 }
 }

@@ -156,6 +156,9 @@ pub struct Problem {
     pub told_time: ::core::option::Option<
         super::super::super::apimachinery::pkg::apis::meta::v1::Time,
     >,
+    /// The cause, where the kind has several: PipelineRun, StateDiffers, or the reason of a CronJob's Event.
+    #[prost(string, tag = "12")]
+    pub reason: ::prost::alloc::string::String,
 }
 impl ::prost::Name for Problem {
     const NAME: &'static str = "Problem";

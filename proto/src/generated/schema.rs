@@ -2502,6 +2502,7 @@ Field { name: "latestTime", description: "When it last happened.", shape: Shape:
 Field { name: "message", description: "What has happened.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "name", description: "Its name.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "namespace", description: "Its namespace. Empty for nodes and servers.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "reason", description: "The cause, where the kind has several: PipelineRun, StateDiffers, or the reason of a CronJob's Event.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "startTime", description: "When the problem began.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "toldTime", description: "When it was last told.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "untoldSince", description: "Since when there is something to tell about it. Absent if all of it has been told.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },

@@ -7,11 +7,11 @@ use crate::command_context::CommandContext;
 use crate::signals::Stop;
 use crate::verbs::exec::start_of;
 use crate::verbs::{pod_problems, restricted_container};
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use bosun_client::{ApiError, Client, Query};
 use bosun_core::kinds::{self, persistent_volume_claim};
 use bosun_proto::api::DialogueStart;
-use bosun_proto::core_v1::{LimitRange, Namespace, PersistentVolumeClaim, Pod};
+use bosun_proto::core_v1::{LimitRange, Namespace, Node, PersistentVolume, PersistentVolumeClaim, Pod};
 use bosun_proto::meta_v1::DeleteOptions;
 use bosun_proto::scalars::Quantity;
 use bosun_proto::{Key, Kind, Object, Resource as _};
@@ -73,6 +73,13 @@ pub(super) async fn copy(
             .ok_or(error);
         copy_in(mount.with_context(|| format!("cannot start a pod that mounts pvc/{name}"))?).await
     };
+    // A cordon lasts until somebody lifts it.
+    if let Some(node) = cordoned_node(client, &claim).await {
+        return fall_back(anyhow!(
+            "the node of its volume is cordoned; use `bosun uncordon {node}`"
+        ))
+        .await;
+    }
     let pod = temporary_pod(client, args, &claim, transfer.direction).await;
     let key = match create(client, context.namespace(), pod).await {
         Ok(key) => key,
@@ -92,6 +99,15 @@ pub(super) async fn copy(
         ));
     }
     copied
+}
+
+/// The only node of the claim's volume, if it is cordoned and the user may see that.
+async fn cordoned_node(client: &Client, claim: &PersistentVolumeClaim) -> Option<String> {
+    let volume = &persistent_volume_claim::spec(claim).volume_name;
+    let volume = client.get_as::<PersistentVolume>("", volume).await.ok()?;
+    let name = kinds::persistent_volume::only_node(&volume)?;
+    let node = client.get_as::<Node>("", name).await.ok()?;
+    kinds::node::spec(&node).unschedulable.then(|| name.to_owned())
 }
 
 /// A running container that mounts the whole claim, and the path of the mount.
@@ -235,11 +251,6 @@ async fn started(context: &CommandContext, client: &Client, key: &Key, stop: &St
         ensure!(
             !kinds::pod::is_finished(pod),
             "the temporary pod has ended: {trouble}"
-        );
-        // A cordon lasts until somebody lifts it.
-        ensure!(
-            !trouble.contains("were unschedulable"),
-            "{trouble} If the node of the volume is cordoned, use `bosun uncordon`"
         );
         if !trouble.is_empty() && trouble != told {
             context

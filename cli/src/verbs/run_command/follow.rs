@@ -16,7 +16,8 @@ use bosun_proto::core_v1::Namespace;
 use bosun_proto::{Kind, Object};
 use futures::FutureExt as _;
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 
 /// The exit code after Ctrl-C, as in a shell.
@@ -25,6 +26,9 @@ const INTERRUPTED: u8 = 130;
 const ROTATION_BYTES: usize = 9_000_000;
 const LINE_OVERHEAD_BYTES: usize = 80;
 const LONG_OUTPUT: &str = "lines may be missing, because a node keeps only the end of long output; write it to a claim, and use `bosun cp`";
+
+/// The reasons for waiting that the user has seen.
+type Told = RefCell<BTreeSet<String>>;
 
 /// Runs a Job for a command.
 #[derive(Clone, Copy)]
@@ -73,14 +77,15 @@ impl Follower<'_> {
                 "The command may still run: see `bosun logs -f job/{name}`."
             ))
         };
+        let told = Told::default();
         let given_up = tokio::select! {
-            followed = self.follow(name) => match followed {
+            followed = self.follow(name, &told) => match followed {
                 Ok(code) => return Ok(code),
                 Err(error) if error.is::<ApiError>() => return Err(error.context(may_run())),
                 // The reader of the output has left, as `head` does.
                 Err(error) => Err(error),
             },
-            never = self.tell_refusals(name) => match never {},
+            never = self.tell_refusals(name, &told) => match never {},
             () = self.stop.requested() => Ok(INTERRUPTED),
         };
         match self.client.cancel_job(namespace, name).await {
@@ -89,11 +94,9 @@ impl Follower<'_> {
         }
     }
 
-    async fn follow(self, name: &str) -> Result<u8> {
+    async fn follow(self, name: &str, told: &Told) -> Result<u8> {
         let terminal = self.context.terminal;
-        let subject = self
-            .node
-            .map_or_else(|| format!("job/{name}"), |node| format!("node {node}"));
+        let subject = self.subject(name);
         let mut events = self.client.follow_job(FollowJobRequest {
             namespace: self.context.namespace().to_owned(),
             name: name.to_owned(),
@@ -101,17 +104,13 @@ impl Follower<'_> {
         });
         let mut log_sizes = LogSizes::default();
         let mut has_gap = false;
-        let mut obstacle = String::new();
         // The exit code of the last attempt of each index.
         let mut codes = BTreeMap::new();
         while let Some(event) = events.next().await? {
             match event {
                 JobEvent::Progress(progress) => {
-                    let is_trouble =
-                        !progress.obstacle.is_empty() && !progress.obstacle.ends_with("ContainerCreating");
-                    if is_trouble && progress.obstacle != obstacle && codes.is_empty() {
-                        obstacle = progress.obstacle;
-                        terminal.note(&format!("{subject} waits: {obstacle}"));
+                    if codes.is_empty() {
+                        self.tell_wait(name, progress.obstacle, told);
                     }
                 }
                 JobEvent::Output(output) => {
@@ -140,8 +139,8 @@ impl Follower<'_> {
         bail!("the output of job/{name} ended without a result")
     }
 
-    /// Says why admission refuses the Job's pods, which only Events tell. The progress has the wait for room in a quota.
-    async fn tell_refusals(self, name: &str) -> Infallible {
+    /// Says why admission refuses the Job's pods, which only Events tell.
+    async fn tell_refusals(self, name: &str, told: &Told) -> Infallible {
         let fields = format!("reason=FailedCreate,involvedObject.name={name}");
         let mut events = self
             .client
@@ -150,14 +149,24 @@ impl Follower<'_> {
         while let Ok(step) = events.next().await {
             if let Step::Change(change) = step
                 && let (ChangeKind::Added, Object::Event(event)) = (change.kind, change.object)
-                && !event.message.contains("exceeded quota")
             {
-                self.context
-                    .terminal
-                    .note(&format!("job/{name} waits: {}", event.message));
+                self.tell_wait(name, event.message.clone(), told);
             }
         }
         std::future::pending().await
+    }
+
+    /// Says each reason once. The wait for room in a quota comes both as progress and as an Event.
+    fn tell_wait(self, name: &str, why: String, told: &Told) {
+        let note = format!("{} waits: {why}", self.subject(name));
+        if !why.is_empty() && told.borrow_mut().insert(why) {
+            self.context.terminal.note(&note);
+        }
+    }
+
+    fn subject(self, name: &str) -> String {
+        self.node
+            .map_or_else(|| format!("job/{name}"), |node| format!("node {node}"))
     }
 
     /// The exit code for a result. Reports a failure that no exit code of the command explains.

@@ -6,8 +6,7 @@ use bosun_proto::batch_v1::{CronJob, Job};
 use bosun_proto::core_v1::{Pod, PodSpec, ServiceAccount};
 use bosun_proto::{Object, Resource, Time};
 
-use super::pod_security::template;
-use crate::kinds::pod;
+use crate::kinds::{pod, template};
 use crate::state::Snapshot;
 
 /// How long after a pod's manifest that of its ServiceAccount may come, if they are in one folder. Agents wait as long.

@@ -4,8 +4,7 @@ use bosun_proto::Object;
 use bosun_proto::core_v1::PodSpec;
 
 use super::may_run_processes;
-use super::pod_security::template;
-use crate::kinds::pod;
+use crate::kinds::{pod, template};
 use crate::refusal::FieldError;
 use crate::state::Snapshot;
 

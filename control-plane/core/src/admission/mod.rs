@@ -74,18 +74,22 @@ pub struct Admitted {
 const NODES_MAX: usize = 100;
 
 /// Warnings about fields that will not have the effect that the author may expect. Warnings that only concern nodes
-/// with the process runtime are left out if there are no such nodes.
+/// with the process runtime are left out if the pods cannot get such a node.
 fn warnings(snapshot: &Snapshot, object: &Object) -> Vec<String> {
-    let mut warnings = kinds::warnings(object);
+    let mut warnings = kinds::process_warnings(object);
+    if !warnings.is_empty()
+        && (pod_security::needs_isolation(snapshot, &object.metadata().namespace)
+            || !may_run_processes(snapshot))
+    {
+        warnings.clear();
+    }
+    warnings.extend(kinds::warnings(object));
     warnings.extend(default_role_warning(object));
     warnings.extend(missing_account::warning(snapshot, object));
     warnings.extend(pipeline::warning(snapshot, object));
     warnings.extend(priority::warning(snapshot, object));
     warnings.extend(missing_role::warning(snapshot, object));
     warnings.extend(network::policy_warning(snapshot, object));
-    if warnings.iter().any(|text| kinds::is_about_processes(text)) && !may_run_processes(snapshot) {
-        warnings.retain(|text| !kinds::is_about_processes(text));
-    }
     warnings
 }
 

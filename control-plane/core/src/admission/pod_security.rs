@@ -3,12 +3,12 @@
 
 use std::collections::BTreeMap;
 
-use bosun_proto::core_v1::{Namespace, Node, Pod, PodSpec, PodTemplateSpec};
+use bosun_proto::core_v1::{Namespace, Node, Pod, PodSpec};
 use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::{Object, Resource};
 
 use crate::kinds::pod_security::{PodSecurityLevel, PodSecurityMode, level, version_warnings, violations};
-use crate::kinds::{self, cron_job, daemon_set, deployment, job, node, pod, replica_set, stateful_set};
+use crate::kinds::{self, node, pod, template};
 use crate::refusal::Refusal;
 use crate::state::Snapshot;
 
@@ -102,22 +102,6 @@ fn template_warning(snapshot: &Snapshot, old: Option<&Object>, new: &Object) -> 
         template.spec.as_deref()?,
     )?;
     Some(format!("would violate {excess}"))
-}
-
-/// The template for pods in an object, if it has one.
-pub(super) fn template(object: &Object) -> Option<&PodTemplateSpec> {
-    match object {
-        Object::Job(job) => job::spec(job).template.as_ref(),
-        Object::CronJob(cron_job) => {
-            let job = cron_job::spec(cron_job).job_template.as_ref()?;
-            job.spec.as_ref()?.template.as_ref()
-        }
-        Object::Deployment(deployment) => deployment::spec(deployment).template.as_ref(),
-        Object::ReplicaSet(replica_set) => replica_set::spec(replica_set).template.as_ref(),
-        Object::StatefulSet(set) => stateful_set::spec(set).template.as_ref(),
-        Object::DaemonSet(set) => daemon_set::spec(set).template.as_ref(),
-        _ => None,
-    }
 }
 
 /// The level of a namespace. A namespace that does not exist has none, and nothing can be created there.

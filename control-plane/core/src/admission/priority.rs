@@ -8,9 +8,9 @@ use bosun_proto::network::SETTINGS_NAMESPACE;
 use bosun_proto::scheduling_v1::PriorityClass;
 use bosun_proto::{Object, Resource};
 
-use super::pod_security::template;
 use crate::kinds::namespace::PRIORITY_SCOPE_ANNOTATION;
 use crate::kinds::priority_class::{self, NAMESPACES_ANNOTATION};
+use crate::kinds::template;
 use crate::refusal::Refusal;
 use crate::state::{Snapshot, Write};
 

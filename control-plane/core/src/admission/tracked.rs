@@ -3,10 +3,9 @@
 use bosun_proto::apps_v1::{ControllerRevision, ReplicaSet};
 use bosun_proto::{Object, Time};
 
-use super::pod_security::template;
 use super::update::{completed, request_key, with_status_of};
 use crate::kinds::deployment::revision;
-use crate::kinds::{self, controller_revision};
+use crate::kinds::{self, controller_revision, template};
 use crate::managed_fields::{self, FieldManager, STATUS};
 use crate::state::Snapshot;
 

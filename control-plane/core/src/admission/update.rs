@@ -49,7 +49,7 @@ pub fn update(snapshot: &Snapshot, mut object: Object, now: Time) -> Result<Admi
     };
     if !warnings.is_empty() {
         // The stored object caused these when it was written.
-        let known = kinds::warnings(stored);
+        let known = [kinds::warnings(stored), kinds::process_warnings(stored)].concat();
         warnings.retain(|warning| !known.contains(warning));
     }
     warnings.extend(kinds::update_warnings(stored, &object));

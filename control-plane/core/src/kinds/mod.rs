@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use bosun_proto::core_v1::PodTemplateSpec;
 use bosun_proto::meta_v1::{ObjectMeta, OwnerReference};
 use bosun_proto::scalars::Time;
 use bosun_proto::{Kind, Object, Resource, with_message, with_message_type};
@@ -70,6 +71,8 @@ pub mod service_account;
 pub mod stateful_set;
 pub mod storage_class;
 pub mod user;
+
+pub use unenforced::processes::process_warnings;
 
 /// The rules of one kind. A kind without any of its own has `impl Rules for Lease {}` in its file.
 pub trait Rules: Resource {
@@ -242,9 +245,20 @@ pub fn update_warnings(stored: &Object, object: &Object) -> Vec<String> {
     tolerated::of_update(stored, object)
 }
 
-/// Whether one of [`warnings`] only holds on nodes with the process runtime.
-pub fn is_about_processes(warning: &str) -> bool {
-    warning.contains(unenforced::PROCESSES)
+/// The template for pods in an object, if it has one.
+pub(crate) fn template(object: &Object) -> Option<&PodTemplateSpec> {
+    match object {
+        Object::Job(job) => job::spec(job).template.as_ref(),
+        Object::CronJob(cron_job) => {
+            let job = cron_job::spec(cron_job).job_template.as_ref()?;
+            job.spec.as_ref()?.template.as_ref()
+        }
+        Object::Deployment(deployment) => deployment::spec(deployment).template.as_ref(),
+        Object::ReplicaSet(replica_set) => replica_set::spec(replica_set).template.as_ref(),
+        Object::StatefulSet(set) => stateful_set::spec(set).template.as_ref(),
+        Object::DaemonSet(set) => daemon_set::spec(set).template.as_ref(),
+        _ => None,
+    }
 }
 
 /// The paths a field selector may name for a kind.

@@ -4,11 +4,11 @@ use bosun_proto::Resource;
 use bosun_proto::notifications_v1::{Notification, NotificationStatus, Problem};
 use bosun_proto::scalars::Time;
 
-use super::pipeline_news::is_about_run;
+use super::pipeline_news::PIPELINE_RUN;
 use super::servers::DIFFERS;
 use super::subject::SERVER;
 use super::{CENTRAL_NAMESPACE, has_come, problems};
-use crate::kinds::cron_job::REPLACED_MESSAGE;
+use crate::kinds::cron_job::REPLACED_REASON;
 
 /// How long a message waits for what happens next, so that a burst of failures gives one message.
 const GATHER_SECONDS: i64 = 3;
@@ -189,13 +189,13 @@ pub(super) fn is_over_before_told(problem: &Problem) -> bool {
 /// What is wrong with an object, or that nothing is any more.
 pub(super) fn headline(problem: &Problem) -> String {
     let (kind, namespace, name) = (&problem.kind, &problem.namespace, &problem.name);
-    let is_pipeline = is_about_run(&problem.message);
+    let is_pipeline = problem.reason == PIPELINE_RUN;
     let (present, past) = match kind.as_str() {
         "Deployment" => ("hangs", "hung"),
         "Node" => ("is not ready", "was not ready"),
-        SERVER if problem.message == DIFFERS => ("differs from the others", "differed from the others"),
+        SERVER if problem.reason == DIFFERS => ("differs from the others", "differed from the others"),
         SERVER => ("does not answer", "did not answer"),
-        _ if problem.message == REPLACED_MESSAGE || (is_pipeline && problem.job_name.is_empty()) => {
+        _ if problem.reason == REPLACED_REASON || (is_pipeline && problem.job_name.is_empty()) => {
             ("has not finished a run", "did not finish a run")
         }
         _ if problem.job_name.is_empty() => ("has missed a run", "missed a run"),
@@ -222,8 +222,8 @@ pub(super) fn detail(problem: &Problem) -> String {
         ("Deployment", _) => format!("describe deployment {name} -n {namespace}"),
         ("Node", _) => format!("describe node {name}"),
         (SERVER, _) => "servers".to_owned(),
-        _ if problem.message == REPLACED_MESSAGE => format!("history cronjob/{name} -n {namespace}"),
-        (_, "") if is_about_run(message) => format!("history pipeline/{name} -n {namespace}"),
+        _ if problem.reason == REPLACED_REASON => format!("history cronjob/{name} -n {namespace}"),
+        (_, "") if problem.reason == PIPELINE_RUN => format!("history pipeline/{name} -n {namespace}"),
         (_, "") => format!("describe cronjob {name} -n {namespace}"),
         (_, job) => format!("logs job/{job} -n {namespace}"),
     };

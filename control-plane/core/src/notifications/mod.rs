@@ -173,7 +173,7 @@ fn observe_nodes(snapshot: &Snapshot, status: &mut NotificationStatus, now: Time
             plan.requeue_at(due);
         } else if observed < Some(due) {
             let message = format!("{}: {}", ready.reason, ready.message);
-            problems::begin(status, &subject, &message, since, now);
+            problems::begin(status, &subject, "", &message, since, now);
         }
     }
 }

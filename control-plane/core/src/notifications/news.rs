@@ -48,7 +48,11 @@ pub(super) struct News {
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum NewsKind {
     /// A Job has failed. Or a run was missed or replaced, or a rollout hangs; then `job` is empty.
-    Problem { message: String, job: String },
+    Problem {
+        reason: String,
+        message: String,
+        job: String,
+    },
     /// A Job or a rollout is complete.
     Success,
 }
@@ -83,6 +87,7 @@ fn end_of(snapshot: &Snapshot, job: &Job) -> Option<(Time, NewsKind)> {
     let kind = match job::outcome_of(job)? {
         JobOutcome::Complete => NewsKind::Success,
         JobOutcome::Failed => NewsKind::Problem {
+            reason: String::new(),
             message: failure_of(snapshot, job)?,
             job: job.metadata().name.clone(),
         },
@@ -107,6 +112,7 @@ fn missed_run(event: &Event) -> Option<(Time, NewsKind)> {
     let is_missed = event.r#type == "Warning" && MISSED.contains(&event.reason.as_str());
     is_missed.then(|| {
         let kind = NewsKind::Problem {
+            reason: event.reason.clone(),
             message: event.message.clone(),
             job: String::new(),
         };
@@ -123,6 +129,7 @@ fn rollout(old: Option<&Arc<Deployment>>, new: &Deployment) -> Option<(Time, New
     }
     let kind = match present.reason.as_str() {
         TIMED_OUT => NewsKind::Problem {
+            reason: String::new(),
             message: present.message.clone(),
             job: String::new(),
         },
@@ -193,7 +200,7 @@ fn is_old(snapshot: &Snapshot, status: &NotificationStatus, news: &News) -> bool
         .map(|time| time.plus_seconds(-CLOCKS_DIFFER_SECONDS));
     match &news.kind {
         // The success of the first step says nothing about the run.
-        NewsKind::Problem { message, .. } if pipeline_news::is_about_run(message) => {
+        NewsKind::Problem { reason, .. } if reason == pipeline_news::PIPELINE_RUN => {
             known.max(observed) >= Some(news.time)
         }
         NewsKind::Problem { .. } => known.max(succeeded).max(observed) >= Some(news.time),

@@ -10,13 +10,8 @@ use crate::kinds::job::{self, step};
 use crate::pipelines::{RunState, StepState};
 use crate::state::Snapshot;
 
-/// How the text of each problem of a pipeline begins.
-const BEGINNING: &str = "The run ";
-
-/// Whether the text of a problem is about a pipeline's run.
-pub(super) fn is_about_run(message: &str) -> bool {
-    message.starts_with(BEGINNING)
-}
+/// The reason of each problem of a pipeline.
+pub(super) const PIPELINE_RUN: &str = "PipelineRun";
 
 /// The pipeline that the news of a Job is about. The success of a single step is only about its own CronJob, which may have missed runs.
 pub(super) fn pipeline_of(job: &Job) -> Option<&str> {
@@ -42,10 +37,11 @@ pub(super) fn of_change(snapshot: &Snapshot, old: Option<&Job>, job: &Job) -> Op
         match RunState::recorded_in(job) {
             RunState::Complete => return Some((time, NewsKind::Success)),
             RunState::Stopped if is_first => {
-                let message = format!("{BEGINNING}of {due} was stopped ({})", end.message);
+                let message = format!("The run of {due} was stopped ({})", end.message);
                 return Some((
                     time,
                     NewsKind::Problem {
+                        reason: PIPELINE_RUN.to_owned(),
                         message,
                         job: String::new(),
                     },
@@ -58,12 +54,13 @@ pub(super) fn of_change(snapshot: &Snapshot, old: Option<&Job>, job: &Job) -> Op
     let state = StepState::of_job(job);
     if state == StepState::Failed {
         let message = format!(
-            "{BEGINNING}of {due} has failed at the step {name}. {}",
+            "The run of {due} has failed at the step {name}. {}",
             failure_of(snapshot, job)?
         );
         return Some((
             time,
             NewsKind::Problem {
+                reason: PIPELINE_RUN.to_owned(),
                 message,
                 job: metadata.name.clone(),
             },

@@ -18,8 +18,8 @@ const REPEAT_MILLIS: i64 = 4 * 3_600_000;
 pub(super) fn note(status: &mut NotificationStatus, news: &News, now: Time) {
     match &news.kind {
         NewsKind::Success => end(status, &news.subject, news.time, now),
-        NewsKind::Problem { message, job } => {
-            let problem = new_problem(&news.subject, message, job, news.time, now);
+        NewsKind::Problem { reason, message, job } => {
+            let problem = new_problem(&news.subject, reason, message, job, news.time, now);
             match find(status, &news.subject) {
                 Some(known) => happen_again(known, problem, now),
                 None => insert(status, problem),
@@ -32,15 +32,16 @@ pub(super) fn note(status: &mut NotificationStatus, news: &News, now: Time) {
 pub(super) fn begin(
     status: &mut NotificationStatus,
     subject: &ProblemSubject,
+    reason: &str,
     message: &str,
     since: Time,
     now: Time,
 ) {
     let is_known = find(status, subject).is_some_and(|known| known.end_time.is_none());
     if !is_known {
-        let message = message.to_owned();
         let kind = NewsKind::Problem {
-            message,
+            reason: reason.to_owned(),
+            message: message.to_owned(),
             job: String::new(),
         };
         let news = News {
@@ -84,11 +85,19 @@ fn find<'a>(status: &'a mut NotificationStatus, subject: &ProblemSubject) -> Opt
     status.problems.iter_mut().find(|problem| subject.has(problem))
 }
 
-fn new_problem(subject: &ProblemSubject, message: &str, job: &str, time: Time, now: Time) -> Problem {
+fn new_problem(
+    subject: &ProblemSubject,
+    reason: &str,
+    message: &str,
+    job: &str,
+    time: Time,
+    now: Time,
+) -> Problem {
     Problem {
         kind: subject.kind.to_owned(),
         namespace: subject.namespace.clone(),
         name: subject.name.clone(),
+        reason: reason.to_owned(),
         message: beginning(message, MESSAGE_BYTES_MAX).to_owned(),
         job_name: job.to_owned(),
         start_time: Some(time),
@@ -103,6 +112,7 @@ fn new_problem(subject: &ProblemSubject, message: &str, job: &str, time: Time, n
 /// A CronJob that fails each minute causes a message only from time to time, also if it succeeds in between.
 fn happen_again(known: &mut Problem, again: Problem, now: Time) {
     let was_over = known.end_time.take().is_some();
+    known.reason = again.reason;
     known.message = again.message;
     known.job_name = again.job_name;
     known.latest_time = again.latest_time;

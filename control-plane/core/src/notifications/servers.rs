@@ -17,9 +17,8 @@ use crate::state::{Snapshot, Write};
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 /// A server answers if it has done so within this time.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(2);
-/// The message about a server whose state differs.
-pub(super) const DIFFERS: &str =
-    "Its state is not that of the leader, and it may have the only copy of acknowledged changes";
+/// The reason of the problem of a server whose state differs.
+pub(super) const DIFFERS: &str = "StateDiffers";
 
 /// The writes that record which servers are lost or differ, in each Notification about the whole cluster.
 ///
@@ -41,14 +40,15 @@ pub fn record(
                 // This is news even if people were told that the server does not answer.
                 wanted
                     .problems
-                    .retain(|known| !subject.has(known) || known.message == DIFFERS);
-                problems::begin(&mut wanted, &subject, DIFFERS, now, now);
+                    .retain(|known| !subject.has(known) || known.reason == DIFFERS);
+let message = "Its state is not that of the leader, and it may have the only copy of acknowledged changes";
+                problems::begin(&mut wanted, &subject, DIFFERS, message, now, now);
             } else if *silence < ANSWERED_WITHIN {
                 problems::end(&mut wanted, &subject, now, now);
             } else if *silence >= SILENCE_MAX {
                 let since = now.plus_seconds(-i64::try_from(silence.as_secs()).unwrap_or(0));
                 let message = "The leader gets no answer from it";
-                problems::begin(&mut wanted, &subject, message, since, now);
+                problems::begin(&mut wanted, &subject, "", message, since, now);
             }
         }
         // Servers that were removed from the cluster.

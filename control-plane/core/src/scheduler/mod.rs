@@ -35,6 +35,8 @@ mod topology_counts;
 mod topology_rules;
 mod triggers;
 
+use std::sync::Arc;
+
 use bosun_proto::core_v1::Pod;
 use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Resource};
@@ -43,7 +45,7 @@ use crate::kinds::pod;
 use crate::plan::Plan;
 use crate::state::Snapshot;
 
-pub(crate) use filters::{PROCESS_PORT_TAKEN, selects};
+pub(crate) use filters::selects;
 pub use queue_report::{NamespaceShare, QueueEntry, QueueReport};
 pub use triggers::{keys, touched_by};
 
@@ -110,12 +112,14 @@ pub fn schedule(snapshot: &Snapshot, keys: &[Key], now: Time) -> Vec<(Key, Plan)
     plans
 }
 
-/// Whether the scheduler would bind this waiting pod now. Its condition PodScheduled tells only what the last attempt has found.
-pub(crate) fn has_node_for(snapshot: &Snapshot, pod: &Pod, now: Time) -> bool {
-    let waiting = snapshot
-        .find_key::<Pod>(&pod.key())
-        .filter(|pod| pod::needs_node(pod));
-    waiting.is_some_and(|pod| batch::Batch::new(snapshot, now).place(0, pod) > 0)
+/// Whether a pod has been tried, still finds no node, and is kept off a suitable one by a host process with one of its containerPorts.
+pub(crate) fn waits_for_process_port(snapshot: &Snapshot, pod: &Arc<Pod>, now: Time) -> bool {
+    let was_tried = pod::needs_node(pod) && pod::condition(pod, "PodScheduled").is_some();
+    if !was_tried || !pod_requirements::host_ports(pod).any(|port| port.is_of_process()) {
+        return false;
+    }
+    let mut batch = batch::Batch::new(snapshot, now);
+    batch.lacks_process_port(pod) && batch.place(0, pod) == 0
 }
 
 #[cfg(test)]

@@ -24,7 +24,7 @@ pub(super) fn apply(text: &str, expected: &[(Kind, &str)]) -> Fixture {
     let mut fixture = Fixture::with_node();
     for object in objects {
         let stored: Object = fixture.create(object);
-        let warnings = kinds::warnings(&stored);
+        let warnings = [kinds::warnings(&stored), kinds::process_warnings(&stored)].concat();
         let unexpected: Vec<_> = warnings
             .iter()
             .filter(|text| !text.contains(".image is ignored"))

@@ -240,10 +240,11 @@ impl Follower {
                 (progress.active, progress.succeeded, progress.failed) =
                     (status.active, status.succeeded, status.failed);
                 progress.completions = job::spec(job).completions.unwrap_or(0);
-                let mut pods = snapshot.open_pods_of(self.cursor.job_uid()).take(OBSTACLES_MAX);
+                let pods = snapshot.open_pods_of(self.cursor.job_uid()).take(OBSTACLES_MAX);
                 let over_quota =
                     job::condition(status, job::OVER_QUOTA).filter(|condition| condition.status == "True");
                 progress.obstacle = pods
+                    .filter(|pod| pod::is_stuck(pod))
                     .find_map(|pod| pod::obstacle(pod))
                     .or_else(|| Some(over_quota?.message.clone()))
                     .unwrap_or_default();

@@ -42,10 +42,10 @@ pub(super) fn reconcile(
 }
 
 pub(super) struct DaemonSetDecision<'a> {
-    snapshot: &'a Snapshot,
+    pub(super) snapshot: &'a Snapshot,
     set: &'a Arc<DaemonSet>,
     spec: &'a DaemonSetSpec,
-    now: Time,
+    pub(super) now: Time,
     pub(super) nodes: Vec<NodePods>,
     pub(super) budget: DaemonSetBudget,
     revisions: Revisions<'a>,

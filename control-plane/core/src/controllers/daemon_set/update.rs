@@ -1,12 +1,10 @@
 //! Rolling updates: replaces pods that are not from the present template, node by node. Source of the rules: Kubernetes.
 
-use bosun_proto::core_v1::Pod;
-
 use super::decision::DaemonSetDecision;
 use super::node_pods::{Eligibility, NodePods};
 use crate::kinds::daemon_set::DaemonSetBudget;
 use crate::kinds::pod;
-use crate::scheduler::PROCESS_PORT_TAKEN;
+use crate::scheduler::waits_for_process_port;
 
 impl DaemonSetDecision<'_> {
     pub(super) fn update(&mut self) {
@@ -43,7 +41,7 @@ impl DaemonSetDecision<'_> {
     }
 
     /// Starts new pods beside old ones, on as many nodes as may have two, and ends the old ones when the new ones are
-    /// available.
+    /// available. Host processes with the same port cannot run at once, so there the old one ends first.
     fn start_new(&mut self, most: usize) {
         let mut with_two = 0;
         let (mut broken, mut working, mut replaced) = (Vec::new(), Vec::new(), Vec::new());
@@ -55,7 +53,11 @@ impl DaemonSetDecision<'_> {
             match active().find(|pod| self.is_new(pod)) {
                 None if self.is_available(old) => working.push(index),
                 None => broken.push(index),
-                Some(new) if self.is_available(new) || !pod::is_ready(old) || waits_for_port(new) => {
+                Some(new)
+                    if self.is_available(new)
+                        || !pod::is_ready(old)
+                        || waits_for_process_port(self.snapshot, new, self.now) =>
+                {
                     replaced.push((index, old.clone()));
                 }
                 Some(_) => with_two += 1,
@@ -75,12 +77,4 @@ impl DaemonSetDecision<'_> {
         let nodes = self.nodes.iter().enumerate();
         nodes.filter(|(_, node)| node.eligibility == Eligibility::ShouldRun)
     }
-}
-
-/// Whether the pod waits for a port that another pod has on its node, because the node runs pods as processes. Both cannot run
-/// there at once.
-fn waits_for_port(pod: &Pod) -> bool {
-    pod::spec(pod).node_name.is_empty()
-        && pod::condition(pod, "PodScheduled")
-            .is_some_and(|scheduled| scheduled.message.contains(PROCESS_PORT_TAKEN))
 }

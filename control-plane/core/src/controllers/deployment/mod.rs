@@ -62,11 +62,8 @@ impl Controller for DeploymentController {
             }
             // Nothing else about a pod matters here that the status of its ReplicaSet does not tell.
             Object::Pod(_) => {
-                let waits = |pod: Option<&Object>| {
-                    pod.and_then(Pod::from_object)
-                        .is_some_and(|pod| ports::is_waiting(pod))
-                };
-                if !waits(new) || waits(old) {
+                let [before, attempt] = [old, new].map(|pod| ports::last_attempt(Pod::from_object(pod?)?));
+                if attempt.is_none() || attempt == before {
                     return Vec::new();
                 }
                 let set = snapshot.controller::<ReplicaSet>(change.object().metadata());

@@ -1,19 +1,16 @@
 //! Where pods are processes of the host, a new pod cannot start on a node whose port an old pod of the same Deployment
 //! has. If all nodes are like that, no surplus pod can run, and the rollout would hang.
 
-use bosun_proto::core_v1::{ContainerPort, Pod};
+use bosun_proto::core_v1::{ContainerPort, Pod, PodCondition};
 
 use super::revision::Revision;
 use super::rollout::Rollout;
 use crate::kinds::{pod, replica_set};
-use crate::scheduler::{self, PROCESS_PORT_TAKEN};
+use crate::scheduler;
 
-/// Whether the pod waits for a node where no other process has one of its ports.
-pub(super) fn is_waiting(pod: &Pod) -> bool {
-    pod::spec(pod).node_name.is_empty()
-        && pod::condition(pod, "PodScheduled").is_some_and(|scheduled| {
-            scheduled.status == "False" && scheduled.message.contains(PROCESS_PORT_TAKEN)
-        })
+/// What the scheduler has found for a pod without a node. When that changes, the pod may have begun to wait for a port.
+pub(super) fn last_attempt(pod: &Pod) -> Option<&PodCondition> {
+    pod::condition(pod, "PodScheduled").filter(|_| pod::needs_node(pod))
 }
 
 /// Whether old pods of the Deployment keep a new one from starting, and no port becomes free unless one more of them is deleted.
@@ -33,8 +30,8 @@ pub(super) fn block(rollout: &Rollout<'_>) -> bool {
         return false;
     }
     let mut pods = rollout.snapshot.controlled_by::<Pod>(&current.metadata().uid);
-    let waiting = pods.find(|pod| pod::is_active(pod) && is_waiting(pod));
-    waiting.is_some_and(|pod| !scheduler::has_node_for(rollout.snapshot, pod, rollout.now))
+    let waiting = pods.find(|pod| last_attempt(pod).is_some());
+    waiting.is_some_and(|pod| scheduler::waits_for_process_port(rollout.snapshot, pod, rollout.now))
 }
 
 /// The ports of the containers of a revision.

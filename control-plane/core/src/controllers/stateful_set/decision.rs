@@ -150,7 +150,8 @@ impl<'a> StatefulSetDecision<'a> {
                 self.tell_failure(pod);
                 self.delete(ordinal);
             }
-        } else if (update::is_stuck(pod) || update::was_never_ready(pod)) && self.is_outdated(ordinal, pod) {
+        } else if (pod::is_stuck(pod) || update::was_never_ready(pod)) && self.is_outdated(ordinal, pod) {
+            // Kubernetes waits until the pod is ready, so after a wrong template a user has to delete it, even if the template is right again.
             self.delete(ordinal);
         } else if pod::status(pod).phase == pod::phase::PENDING {
             let missing = claims::missing(self.snapshot, self.set, ordinal, self.now);
@@ -233,7 +234,7 @@ impl<'a> StatefulSetDecision<'a> {
             let is_ending = pod::is_terminating(pod);
             let may_go = self.is_available(pod)
                 || pod::is_finished(pod)
-                || update::is_stuck(pod)
+                || pod::is_stuck(pod)
                 || first_ill == Some(ordinal);
             if self.room() == 0 || (is_ordered && (is_ending || !may_go)) {
                 return false;

@@ -1,14 +1,11 @@
 //! Rolling updates: replaces pods that are not from the present template, from the highest number.
 
 use bosun_proto::Resource;
-use bosun_proto::core_v1::{ContainerStatus, Pod};
+use bosun_proto::core_v1::Pod;
 
 use super::decision::StatefulSetDecision;
 use crate::controllers::revisions::revision_of;
 use crate::kinds::{pod, stateful_set};
-
-/// Containers that wait for one of these reasons are about to start.
-const STARTING: [&str; 3] = ["", "ContainerCreating", "PodInitializing"];
 
 impl StatefulSetDecision<'_> {
     /// Deletes outdated pods, as many as may be missing. The next decisions create them again.
@@ -47,7 +44,7 @@ impl StatefulSetDecision<'_> {
 }
 
 /// True for a running pod that has not been ready since its containers started. If it is outdated, it is replaced like one that
-/// [`is_stuck`]. A pod that was ready and has fallen ill waits for its turn, because the new template may be worse.
+/// [`pod::is_stuck`]. A pod that was ready and has fallen ill waits for its turn, because the new template may be worse.
 pub(super) fn was_never_ready(pod: &Pod) -> bool {
     let statuses = pod::status(pod).container_statuses.iter();
     let started = statuses.filter_map(|status| status.state.as_ref()?.running.as_ref()?.started_at);
@@ -55,16 +52,4 @@ pub(super) fn was_never_ready(pod: &Pod) -> bool {
     // The first status may be from the second after the start.
     let times = started.min().zip(since);
     !pod::is_ready(pod) && times.is_some_and(|(started, since)| since <= started.plus_seconds(1))
-}
-
-/// True for a pod that may never start: it has no node, or a container waits for something other than its turn.
-///
-/// If it is outdated, it is replaced at once. Kubernetes waits until it is ready, so after a wrong template a user has to
-/// delete the pod, even if the template is right again.
-pub(super) fn is_stuck(pod: &Pod) -> bool {
-    let waits = |container: &ContainerStatus| {
-        let waiting = container.state.as_ref().and_then(|state| state.waiting.as_ref());
-        waiting.is_some_and(|waiting| !STARTING.contains(&waiting.reason.as_str()))
-    };
-    !pod::is_ready(pod) && (pod::spec(pod).node_name.is_empty() || pod::container_statuses(pod).any(waits))
 }

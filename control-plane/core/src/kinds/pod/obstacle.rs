@@ -3,7 +3,19 @@
 use bosun_proto::Resource;
 use bosun_proto::core_v1::Pod;
 
-use super::{condition, container_statuses, is_active, is_ready};
+use super::{condition, container_statuses, is_active, is_ready, spec};
+
+/// Containers that wait for one of these reasons are about to start.
+pub const STARTING_REASONS: [&str; 3] = ["", "ContainerCreating", "PodInitializing"];
+
+/// True for a pod that is not ready, and has no node or a container that cannot start or keeps failing.
+pub fn is_stuck(pod: &Pod) -> bool {
+    let mut waits =
+        container_statuses(pod).filter_map(|container| container.state.as_ref()?.waiting.as_ref());
+    !is_ready(pod)
+        && (spec(pod).node_name.is_empty()
+            || waits.any(|waiting| !STARTING_REASONS.contains(&waiting.reason.as_str())))
+}
 
 /// What keeps a pod from being ready, in the words of the scheduler or of its node. `None` if it is ready, has ended or is
 /// being deleted, and as long as nothing is known.

@@ -135,6 +135,18 @@ impl<'a> Batch<'a> {
         self.placed.len() - before
     }
 
+    /// Whether a host process has one of the pod's containerPorts on a node that the pod could have otherwise.
+    pub(super) fn lacks_process_port(&mut self, pod: &'a Pod) -> bool {
+        let group = self.group_of(pod);
+        let Group {
+            requirements, fits, ..
+        } = &self.groups[group];
+        let mut taken = fits
+            .iter()
+            .filter_map(|fit| filters::taken_port(requirements, &self.node_infos[fit.node_index]));
+        requirements.volumes.problem().is_none() && taken.any(|port| port.is_of_process())
+    }
+
     fn place_alone(&mut self, asked_by: usize, pod: &'a Arc<Pod>) {
         let nominated = self.release(pod);
         let group = self.group_of(pod);

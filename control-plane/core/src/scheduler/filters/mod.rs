@@ -22,7 +22,7 @@ use super::topology_counts::TopologyCounts;
 
 pub(super) use affinity::NOT_SELECTED;
 pub(crate) use affinity::selects;
-pub(crate) use host_ports::PROCESS_PORT_TAKEN;
+pub(super) use host_ports::taken_port;
 pub(super) use taints::tolerates;
 
 /// Why a node is not suitable. Follows a number, as in "2 node(s) ...".
@@ -83,5 +83,5 @@ pub(super) fn has_room(requirements: &PodRequirements<'_>, node_info: &NodeInfo<
 
 /// True when no other pod on the node has one of the pod's host ports.
 pub(super) fn has_free_ports(requirements: &PodRequirements<'_>, node_info: &NodeInfo<'_>) -> bool {
-    host_ports::explain(requirements, node_info).is_none()
+    taken_port(requirements, node_info).is_none()
 }

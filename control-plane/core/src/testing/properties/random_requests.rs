@@ -150,7 +150,11 @@ fn report(fixture: &mut Fixture, deed: &Decisions) {
 fn look_at(object: &Object, fixture: &Fixture) {
     let cells = kinds::cells(object, fixture.now());
     assert_eq!(cells.len(), kinds::columns(object.kind()).len());
-    drop((kinds::warnings(object), kinds::create_warnings(object)));
+    drop((
+        kinds::warnings(object),
+        kinds::process_warnings(object),
+        kinds::create_warnings(object),
+    ));
     for field in kinds::selectable_fields(object.kind()) {
         assert!(kinds::selectable_field(object, field).is_some(), "{field}");
     }

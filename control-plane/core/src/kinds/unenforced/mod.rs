@@ -4,10 +4,12 @@
 //! Ignoring a field silently is a defect, so every entry becomes a warning that names the field. A value that changes
 //! nothing, such as `seLinuxOptions: {}`, gets none: charts are full of them.
 
+pub(super) mod processes;
+
 use bosun_proto::batch_v1::JobSpec;
 use bosun_proto::core_v1::{
-    AppArmorProfile, Container, EnvVarSource, PodSpec, PodTemplateSpec, SeLinuxOptions, SeccompProfile,
-    Toleration, Volume, VolumeProjection,
+    AppArmorProfile, Container, EnvVarSource, PodSpec, PodTemplateSpec, SeLinuxOptions, Toleration, Volume,
+    VolumeProjection,
 };
 
 use super::{pod_warnings, tolerated};
@@ -23,21 +25,7 @@ struct Field<T> {
     effect: &'static str,
 }
 
-/// Part of every warning that only holds on nodes with the process runtime.
-pub(super) const PROCESSES: &str = "the process runtime";
-
-const ONLY_USERS: &str = "holds on nodes with the process runtime only for runAsUser, runAsGroup, runAsNonRoot, fsGroup and supplementalGroups";
-
 const IN_PODS: &[Field<PodSpec>] = &[
-    // Once for all containers, because nearly every manifest has images.
-    Field {
-        path: "containers.image",
-        is_set: |spec| {
-            let mut containers = spec.init_containers.iter().chain(&spec.containers);
-            containers.any(|container| !container.image.is_empty())
-        },
-        effect: "is ignored: the process runtime runs commands of the host",
-    },
     Field {
         path: "volumes",
         is_set: |spec| spec.volumes.iter().any(|volume| !is_known_volume(volume)),
@@ -48,18 +36,6 @@ const IN_PODS: &[Field<PodSpec>] = &[
         path: "schedulerName",
         is_set: |spec| !["", super::pod::DEFAULT_SCHEDULER].contains(&spec.scheduler_name.as_str()),
         effect: "names no scheduler of this cluster: the pod waits until something else binds it; leave it out for the default",
-    },
-    Field {
-        path: "securityContext",
-        is_set: |spec| {
-            spec.security_context.as_deref().is_some_and(|context| {
-                confines(
-                    context.seccomp_profile.as_ref(),
-                    context.app_armor_profile.as_ref(),
-                )
-            })
-        },
-        effect: ONLY_USERS,
     },
     // The other fields need no warning. No volume has files whose group or label a policy could change, and Kubernetes
     // ignores windowsOptions on Linux, too.
@@ -76,27 +52,6 @@ const IN_PODS: &[Field<PodSpec>] = &[
             })
         },
         effect: "is ignored for seLinuxOptions, appArmorProfile, sysctls and supplementalGroupsPolicy",
-    },
-    Field {
-        path: "securityContext.runAsNonRoot",
-        is_set: |spec| {
-            let of_pod = spec.security_context.as_deref();
-            let mut containers = spec.init_containers.iter().chain(&spec.containers);
-            containers.any(|container| {
-                let own = container.security_context.as_deref();
-                let non_root = own.and_then(|own| own.run_as_non_root);
-                let user = own.and_then(|own| own.run_as_user);
-                let non_root = non_root.or_else(|| of_pod?.run_as_non_root);
-                non_root == Some(true) && user.or_else(|| of_pod?.run_as_user).is_none()
-            })
-        },
-        effect: "needs runAsUser beside it where the process runtime has an agent that runs as root: containers do not start there \
-                 without",
-    },
-    Field {
-        path: "hostname",
-        is_set: |spec| !spec.hostname.is_empty(),
-        effect: "only sets the variable HOSTNAME: the process runtime keeps the name of the node",
     },
     Field {
         path: "hostnameOverride",
@@ -190,34 +145,6 @@ const IN_PODS: &[Field<PodSpec>] = &[
 
 const IN_CONTAINERS: &[Field<Container>] = &[
     Field {
-        path: "ports.hostPort",
-        is_set: |container| {
-            let mut ports = container.ports.iter();
-            ports.any(|port| port.host_port != 0 && port.host_port != port.container_port)
-        },
-        effect: "is kept free on the node, but the process runtime does not map it to the containerPort: the program itself \
-                 has to listen on it",
-    },
-    Field {
-        path: "securityContext",
-        is_set: |container| {
-            container.security_context.as_deref().is_some_and(|context| {
-                context.privileged == Some(true)
-                    || context
-                        .capabilities
-                        .as_ref()
-                        .is_some_and(|it| !it.add.is_empty() || !it.drop.is_empty())
-                    || context.read_only_root_filesystem == Some(true)
-                    || context.allow_privilege_escalation == Some(false)
-                    || confines(
-                        context.seccomp_profile.as_ref(),
-                        context.app_armor_profile.as_ref(),
-                    )
-            })
-        },
-        effect: ONLY_USERS,
-    },
-    Field {
         path: "securityContext",
         is_set: |container| {
             container.security_context.as_deref().is_some_and(|context| {
@@ -231,18 +158,6 @@ const IN_CONTAINERS: &[Field<Container>] = &[
             })
         },
         effect: "is ignored for seLinuxOptions, appArmorProfile and procMount",
-    },
-    Field {
-        path: "resources.limits",
-        is_set: |container| {
-            let resources = container.resources.as_ref();
-            resources.is_some_and(|resources| {
-                ["cpu", "memory"]
-                    .iter()
-                    .any(|name| resources.limits.contains_key(*name))
-            })
-        },
-        effect: "holds with the process runtime only where the agent may use control groups",
     },
     Field {
         path: "resources.limits",
@@ -349,23 +264,11 @@ impl Warnings {
         {
             self.add(text);
         }
-        for (field, containers) in [
-            ("initContainers", &spec.init_containers),
-            ("containers", &spec.containers),
-        ] {
-            for (index, container) in containers.iter().enumerate() {
-                let path = format!("{path}.{field}[{index}]");
-                self.of(IN_CONTAINERS, container, &path);
-                self.of_environment(container, &path);
-                for text in pod_warnings::of_container(container, &path) {
-                    self.add(text);
-                }
-                if container.command.is_empty() && container.args.is_empty() {
-                    self.add(format!(
-                        "{path}.command: missing, and so is args: the container will fail to start on the process runtime, \
-                         which cannot take a command from the image; give one"
-                    ));
-                }
+        for (container, path) in containers(spec, path) {
+            self.of(IN_CONTAINERS, container, &path);
+            self.of_environment(container, &path);
+            for text in pod_warnings::of_container(container, &path) {
+                self.add(text);
             }
         }
     }
@@ -393,6 +296,18 @@ impl Warnings {
     }
 }
 
+/// The containers of the spec at `path`, each with its own path.
+fn containers<'a>(spec: &'a PodSpec, path: &str) -> impl Iterator<Item = (&'a Container, String)> {
+    let lists = [
+        ("initContainers", &spec.init_containers),
+        ("containers", &spec.containers),
+    ];
+    lists.into_iter().flat_map(move |(field, containers)| {
+        let numbered = containers.iter().enumerate();
+        numbered.map(move |(index, container)| (container, format!("{path}.{field}[{index}]")))
+    })
+}
+
 fn is_known_volume(volume: &Volume) -> bool {
     let Some(source) = &volume.volume_source else {
         return true;
@@ -412,12 +327,6 @@ fn is_known_volume(volume: &Volume) -> bool {
         || source.nfs.is_some()
 }
 
-/// Whether a security context asks for a profile, which engines have and host processes lack.
-fn confines(seccomp: Option<&SeccompProfile>, app_armor: Option<&AppArmorProfile>) -> bool {
-    seccomp.is_some_and(|profile| profile.r#type != "Unconfined")
-        || app_armor.is_some_and(|profile| profile.r#type == "RuntimeDefault")
-}
-
 /// Whether a security context asks for another SELinux label or AppArmor profile than the engine's default.
 fn changes_label(se_linux: Option<&SeLinuxOptions>, app_armor: Option<&AppArmorProfile>) -> bool {
     se_linux.is_some_and(|options| *options != SeLinuxOptions::default())
@@ -425,5 +334,4 @@ fn changes_label(se_linux: Option<&SeLinuxOptions>, app_armor: Option<&AppArmorP
 }
 
 #[cfg(test)]
-#[path = "unenforced_tests.rs"]
-mod tests;
+mod unenforced_tests;

@@ -174,11 +174,15 @@ const CASES: &[(&str, &str)] = &[
     ),
 ];
 
+fn all_warnings(object: &bosun_proto::Object) -> Vec<String> {
+    [kinds::warnings(object), kinds::process_warnings(object)].concat()
+}
+
 #[test]
 fn each_field_without_effect_is_named_and_defaults_are_not() {
     let image = "spec.containers.image is ignored: the process runtime runs commands of the host";
     for (changes, expected) in CASES {
-        let warnings = kinds::warnings(&created(changed(&object(GOOD), changes)));
+        let warnings = all_warnings(&created(changed(&object(GOOD), changes)));
         let (images, rest): (Vec<_>, Vec<_>) = warnings.iter().partition(|warning| warning.as_str() == image);
         assert_eq!(images.len(), 1, "{changes}");
         match rest.as_slice() {
@@ -201,7 +205,7 @@ spec:
   jobTemplate: {spec: {scheduling: {schedulingPolicy: {gang: {minCount: 2}}}, template: {spec: {restartPolicy: Never, containers: [{name: a, image: x, command: [sh]}]}}}}
 ",
     );
-    let warnings = kinds::warnings(&created(job));
+    let warnings = all_warnings(&created(job));
     let expected = [
         "spec.jobTemplate.spec.scheduling.schedulingPolicy.gang.minCount has to be",
         "spec.jobTemplate.spec.template.spec.containers.image is ignored",
@@ -216,5 +220,5 @@ spec:
 fn warnings_are_bounded() {
     let containers = vec!["{\"name\":\"a\",\"image\":\"x\"}"; 1_000].join(",");
     let pod = changed(&object(GOOD), &format!("spec.containers = [{containers}]"));
-    assert_eq!(kinds::warnings(&pod).len(), 41);
+    assert_eq!(all_warnings(&pod).len(), 41);
 }

@@ -93,6 +93,25 @@ fn a_team_that_waits_for_its_own_pod_holds_up_only_itself() {
 }
 
 #[test]
+fn a_team_with_a_smaller_share_borrows_room_while_a_gang_waits_for_a_long_pod() {
+    for (gang, borrowed) in [("a/large", 3), ("heavy/large", 0)] {
+        let mut fixture = cluster(&["2", "2", "2"]);
+        submit(&mut fixture, "b/long", 1, "cpu: 2");
+        submit_with(&mut fixture, gang, 3, "cpu: 1300m", (GANG, ""));
+        submit(&mut fixture, "b/small", 3, "cpu: 1");
+        assert_eq!(counts(&fixture, ["b/small"]), [0]);
+        fixture.advance(30);
+        assert_eq!(counts(&fixture, ["b/small"]), [borrowed], "{gang}");
+        // The pods that have borrowed do not prolong the loan.
+        end(&mut fixture, "b/long", 1);
+        submit(&mut fixture, "b/later", 30, "cpu: 1");
+        fixture.advance(600);
+        end(&mut fixture, "b/small", borrowed);
+        assert_eq!(counts(&fixture, [gang, "b/later"]), [3, 0], "{gang}");
+    }
+}
+
+#[test]
 fn a_gang_preempts_only_if_all_of_it_fits_then() {
     for (pods, expected) in [(5, [3, 0]), (3, [1, 3])] {
         let mut fixture = cluster(&["2", "2"]);

@@ -255,8 +255,9 @@ fn a_reservation_gives_way_to_a_higher_priority_and_ends_beside_an_overdue_pod()
     assert_eq!(counts(&fixture, ["a/urgent"]), [1]);
     end(&mut fixture, "a/urgent", 1);
     submit_with(&mut fixture, "b/urgent", 1, "cpu: 1", ("", "priority: 5"));
+    assert_eq!(counts(&fixture, ["b/urgent"]), [0]);
     fixture.advance(23 * 3_600);
-    assert_eq!(counts(&fixture, ["a/small", "b/urgent"]), [0, 0]);
+    assert_eq!(counts(&fixture, ["a/small"]), [0]);
     fixture.advance(3 * 3_600);
     assert_eq!(counts(&fixture, ["a/small", "b/urgent"]), [1, 1]);
 }

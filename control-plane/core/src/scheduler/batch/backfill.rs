@@ -9,13 +9,14 @@ use bosun_proto::core_v1::Pod;
 use bosun_proto::scalars::Time;
 
 use super::Batch;
+use super::loans::Loan;
 use crate::kinds::job::gang;
 use crate::kinds::{job, pod};
 use crate::scheduler::node_info::NodeInfo;
 use crate::state::{ResourceAmounts, Snapshot};
 
 /// The end of a pod without a deadline.
-const NEVER: i64 = i64::MAX;
+pub(super) const NEVER: i64 = i64::MAX;
 /// A pod without a deadline that has run for this long is not expected to end. Reserved room beside it could stay idle for ever.
 const EXPECTED_SECONDS_MAX: i64 = 86_400;
 
@@ -27,22 +28,22 @@ pub(super) struct Gap<'a> {
     until: i64,
     /// At least this much becomes free before the reservation has its room, whichever pod ends.
     freed: ResourceAmounts,
-    /// The namespace of the reservation, while its own pods are in the way. Other namespaces may use the gap for that long, or a team
-    /// could keep the cluster idle with one small pod and one large gang.
-    binds_only: Option<&'a str>,
+    /// Which other namespaces may use the gap, whenever their pods end.
+    loan: Loan<'a>,
 }
 
 impl<'a> Batch<'a> {
     /// Finds the gaps of the reservations in the snapshot.
     pub(super) fn find_gaps(&mut self) {
-        let mut by_holder: BTreeMap<(&str, &str), BTreeSet<usize>> = BTreeMap::new();
+        let mut by_holder: BTreeMap<&str, (&Pod, BTreeSet<usize>)> = BTreeMap::new();
         let snapshot = self.snapshot;
         for pod in snapshot.nominated_pods() {
             if let Some(node_index) = self.nominated(pod) {
                 let holder = gang::job_uid(pod).unwrap_or(&pod.metadata().uid);
                 by_holder
-                    .entry((holder, &pod.metadata().namespace))
-                    .or_default()
+                    .entry(holder)
+                    .or_insert((pod, BTreeSet::new()))
+                    .1
                     .insert(node_index);
                 self.reserving
                     .entry(&pod.metadata().namespace)
@@ -50,13 +51,13 @@ impl<'a> Batch<'a> {
                     .add(&ResourceAmounts::of_pod(pod::spec(pod)));
             }
         }
-        for ((_, namespace), nodes) in by_holder {
-            self.add_gaps(namespace, &nodes);
+        for (pod, nodes) in by_holder.into_values() {
+            self.add_gaps(pod, &nodes);
         }
     }
 
-    /// Adds the gaps on the nodes of one reservation.
-    pub(super) fn add_gaps(&mut self, namespace: &'a str, nodes: &BTreeSet<usize>) {
+    /// Adds the gaps on the nodes of one reservation. `holder` is one of its pods.
+    pub(super) fn add_gaps(&mut self, holder: &'a Pod, nodes: &BTreeSet<usize>) {
         let node_infos = || nodes.iter().map(|node_index| &self.node_infos[*node_index]);
         // Terminating pods, such as preempted ones, make room at any moment.
         if node_infos()
@@ -68,9 +69,7 @@ impl<'a> Batch<'a> {
         let end_of = |pod: &Pod| deadline(self.snapshot, pod, self.now);
         let times = node_infos().map(|node_info| room_at(node_info, &node_info.reserved(), end_of));
         let until = times.max().unwrap_or(NEVER);
-        let binds_only = node_infos()
-            .any(|node_info| is_in_the_way(namespace, node_info))
-            .then_some(namespace);
+        let loan = self.loan(holder, nodes);
         for (node_index, node_info) in nodes.iter().zip(node_infos()) {
             let reserved = node_info.reserved();
             let lacks_room = !node_info.used().leaves_room(node_info.allocatable, &reserved);
@@ -87,7 +86,7 @@ impl<'a> Batch<'a> {
                     reserved,
                     until,
                     freed: freed.unwrap_or_default(),
-                    binds_only,
+                    loan,
                 },
             );
         }
@@ -102,7 +101,7 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// A reserved node on which the pod is exempt, ends in time, or takes only what the reservation will leave over.
+    /// A reserved node on which the pod may borrow room, ends in time, or takes only what the reservation will leave over.
     pub(super) fn gap_for(&mut self, group: usize, pod: &'a Pod) -> Option<usize> {
         let (namespace, end) = (pod.metadata().namespace.as_str(), self.end_in_gap(pod));
         if self.gaps.is_empty()
@@ -113,14 +112,16 @@ impl<'a> Batch<'a> {
             return None;
         }
         let requests = &self.groups[group].requirements.requests;
+        let share = self.weighted_share(namespace, self.usage(namespace));
         let found = self.gaps.iter().find_map(|(node_index, gap)| {
             let node_info = &self.node_infos[*node_index];
             let mut used_then = node_info.used().clone();
             used_then.add(&gap.reserved);
             used_then.subtract(&gap.freed);
             let ends_in_time = gap.until != NEVER && end <= gap.until;
-            let is_exempt = gap.binds_only.is_some_and(|bound| bound != namespace);
-            let fits = (is_exempt || ends_in_time || used_then.leaves_room(node_info.allocatable, requests))
+            let fits = (gap.loan.is_open_to(namespace, share)
+                || ends_in_time
+                || used_then.leaves_room(node_info.allocatable, requests))
                 && node_info.used().leaves_room(node_info.allocatable, requests)
                 && node_info.reserved() == gap.reserved
                 && self.suits_but_for_room(group, *node_index);
@@ -131,18 +132,6 @@ impl<'a> Batch<'a> {
         }
         found
     }
-}
-
-/// Whether the reservation on the node would lack room even after the pods of all other namespaces have ended.
-fn is_in_the_way(namespace: &str, node_info: &NodeInfo<'_>) -> bool {
-    let end_of = |pod: &Pod| {
-        if pod.metadata().namespace == namespace {
-            NEVER
-        } else {
-            0
-        }
-    };
-    room_at(node_info, &node_info.reserved(), end_of) == NEVER
 }
 
 /// Whether a pod that should end by itself has run for too long to wait for.
@@ -166,7 +155,11 @@ pub(super) fn likely_room_at(
 }
 
 /// When the node has room for `wanted`, if its pods end at these times; 0 if it has room now.
-fn room_at(node_info: &NodeInfo<'_>, wanted: &ResourceAmounts, end_of: impl Fn(&Pod) -> i64) -> i64 {
+pub(super) fn room_at(
+    node_info: &NodeInfo<'_>,
+    wanted: &ResourceAmounts,
+    end_of: impl Fn(&Pod) -> i64,
+) -> i64 {
     let mut used = node_info.used().clone();
     if used.leaves_room(node_info.allocatable, wanted) {
         return 0;
@@ -203,7 +196,7 @@ fn deadline(snapshot: &Snapshot, pod: &Pod, now: Time) -> i64 {
 }
 
 /// When the pod got its node; now, if it has none.
-fn start(pod: &Pod, now: Time) -> i64 {
+pub(super) fn start(pod: &Pod, now: Time) -> i64 {
     let scheduled = pod::condition(pod, "PodScheduled").filter(|scheduled| scheduled.status == "True");
     scheduled
         .and_then(|scheduled| scheduled.last_transition_time)

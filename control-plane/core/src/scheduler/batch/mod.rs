@@ -3,6 +3,7 @@
 mod backfill;
 mod decisions;
 mod gangs;
+mod loans;
 mod reservations;
 mod trial;
 

@@ -11,10 +11,10 @@ use bosun_proto::Resource;
 use bosun_proto::core_v1::Pod;
 
 use super::trial::Assignment;
-use super::{Batch, backfill, explain_topology, hash, start};
+use super::{Batch, backfill, explain_topology, hash, loans, start};
 use crate::kinds::pod;
 use crate::scheduler::{dominant_share, filters, node_info, pod_plans, preemption};
-use crate::state::ResourceAmounts;
+use crate::state::{NO_AMOUNTS, ResourceAmounts};
 
 /// A batch protects this many pods and gangs, the first in the queue.
 const BLOCKED_MAX: usize = 100;
@@ -155,11 +155,7 @@ impl<'a> Batch<'a> {
         self.decisions
             .retain(|decision| !pods.iter().any(|pod| Arc::ptr_eq(pod, decision.pod)));
         self.nominate(blocked.asked_by, &assignments, &blocked.message);
-        let first: &'a Pod = pods[0];
-        self.add_gaps(
-            &first.metadata().namespace,
-            &assignments.iter().map(|it| it.node_index).collect(),
-        );
+        self.add_gaps(pods[0], &assignments.iter().map(|it| it.node_index).collect());
     }
 
     /// Whether this is the first reservation of a namespace, or leaves its share within that of the namespace that gives way.
@@ -169,28 +165,48 @@ impl<'a> Batch<'a> {
             return true;
         };
         reserved.add(&blocked.requests);
-        let capacity = self
-            .capacity
-            .get_or_init(|| dominant_share::capacity(self.snapshot));
-        let share = |namespace: &str, usage: &ResourceAmounts| {
-            dominant_share::of(usage, capacity).0
-                / i128::from(dominant_share::weight(self.snapshot, namespace))
-        };
-        let usages = self.snapshot.namespace_requests();
-        let [mut of_own, of_other] = [own, other].map(|name| usages.get(name).cloned().unwrap_or_default());
+        let mut of_own = self.usage(own).clone();
         of_own.add(&reserved);
         // The other namespace gives up only what is not free anyway.
-        let mut left = capacity.clone();
+        let mut left = self.capacity().clone();
         left.subtract(&reserved);
-        for (_, usage) in usages.iter().filter(|(name, _)| ***name != *other) {
+        for (_, usage) in self
+            .snapshot
+            .namespace_requests()
+            .iter()
+            .filter(|(name, _)| ***name != *other)
+        {
             left.subtract(usage);
         }
-        own != other && share(own, &of_own) <= share(other, &of_other.least(&left))
+        own != other
+            && self.weighted_share(own, &of_own)
+                <= self.weighted_share(other, &self.usage(other).clone().least(&left))
+    }
+
+    /// The requests of the namespace's pods that had a node before the batch.
+    pub(super) fn usage(&self, namespace: &str) -> &'a ResourceAmounts {
+        self.snapshot
+            .namespace_requests()
+            .get(namespace)
+            .unwrap_or(&NO_AMOUNTS)
+    }
+
+    pub(super) fn weighted_share(&self, namespace: &str, usage: &ResourceAmounts) -> i128 {
+        dominant_share::of(usage, self.capacity()).0
+            / i128::from(dominant_share::weight(self.snapshot, namespace))
+    }
+
+    fn capacity(&self) -> &ResourceAmounts {
+        self.capacity
+            .get_or_init(|| dominant_share::capacity(self.snapshot))
     }
 
     fn nominate(&mut self, asked_by: usize, assignments: &[Assignment<'a>], message: &str) {
         self.requeue(asked_by, self.now.plus_seconds(RECHECK_SECONDS));
         for &Assignment { pod, node_index, .. } in assignments {
+            if loans::begins_at(pod) > self.now {
+                self.requeue(asked_by, loans::begins_at(pod));
+            }
             self.node_infos[node_index].reserve(pod);
             self.reserving
                 .entry(&pod.metadata().namespace)

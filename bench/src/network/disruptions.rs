@@ -11,6 +11,8 @@ use bosun_tests::lab::{Lab, eventually, under_load};
 use super::{add_service, front, gateway};
 
 const REQUESTS_PER_SECOND: u32 = 200;
+/// A connection to a dead backend can still succeed, when the kernel repeats its SYN after this time.
+const SYN_RETRY: Duration = Duration::from_secs(1);
 
 pub(super) fn rollout_and_death(mut lab: Lab) {
     let web = front(&lab, "web");
@@ -41,13 +43,16 @@ pub(super) fn rollout_and_death(mut lab: Lab) {
         not_ready_at = Instant::now();
         sleep(Duration::from_secs(3));
     });
-    let failed: Vec<_> = results.iter().filter(|(_, result)| result.is_err()).collect();
-    let late = failed
+    let hit: Vec<_> = results
+        .iter()
+        .filter(|(time, result)| result.is_err() || time.end - time.start >= SYN_RETRY)
+        .collect();
+    let late = hit
         .last()
-        .map(|(began, _)| began.saturating_duration_since(not_ready_at));
+        .map(|(time, _)| time.start.saturating_duration_since(not_ready_at));
     println!(
-        "a node dies: {} requests failed; the last began {:.0?} after NotReady was seen",
-        failed.len(),
+        "a node dies: {} requests failed or took a second; the last began {:.0?} after NotReady was seen",
+        hit.len(),
         late.unwrap_or_default()
     );
 }

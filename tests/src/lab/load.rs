@@ -2,6 +2,7 @@
 
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
+use std::ops::Range;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
@@ -24,13 +25,13 @@ pub fn get(address: &str) -> io::Result<String> {
         .ok_or_else(|| io::Error::other(format!("{response:?}")))
 }
 
-/// Runs `work` while a machine sends requests at a fixed rate. Returns when each request began, and its result.
+/// Runs `work` while a machine sends requests at a fixed rate. Returns when each request began and ended, and its result.
 pub fn under_load(
     client: &Machine,
     address: &str,
     per_second: u32,
     work: impl FnOnce(),
-) -> Vec<(Instant, io::Result<String>)> {
+) -> Vec<(Range<Instant>, io::Result<String>)> {
     let (working, done) = mpsc::channel::<()>();
     let load = move || {
         let (mut requests, mut due) = (Vec::new(), Instant::now());
@@ -39,7 +40,10 @@ pub fn under_load(
         {
             due += Duration::from_secs(1) / per_second;
             let address = address.to_owned();
-            requests.push(std::thread::spawn(move || (Instant::now(), get(&address))));
+            requests.push(std::thread::spawn(move || {
+                let (began, result) = (Instant::now(), get(&address));
+                (began..Instant::now(), result)
+            }));
         }
         requests
             .into_iter()

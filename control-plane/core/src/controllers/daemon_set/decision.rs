@@ -50,7 +50,7 @@ pub(super) struct DaemonSetDecision<'a> {
     pub(super) budget: DaemonSetBudget,
     revisions: Revisions<'a>,
     /// The template with what all pods of DaemonSets have.
-    template: PodTemplateSpec,
+    pub(super) template: PodTemplateSpec,
     /// See [`admit`]. `None` until a pod is missing.
     admitted: Option<Result<PodTemplateSpec, String>>,
     names: NewNames<'a>,

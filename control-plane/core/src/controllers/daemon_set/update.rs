@@ -1,9 +1,11 @@
 //! Rolling updates: replaces pods that are not from the present template, node by node. Source of the rules: Kubernetes.
 
+use bosun_proto::core_v1::Node;
+
 use super::decision::DaemonSetDecision;
 use super::node_pods::{Eligibility, NodePods};
 use crate::kinds::daemon_set::DaemonSetBudget;
-use crate::kinds::pod;
+use crate::kinds::{self, pod};
 use crate::scheduler::waits_for_process_port;
 
 impl DaemonSetDecision<'_> {
@@ -41,35 +43,53 @@ impl DaemonSetDecision<'_> {
     }
 
     /// Starts new pods beside old ones, on as many nodes as may have two, and ends the old ones when the new ones are
-    /// available. Host processes with the same port cannot run at once, so there the old one ends first.
+    /// available. Host processes with the same port cannot run at once, so there the old one ends first, and the node
+    /// counts until it has an available pod again.
     fn start_new(&mut self, most: usize) {
-        let mut with_two = 0;
+        let mut in_progress = 0;
         let (mut broken, mut working, mut replaced) = (Vec::new(), Vec::new(), Vec::new());
         for (index, node) in self.wanted() {
             let active = || node.pods.iter().filter(|pod| pod::is_active(pod));
-            let Some(old) = active().find(|pod| !self.is_new(pod)) else {
-                continue;
-            };
-            match active().find(|pod| self.is_new(pod)) {
-                None if self.is_available(old) => working.push(index),
-                None => broken.push(index),
-                Some(new)
-                    if self.is_available(new)
-                        || !pod::is_ready(old)
-                        || waits_for_process_port(self.snapshot, new, self.now) =>
-                {
-                    replaced.push((index, old.clone()));
+            let (old, new) = (
+                active().find(|pod| !self.is_new(pod)),
+                active().find(|pod| self.is_new(pod)),
+            );
+            let mut has_two = false;
+            match (old, new) {
+                (None, _) => {}
+                (Some(old), None) if self.is_available(old) => working.push(index),
+                (Some(_), None) => broken.push(index),
+                (Some(old), Some(new)) => {
+                    has_two = !self.is_available(new) && pod::is_ready(old);
+                    if !has_two || waits_for_process_port(self.snapshot, new, self.now) {
+                        replaced.push((index, old.clone()));
+                    }
                 }
-                Some(_) => with_two += 1,
             }
+            let is_down = !active().any(|pod| self.is_available(pod));
+            in_progress += usize::from(has_two || (is_down && self.needs_port_of(node)));
         }
         for (node, old) in replaced {
             self.delete(node, &old);
         }
-        let working = working.into_iter().take(most.saturating_sub(with_two));
+        let working = working.into_iter().take(most.saturating_sub(in_progress));
         for node in broken.into_iter().chain(working) {
             self.create(node);
         }
+    }
+
+    /// Whether new pods have containerPorts, and are host processes on this node.
+    fn needs_port_of(&self, node: &NodePods) -> bool {
+        let mut containers = self
+            .template
+            .spec
+            .iter()
+            .flat_map(|spec| spec.containers.iter().chain(&spec.init_containers));
+        containers.any(|container| !container.ports.is_empty())
+            && self
+                .snapshot
+                .find::<Node>("", &node.name)
+                .is_some_and(|node| kinds::node::runs_processes(node))
     }
 
     /// The nodes that shall have a pod, with their numbers.

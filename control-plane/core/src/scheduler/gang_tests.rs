@@ -102,13 +102,29 @@ fn a_team_with_a_smaller_share_borrows_room_while_a_gang_waits_for_a_long_pod() 
         assert_eq!(counts(&fixture, ["b/small"]), [0]);
         fixture.advance(30);
         assert_eq!(counts(&fixture, ["b/small"]), [borrowed], "{gang}");
-        // The pods that have borrowed do not prolong the loan.
-        end(&mut fixture, "b/long", 1);
-        submit(&mut fixture, "b/later", 30, "cpu: 1");
-        fixture.advance(600);
-        end(&mut fixture, "b/small", borrowed);
-        assert_eq!(counts(&fixture, [gang, "b/later"]), [3, 0], "{gang}");
     }
+}
+
+#[test]
+fn a_long_borrower_keeps_no_room_idle_and_a_stream_of_them_starves_no_gang() {
+    let mut fixture = cluster(&["2", "2", "2"]);
+    submit(&mut fixture, "b/first", 1, "cpu: 1");
+    submit_with(&mut fixture, "a/large", 3, "cpu: 1300m", (GANG, ""));
+    submit(&mut fixture, "b/long", 1, "cpu: 1");
+    fixture.advance(40);
+    end(&mut fixture, "b/first", 1);
+    submit(&mut fixture, "b/stream", 90, "cpu: 1");
+    assert_eq!(counts(&fixture, ["b/long", "b/stream"]), [1, 0]);
+    fixture.advance(60);
+    assert_eq!(counts(&fixture, ["b/stream"]), [5]);
+    end(&mut fixture, "b/long", 1);
+    // With five at most, each pod runs for up to 1,000 s.
+    let waited = (200..=3_000).step_by(200).find(|_| {
+        fixture.advance(200);
+        end(&mut fixture, "b/stream", 1);
+        counts(&fixture, ["a/large"]) == [3]
+    });
+    assert!(waited.is_some(), "{:?}", queue(&fixture, ""));
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Lends reserved room to other namespaces, so that one team's waiting pod does not keep the cluster idle for all.
 //!
-//! A borrowing pod may delay the waiting one, but cannot starve it: a loan lasts only while pods are in the way that have not borrowed.
+//! Nobody knows how long a pod without a deadline runs, so a borrowing pod may delay the waiting one. It cannot starve it: a loan needs
+//! a pod in the way that has run for half of the wait. If pods run for a time T at most, loans end after 2 T, and the wait after 3 T.
 
 use std::collections::BTreeSet;
 
@@ -28,21 +29,27 @@ impl Loan<'_> {
     }
 }
 
-/// When a waiting pod begins to lend its room to namespaces with smaller shares.
-pub(super) fn begins_at(pod: &Pod) -> Time {
-    let created = pod.metadata().creation_timestamp.unwrap_or_default();
-    created.plus_seconds(LEND_AFTER_SECONDS)
+/// How soon the time alone may open a loan of this waiting pod. The pauses grow with its wait.
+pub(super) fn recheck_seconds(pod: &Pod, now: Time) -> i64 {
+    match waited_seconds(pod, now) {
+        waited @ ..LEND_AFTER_SECONDS => LEND_AFTER_SECONDS - waited,
+        waited => waited / 4,
+    }
+}
+
+fn waited_seconds(pod: &Pod, now: Time) -> i64 {
+    now.seconds - pod.metadata().creation_timestamp.unwrap_or(now).seconds
 }
 
 impl<'a> Batch<'a> {
     /// The loan of the reservation on these nodes. `holder` is one of its pods.
     pub(super) fn loan(&self, holder: &'a Pod, nodes: &BTreeSet<usize>) -> Loan<'a> {
         let lender = holder.metadata().namespace.as_str();
-        let begin = begins_at(holder);
+        let waited = waited_seconds(holder, self.now);
+        let is_long = |pod: &Pod| start(pod, self.now) <= self.now.seconds - waited / 2;
         let below_share = if self.are_in_the_way(nodes, |pod| pod.metadata().namespace == lender) {
             i128::MAX
-        } else if self.now >= begin && self.are_in_the_way(nodes, |pod| start(pod, self.now) < begin.seconds)
-        {
+        } else if waited >= LEND_AFTER_SECONDS && self.are_in_the_way(nodes, is_long) {
             let mut held = self.reserving.get(lender).cloned().unwrap_or_default();
             held.add(self.usage(lender));
             self.weighted_share(lender, &held)

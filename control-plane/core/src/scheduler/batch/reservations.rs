@@ -20,7 +20,7 @@ use crate::state::{NO_AMOUNTS, ResourceAmounts};
 const BLOCKED_MAX: usize = 100;
 /// At most this many of them are alike and in one namespace, so that a large Job leaves places for others.
 const BLOCKED_ALIKE_MAX: usize = 4;
-/// How often a reservation is checked although nothing changes, because the pods on its nodes may be overdue.
+/// A reservation is checked at least this often, because the pods on its nodes may be overdue.
 const RECHECK_SECONDS: i64 = 3_600;
 /// This many nodes are compared for a reservation. Each comparison reads all pods of the node.
 const COMPARED_NODES_MAX: usize = 10;
@@ -202,11 +202,9 @@ impl<'a> Batch<'a> {
     }
 
     fn nominate(&mut self, asked_by: usize, assignments: &[Assignment<'a>], message: &str) {
-        self.requeue(asked_by, self.now.plus_seconds(RECHECK_SECONDS));
         for &Assignment { pod, node_index, .. } in assignments {
-            if loans::begins_at(pod) > self.now {
-                self.requeue(asked_by, loans::begins_at(pod));
-            }
+            let pause = loans::recheck_seconds(pod, self.now).min(RECHECK_SECONDS);
+            self.requeue(asked_by, self.now.plus_seconds(pause));
             self.node_infos[node_index].reserve(pod);
             self.reserving
                 .entry(&pod.metadata().namespace)

@@ -4,9 +4,9 @@ use super::super::node_info::NodeInfo;
 use super::super::pod_requirements::PodRequirements;
 use super::Objection;
 
-/// Each resource that is short.
+/// Each resource that is short, unless only a reservation makes it so.
 pub(super) fn explain(requirements: &PodRequirements<'_>, node_info: &NodeInfo<'_>) -> Vec<Objection> {
-    let mut objections: Vec<Objection> = node_info
+    let objections: Vec<Objection> = node_info
         .unavailable_to(requirements)
         .lacking(node_info.allocatable, &requirements.requests)
         .map(|resource| {
@@ -22,7 +22,7 @@ pub(super) fn explain(requirements: &PodRequirements<'_>, node_info: &NodeInfo<'
             .used()
             .leaves_room(node_info.allocatable, &requirements.requests)
     {
-        objections.push("node(s) had room that is reserved for another pod".into());
+        return vec!["node(s) had room that is reserved for another pod".into()];
     }
     objections
 }

@@ -329,8 +329,9 @@ impl Terminal {
 fn a_terminal_is_lent_and_given_back() {
     let cluster = Cluster::with_pod();
     let mut terminal = Terminal::new(101, 11);
-    let script = "trap 'stty size' WINCH; trap 'echo interrupted' INT; until stty size | grep -q '^11 101'; do :; done; \
-                  echo ready; while :; do read line; case $line in end) exit 9;; esac; done";
+    // A shell misses a signal that arrives just before `read` blocks, so it polls.
+    let script = "trap 'stty size' WINCH; trap 'echo interrupted; got=1' INT; until stty size | grep -q '^11 101'; do :; done; \
+                  echo ready; until [ $got ]; do sleep 0.05; done; read line; [ $line = end ] && exit 9";
     let client = terminal.begin(cluster.verb(&["exec", "-it", "p", "--", "sh", "-c", script]));
     terminal.until("ready");
     assert!(terminal.is_raw());

@@ -234,6 +234,8 @@ impl Program {
     /// Waits for its end.
     #[track_caller]
     pub(crate) fn end(mut self) -> Output {
+        // After a test has timed out, its cluster still needs time to stop. A second panic would abort all tests.
+        self.limit = Instant::now() + DEADLINE;
         while self.next().is_some() {}
         let status = self.child.wait().expect("a child can be waited for");
         Output {

@@ -73,7 +73,11 @@ export const cronJobPage = (namespace, name) => one('cronjob', {namespace, name}
       sign(state),
       state.level === 'warn' && ` ${state.detail}`,
       hasFailed &&
-        [` ${jobFailure(last, ownedBy(last.metadata.uid, pods.items))} `, !last.record && retryButton(last, jobs.items)]
+        [
+          state.level !== 'bad' && ' Last run:',
+          ` ${jobFailure(last, ownedBy(last.metadata.uid, pods.items))} `,
+          !last.record && retryButton(last, jobs.items)
+        ]
     ),
     facts([
       ['Namespace', namespace],

@@ -13,7 +13,10 @@ pub(super) fn check(_: &Evidence, notes: &Notes) -> Result<(), String> {
     let Some(looks) = &notes.looks_for_leader else {
         return Ok(());
     };
-    let mut last = looks.iter().filter(|(at, _)| *at + LED_FOR >= SAFETY).peekable();
+    // Over a slow network, the pause between two looks can be longer than `LED_FOR`. Then the look before counts.
+    let has_late_look = looks.iter().any(|(at, _)| *at + LED_FOR >= SAFETY);
+    let window = if has_late_look { LED_FOR } else { 2 * LED_FOR };
+    let mut last = looks.iter().filter(|(at, _)| *at + window >= SAFETY).peekable();
     let losses = looks.windows(2).filter(|pair| pair[0].1 && !pair[1].1).count();
     if losses <= 1 && last.peek().is_some() && last.all(|(_, is_led)| *is_led) {
         return Ok(());

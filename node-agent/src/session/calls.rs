@@ -16,7 +16,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Status, Streaming};
 
-use super::protocol::Failure;
+use super::heartbeat_protocol::Failure;
 use super::{ServerMessage, ServerSession, ends_session};
 
 pub(super) type Client = NodeAgentsClient<Channel>;

@@ -23,10 +23,10 @@ use tokio_util::task::AbortOnDropHandle;
 use tonic::{Code, Response, Status};
 
 use super::calls::{self, Client, HeartbeatStream, failure_of, within};
+use super::heartbeat_protocol::{Action, Connection, Event, Needs, Protocol, Sent, Session};
 use super::known_servers::KnownServers;
 use super::leaderless::ROUND_MAX;
 use super::lease::SharedLease;
-use super::protocol::{Action, Connection, Event, Needs, Protocol, Sent, Session};
 use super::server_user::ServerUser;
 use super::{ServerMessage, ServerSession};
 use crate::AgentError;

@@ -1,15 +1,15 @@
 //! The agent's session with the control plane. docs/design/heartbeats.md has the whole way of a heartbeat.
 //!
-//! [`protocol`] decides when to join, where to send heartbeats, and how long the [`lease`] lasts. It chooses among the [`connections`],
+//! [`heartbeat_protocol`] decides when to join, where to send heartbeats, and how long the [`lease`] lasts. It chooses among the [`connections`],
 //! and keeps the lease during elections by [`leaderless`] rounds. All of that is pure. [`client`] carries the decisions out, by [`calls`].
 
 pub(crate) mod calls;
 pub(crate) mod client;
 mod connections;
+pub mod heartbeat_protocol;
 pub(crate) mod known_servers;
 pub mod leaderless;
 pub mod lease;
-pub mod protocol;
 pub(crate) mod server_user;
 
 use std::net::IpAddr;

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bosun_node_agent::session::lease::{FencingState, Lease};
-use bosun_node_agent::session::protocol::{
+use bosun_node_agent::session::heartbeat_protocol::{
     Action, Connection, Event, Failure, Needs, Protocol, Sent, Session,
 };
+use bosun_node_agent::session::lease::{FencingState, Lease};
 use bosun_proto::node::HeartbeatRequest;
 use tokio::time::Instant;
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bosun_control_plane::heartbeats::{Liveness, NodeTimeouts, ReceivedHeartbeat, Sessions};
 use bosun_control_plane::raft::{ClockReadings, LastContact, LeaderContact, QuorumContact, SeenQuorum};
 use bosun_core::node_health::NodeHealth;
-use bosun_node_agent::session::protocol::{Failure, Sent};
+use bosun_node_agent::session::heartbeat_protocol::{Failure, Sent};
 use bosun_proto::node::{
     HeartbeatRequest, HeartbeatResponse, JoinResponse, LeaderContactResponse, SessionOrigin, VoterSet, Voters,
 };

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bosun_host::Entropy;
 use bosun_host_testing::SeededEntropy;
-use bosun_node_agent::session::protocol::{Failure, Sent};
+use bosun_node_agent::session::heartbeat_protocol::{Failure, Sent};
 use bosun_proto::node::{HeartbeatRequest, HeartbeatResponse, JoinResponse, LeaderContactResponse};
 use tokio::time::Instant;
 

@@ -121,13 +121,7 @@ impl HostPort<'_> {
 /// The host ports of a pod. Its container ports are among them if its controller replaces pods step by step: the new pod
 /// and the old one must not come to the same node where both would listen on the same port.
 pub(super) fn host_ports(pod: &Pod) -> impl Iterator<Item = HostPort<'_>> {
-    let spec = pod::spec(pod);
-    let sidecars = spec.init_containers.iter().filter(|init| init.is_sidecar());
-    let ports = spec
-        .containers
-        .iter()
-        .chain(sidecars)
-        .flat_map(|container| &container.ports);
+    let ports = pod::spec(pod).running_ports();
     let has_revision = pod::has_revision(pod);
     ports.flat_map(move |port| {
         let host_port = HostPort {

@@ -80,12 +80,8 @@ impl DaemonSetDecision<'_> {
 
     /// Whether new pods have containerPorts, and are host processes on this node.
     fn needs_port_of(&self, node: &NodePods) -> bool {
-        let mut containers = self
-            .template
-            .spec
-            .iter()
-            .flat_map(|spec| spec.containers.iter().chain(&spec.init_containers));
-        containers.any(|container| !container.ports.is_empty())
+        let spec = self.template.spec.as_ref();
+        spec.is_some_and(|spec| spec.running_ports().next().is_some())
             && self
                 .snapshot
                 .find::<Node>("", &node.name)

@@ -200,16 +200,7 @@ pub fn target_port(port: &ServicePort, pod: &Pod) -> Option<i32> {
     let Some(name) = target.as_text() else {
         return target.as_int();
     };
-    let spec = pod::spec(pod);
-    let sidecars = spec
-        .init_containers
-        .iter()
-        .filter(|container| container.is_sidecar());
-    let mut ports = spec
-        .containers
-        .iter()
-        .chain(sidecars)
-        .flat_map(|container| &container.ports);
+    let mut ports = pod::spec(pod).running_ports();
     let found = ports.find(|found| found.name == name && found.protocol == port.protocol)?;
     Some(found.container_port)
 }

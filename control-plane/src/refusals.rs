@@ -14,7 +14,9 @@ pub(crate) fn status_of(refusal: Refusal) -> Status {
         Refusal::NotFound(_) => Code::NotFound,
         Refusal::AlreadyExists(_) => Code::AlreadyExists,
         Refusal::Conflict(..) | Refusal::Managed(_) => Code::Aborted,
-        Refusal::Invalid(..) | Refusal::BadRequest(_) | Refusal::UnknownKind(_) => Code::InvalidArgument,
+        Refusal::Invalid(..) | Refusal::BadRequest(_) | Refusal::BadField(..) | Refusal::UnknownKind(_) => {
+            Code::InvalidArgument
+        }
         Refusal::Forbidden(..) | Refusal::NamespaceTerminating(_) => Code::FailedPrecondition,
         Refusal::Denied(_) => Code::PermissionDenied,
         Refusal::Blocked { .. } | Refusal::Overloaded(_) => Code::ResourceExhausted,
@@ -36,6 +38,7 @@ pub(crate) fn status_of(refusal: Refusal) -> Status {
         | Refusal::Denied(_)
         | Refusal::Blocked { .. }
         | Refusal::BadRequest(_)
+        | Refusal::BadField(..)
         | Refusal::UnknownKind(_)
         | Refusal::Expired(_)
         | Refusal::TooNew { .. }

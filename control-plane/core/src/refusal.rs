@@ -140,6 +140,8 @@ pub enum Refusal {
     },
     /// The request is malformed.
     BadRequest(String),
+    /// One field of the request is malformed: its name, and its problem.
+    BadField(&'static str, String),
     /// A gRPC request names a kind that this server does not know. The client may be newer than the server.
     UnknownKind(String),
     /// The version is too old to watch or page from.
@@ -166,7 +168,7 @@ impl Refusal {
     /// The HTTP status code of this refusal in the Kubernetes API.
     pub fn code(&self) -> u16 {
         match self {
-            Self::BadRequest(_) | Self::UnknownKind(_) => 400,
+            Self::BadRequest(_) | Self::BadField(..) | Self::UnknownKind(_) => 400,
             Self::Forbidden(..) | Self::NamespaceTerminating(_) | Self::Denied(_) => 403,
             Self::NotFound(_) => 404,
             Self::AlreadyExists(_) | Self::Conflict(..) | Self::Managed(_) => 409,
@@ -181,7 +183,7 @@ impl Refusal {
     /// The one-word reason of this refusal in the Kubernetes API.
     pub fn reason(&self) -> &'static str {
         match self {
-            Self::BadRequest(_) | Self::UnknownKind(_) => "BadRequest",
+            Self::BadRequest(_) | Self::BadField(..) | Self::UnknownKind(_) => "BadRequest",
             Self::Forbidden(..) | Self::NamespaceTerminating(_) | Self::Denied(_) => "Forbidden",
             Self::NotFound(_) => "NotFound",
             Self::AlreadyExists(_) => "AlreadyExists",
@@ -206,6 +208,13 @@ impl Refusal {
             // Other refusals have the resource here. Source: apimachinery's errors; kubectl prints it.
             details.kind = key.kind.info().kind.into();
             details.causes = errors.iter().map(cause).collect();
+        }
+        if let Self::BadField(field, problem) = self {
+            details.causes.push(StatusCause {
+                reason: "FieldValueInvalid".into(),
+                message: problem.clone(),
+                field: (*field).into(),
+            });
         }
         if let Self::UnknownKind(message) = self {
             details.causes.push(StatusCause {
@@ -265,6 +274,7 @@ impl Refusal {
             Self::Managed(_)
             | Self::Denied(_)
             | Self::BadRequest(_)
+            | Self::BadField(..)
             | Self::UnknownKind(_)
             | Self::Expired(_)
             | Self::TooNew { .. }
@@ -345,6 +355,7 @@ impl std::fmt::Display for Refusal {
                 f,
                 "Too large resource version: {asked}, current: {known}; use one that this cluster gave, or try again"
             ),
+            Self::BadField(field, problem) => write!(f, "{field}: {problem}"),
             Self::BadRequest(message)
             | Self::UnknownKind(message)
             | Self::Expired(message)

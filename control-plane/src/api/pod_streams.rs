@@ -94,8 +94,9 @@ pub(crate) async fn first_message(
         input: Some(Input::Start(start)),
     })) = input.next().await
     else {
-        return Err(Refusal::BadRequest(
-            "start: required, as the first message".into(),
+        return Err(Refusal::BadField(
+            "start",
+            "required, as the first message".into(),
         ));
     };
     Ok(start)
@@ -126,15 +127,15 @@ fn validate(kind: StreamKind, start: &StreamStart) -> Result<(), Refusal> {
     let words = start.words();
     let has_command = words.first().is_some_and(|program| !program.is_empty());
     let has_port = (1..=u32::from(u16::MAX)).contains(&start.port);
-    let problem = match kind {
-        StreamKind::Exec if !has_command => "command: required, with the program first",
-        StreamKind::Attach if !words.is_empty() => "command: only Exec runs one",
-        StreamKind::Exec | StreamKind::Attach if start.port != 0 => "port: only PortForward has one",
-        StreamKind::PortForward if !has_port => "port: required, from 1 to 65535",
-        StreamKind::PortForward if !words.is_empty() => "command: only Exec runs one",
+    let (field, problem) = match kind {
+        StreamKind::Exec if !has_command => ("command", "required, with the program first"),
+        StreamKind::Attach if !words.is_empty() => ("command", "only Exec runs one"),
+        StreamKind::Exec | StreamKind::Attach if start.port != 0 => ("port", "only PortForward has one"),
+        StreamKind::PortForward if !has_port => ("port", "required, from 1 to 65535"),
+        StreamKind::PortForward if !words.is_empty() => ("command", "only Exec runs one"),
         StreamKind::Exec | StreamKind::Attach | StreamKind::PortForward => return Ok(()),
     };
-    Err(Refusal::BadRequest(problem.into()))
+    Err(Refusal::BadField(field, problem.into()))
 }
 
 #[cfg(test)]

@@ -105,13 +105,6 @@ fn details_of(status: &Status) -> ErrorDetails {
     for cause in about.causes.into_iter().filter(|cause| !cause.field.is_empty()) {
         details.add_bad_request_violation(cause.field, cause.message);
     }
-    // The message of a malformed request begins with its field.
-    if let Some((field, problem)) = status.message().split_once(": ")
-        && reason == "BadRequest"
-        && !field.contains(' ')
-    {
-        details.add_bad_request_violation(field, problem);
-    }
     if matches!(status.code(), Code::Unavailable | Code::ResourceExhausted) || about.retry_after_seconds > 0 {
         let advised = Duration::from_secs(about.retry_after_seconds.unsigned_abs().into());
         details.set_retry_info(Some(advised.max(RETRY_DELAY)));
@@ -129,4 +122,30 @@ fn upper_snake_case(word: &str) -> String {
         text.push(letter.to_ascii_uppercase());
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use bosun_core::refusal::Refusal;
+
+    use super::details_of;
+    use crate::refusals::status_of;
+
+    fn wrong_fields(refusal: Refusal) -> Vec<String> {
+        let details = details_of(&status_of(refusal));
+        let violations = details
+            .bad_request()
+            .into_iter()
+            .flat_map(|bad| &bad.field_violations);
+        violations.map(|violation| violation.field.clone()).collect()
+    }
+
+    #[test]
+    fn the_first_word_of_a_message_is_no_field() {
+        assert_eq!(
+            wrong_fields(Refusal::BadField("port", "required".into())),
+            ["port"]
+        );
+        assert!(wrong_fields(Refusal::BadRequest("tar: not found".into())).is_empty());
+    }
 }

@@ -28,8 +28,9 @@ pub fn bind(
         .ok_or_else(|| Refusal::NotFound(key.clone()))?;
     let refuse = |message: String| Err(Refusal::Conflict(key.clone(), message));
     if node.is_empty() {
-        return Err(Refusal::BadRequest(
-            "node: say which node the pod shall run on".into(),
+        return Err(Refusal::BadField(
+            "node",
+            "say which node the pod shall run on".into(),
         ));
     }
     if !uid.is_empty() && uid != stored.metadata().uid {

@@ -72,7 +72,7 @@ fn addressed(key: &Key, document: &Value) -> Result<Value, Refusal> {
         .entry("metadata")
         .or_insert_with(|| Value::Object(Map::new()));
     let Some(metadata) = metadata.as_object_mut() else {
-        return Err(Refusal::BadRequest("metadata: must be an object".into()));
+        return Err(Refusal::BadField("metadata", "must be an object".into()));
     };
     if metadata
         .get("managedFields")

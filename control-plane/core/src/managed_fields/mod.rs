@@ -67,10 +67,10 @@ impl FieldManager {
     /// What is wrong with the name a client has given, if anything.
     pub fn problem_of(name: &str) -> Option<String> {
         if name.chars().count() > NAME_MAX {
-            return Some(format!("fieldManager: has more than {NAME_MAX} letters"));
+            return Some(format!("has more than {NAME_MAX} letters"));
         }
         let is_printable = |letter: char| !letter.is_control();
-        (!name.chars().all(is_printable)).then(|| "fieldManager: has letters that cannot be printed".into())
+        (!name.chars().all(is_printable)).then(|| "has letters that cannot be printed".into())
     }
 }
 

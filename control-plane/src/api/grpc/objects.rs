@@ -199,8 +199,9 @@ impl Objects for ObjectsService {
             api::patch_request::Type::Merge => PatchType::Merge,
             api::patch_request::Type::Json => PatchType::Json,
             api::patch_request::Type::Unspecified => {
-                return Err(status_of(Refusal::BadRequest(
-                    "type: required; use one of: MERGE, JSON".into(),
+                return Err(status_of(Refusal::BadField(
+                    "type",
+                    "required; use one of: MERGE, JSON".into(),
                 )));
             }
         };
@@ -324,15 +325,14 @@ async fn page_of(
     request: &api::ListRequest,
 ) -> Result<Page, Refusal> {
     let limit = usize::try_from(request.limit)
-        .map_err(|_| Refusal::BadRequest("limit: must not be negative".into()))?;
+        .map_err(|_| Refusal::BadField("limit", "must not be negative".into()))?;
     let start = PageStart::parse(selection.kind, &request.r#continue)?;
     let freshness = match &start {
         None => Freshness::parse(&request.resource_version)?,
         Some(start) if request.resource_version.is_empty() => Freshness::NotOlderThan(start.version),
         Some(_) => {
-            let message =
-                "resourceVersion: must not be set together with continue, which goes on from the first page";
-            return Err(Refusal::BadRequest(message.into()));
+            let message = "must not be set together with continue, which goes on from the first page";
+            return Err(Refusal::BadField("resourceVersion", message.into()));
         }
     };
     let snapshot = operations.snapshot(freshness).await?;
@@ -348,16 +348,16 @@ async fn apply(
     use api::server_side_apply_response::Effect;
     let name = &request.field_manager;
     if name.is_empty() {
-        let message = "field_manager: is required: it says whose the fields are";
-        return Err(Refusal::BadRequest(message.into()));
+        let message = "is required: it says whose the fields are";
+        return Err(Refusal::BadField("field_manager", message.into()));
     }
     if let Some(problem) = FieldManager::problem_of(name) {
-        return Err(Refusal::BadRequest(problem));
+        return Err(Refusal::BadField("fieldManager", problem));
     }
     bosun_proto::request_size::check_json(&request.document)
-        .map_err(|error| Refusal::BadRequest(format!("document: {error}")))?;
+        .map_err(|error| Refusal::BadField("document", format!("{error}")))?;
     let document = serde_json::from_slice(&request.document)
-        .map_err(|error| Refusal::BadRequest(format!("document: not valid JSON: {error}")))?;
+        .map_err(|error| Refusal::BadField("document", format!("not valid JSON: {error}")))?;
     let apply = ServerSideApply {
         key,
         document: &document,
@@ -449,7 +449,7 @@ fn kind_of(wire: i32) -> Result<Kind, Refusal> {
 fn key_of(kind: i32, namespace: &str, name: &str) -> Result<Key, Refusal> {
     let kind = kind_of(kind)?;
     if name.is_empty() {
-        return Err(Refusal::BadRequest("name: required".into()));
+        return Err(Refusal::BadField("name", "required".into()));
     }
     let namespace = match (kind.info().namespaced, namespace) {
         (false, _) => "",
@@ -463,5 +463,5 @@ fn key_of(kind: i32, namespace: &str, name: &str) -> Result<Key, Refusal> {
 fn object_of(wire: Option<api::Object>) -> Result<Object, Refusal> {
     wire.and_then(Object::from_wire)
         .map(bosun_core::admission::without_stray_namespace)
-        .ok_or_else(|| Refusal::BadRequest("object: required, with exactly one of its kinds set".into()))
+        .ok_or_else(|| Refusal::BadField("object", "required, with exactly one of its kinds set".into()))
 }

@@ -47,11 +47,10 @@ impl Cursor {
                 .iter()
                 .all(|part| !part.is_empty())
         };
-        let message =
-            "cursor: cannot be read; pass that of the last event unchanged, or none to get all output";
+        let message = "cannot be read; pass that of the last event unchanged, or none to get all output";
         let cursor = cursor
             .filter(is_whole)
-            .ok_or_else(|| Refusal::BadRequest(message.into()))?;
+            .ok_or_else(|| Refusal::BadField("cursor", message.into()))?;
         Ok(Some(Self(cursor)))
     }
 

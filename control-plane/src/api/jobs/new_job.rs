@@ -23,8 +23,9 @@ const MANIFEST_BYTES_MAX: usize = 3 << 20;
 /// The Job of a command.
 pub(super) fn of_command(command: &JobCommand) -> Result<Job, Refusal> {
     if command.args.is_empty() {
-        return Err(Refusal::BadRequest(
-            "command.args: required; name a program and its arguments".into(),
+        return Err(Refusal::BadField(
+            "command.args",
+            "required; name a program and its arguments".into(),
         ));
     }
     // Kubernetes would replace $(NAME), and $$ by $.
@@ -80,7 +81,7 @@ fn of_document(document: Value) -> Result<Job, Refusal> {
 }
 
 fn wrong_manifest(problem: impl std::fmt::Display) -> Refusal {
-    Refusal::BadRequest(format!("manifest: {problem}"))
+    Refusal::BadField("manifest", problem.to_string())
 }
 
 /// The namespace of a Job, which its request or the Job itself may name.
@@ -89,9 +90,10 @@ pub(super) fn namespace_of<'a>(requested: &'a str, job: &'a Job) -> Result<&'a s
         ("", "") => Ok("default"),
         (one, "") | ("", one) => Ok(one),
         (requested, own) if requested == own => Ok(own),
-        (requested, own) => Err(Refusal::BadRequest(format!(
-            "namespace: the request has \"{requested}\", but the Job has \"{own}\"; leave out one of them"
-        ))),
+        (requested, own) => Err(Refusal::BadField(
+            "namespace",
+            format!("the request has \"{requested}\", but the Job has \"{own}\"; leave out one of them"),
+        )),
     }
 }
 
@@ -99,9 +101,10 @@ pub(super) fn namespace_of<'a>(requested: &'a str, job: &'a Job) -> Result<&'a s
 /// a server repeats a request if the leader dies.
 pub(super) fn identify(job: &mut Job, work: &Work, key: &str, request_id: &[u8]) -> Result<(), Refusal> {
     if key.len() > KEY_BYTES_MAX {
-        return Err(Refusal::BadRequest(format!(
-            "key: has more than {KEY_BYTES_MAX} bytes; use a digest of it"
-        )));
+        return Err(Refusal::BadField(
+            "key",
+            format!("has more than {KEY_BYTES_MAX} bytes; use a digest of it"),
+        ));
     }
     let mut encoded = Vec::new();
     work.encode(&mut encoded);

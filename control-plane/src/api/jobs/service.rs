@@ -92,10 +92,10 @@ impl Jobs for JobsService {
                 Some(cursor) if cursor.job() == key => return self.resume(&requester, cursor).await,
                 Some(cursor) => {
                     let message = format!(
-                        "cursor: it belongs to {}; name that Job, or leave the cursor out",
+                        "it belongs to {}; name that Job, or leave the cursor out",
                         cursor.job()
                     );
-                    return Err(Refusal::BadRequest(message));
+                    return Err(Refusal::BadField("cursor", message));
                 }
             };
             Ok(reader.events(cursor, None, Vec::new()))
@@ -174,8 +174,12 @@ impl JobsService {
         request: &RunJobRequest,
         id: RequestId,
     ) -> Result<Object, Refusal> {
-        let required =
-            || Refusal::BadRequest("work: required; set one of: command, manifest, job, cron_job".into());
+        let required = || {
+            Refusal::BadField(
+                "work",
+                "required; set one of: command, manifest, job, cron_job".into(),
+            )
+        };
         let work = request.work.as_ref().ok_or_else(required)?;
         let mut job = match work {
             Work::Command(command) => new_job::of_command(command)?,
@@ -313,7 +317,7 @@ fn key_of(kind: Kind, namespace: &str, name: &str) -> Key {
 
 fn named(key: &Key) -> Result<&Key, Refusal> {
     if key.name.is_empty() {
-        return Err(Refusal::BadRequest("name: required".into()));
+        return Err(Refusal::BadField("name", "required".into()));
     }
     Ok(key)
 }

@@ -44,7 +44,7 @@ fn manager(request: &ObjectRequest) -> Result<FieldManager, Refusal> {
     let named = request.query.text("fieldManager");
     if !named.is_empty() {
         return match FieldManager::problem_of(named) {
-            Some(problem) => Err(Refusal::BadRequest(problem)),
+            Some(problem) => Err(Refusal::BadField("fieldManager", problem)),
             None => Ok(FieldManager::new(named)),
         };
     }

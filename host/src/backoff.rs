@@ -32,6 +32,12 @@ impl Backoff {
         delay
     }
 
+    /// The delay after this many failures in a row, for a caller that counts them itself.
+    pub fn after(&self, failures: u32) -> Duration {
+        let factor = 2_u32.saturating_pow(failures.saturating_sub(1));
+        self.first.saturating_mul(factor).min(self.longest)
+    }
+
     /// Starts again at the first delay, usually after a success.
     pub fn reset(&mut self) {
         self.next = self.first;
@@ -46,6 +52,10 @@ mod tests {
     fn delays_double_up_to_the_longest_until_a_reset() {
         let mut backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(5));
         assert_eq!([(); 5].map(|()| backoff.next().as_secs()), [1, 2, 4, 5, 5]);
+        assert_eq!(
+            [1, 2, 3, 4, u32::MAX].map(|failures| backoff.after(failures).as_secs()),
+            [1, 2, 4, 5, 5]
+        );
         backoff.reset();
         assert_eq!([(); 2].map(|()| backoff.next().as_secs()), [1, 2]);
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bosun_core::notifications::pings::{self, Ping};
 use bosun_core::notifications::post;
 use bosun_core::state::Snapshot;
-use bosun_host::Host;
+use bosun_host::{Backoff, Host};
 use bosun_proto::notifications_v1::Notification;
 use bosun_proto::{Key, Resource, Time};
 use futures::StreamExt;
@@ -245,8 +245,7 @@ impl Sender {
 
 /// The pause after this many failures, the last of them with this error.
 fn retry_pause(failures: u32, error: &WebhookError) -> Duration {
-    let doublings = failures.clamp(1, 10) - 1;
-    let pause = (RETRY_PAUSE * 2_u32.pow(doublings)).min(RETRY_PAUSE_MAX);
+    let pause = Backoff::new(RETRY_PAUSE, RETRY_PAUSE_MAX).after(failures);
     match error {
         WebhookError::Throttled(_, requested) => (*requested).clamp(pause, REQUESTED_PAUSE_MAX),
         WebhookError::Gone(_) => REQUESTED_PAUSE_MAX,

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use bosun_host::{Disk, OpenMode};
+use bosun_host::{Backoff, Disk, OpenMode};
 use rustix::fs::{AtFlags, CWD, unlinkat};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process};
@@ -218,7 +218,7 @@ impl ControlGroup {
 
 /// Kills what is left in a group, and removes it.
 pub(super) async fn remove_group(disk: &dyn Disk, directory: &Path) {
-    let mut pause = Duration::from_millis(1);
+    let mut backoff = Backoff::new(Duration::from_millis(1), Duration::from_secs(1));
     for _ in 0..REMOVALS_MAX {
         let processes = read_proc(disk, &directory.join("cgroup.procs").display().to_string());
         for pid in processes.unwrap_or_default().lines() {
@@ -231,8 +231,7 @@ pub(super) async fn remove_group(disk: &dyn Disk, directory: &Path) {
         if matches!(removed, Ok(()) | Err(Errno::NOENT)) {
             break;
         }
-        sleep(pause).await;
-        pause *= 2;
+        sleep(backoff.next()).await;
     }
 }
 

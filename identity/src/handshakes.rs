@@ -5,13 +5,14 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::task::Poll;
 
 use bosun_host::Workers;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
 /// A handshake until the thread begins it. The caller owns it, so its connection closes as soon as the caller gives up. That is also
@@ -65,7 +66,7 @@ async fn run_all(mut next: mpsc::UnboundedReceiver<Weak<Waiting>>) {
             continue;
         }
         if let Some(latest) = queue.pop_back() {
-            running.extend(latest.upgrade().and_then(|latest| latest.lock().ok()?.take()));
+            running.extend(latest.upgrade().and_then(|latest| latest.lock().take()));
             continue;
         }
         tokio::select! {

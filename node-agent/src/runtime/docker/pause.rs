@@ -12,9 +12,6 @@ use crate::runtime::engine::EngineError;
 /// Its name.
 pub(super) const IMAGE: &str = "bosun-pause:1";
 
-/// Files in a tar archive begin at multiples of this.
-const BLOCK: usize = 512;
-
 /// Loads the image into Docker.
 pub(super) async fn load(client: &DockerClient) -> Result<(), EngineError> {
     let (repository, tag) = IMAGE.split_once(':').unwrap_or((IMAGE, "latest"));
@@ -32,24 +29,17 @@ pub(super) async fn load(client: &DockerClient) -> Result<(), EngineError> {
 
 /// A tar archive with the file `pause`.
 fn archive(content: &[u8]) -> Vec<u8> {
-    let mut head = vec![0_u8; BLOCK];
-    let mut put = |at: usize, text: &str| head[at..at + text.len()].copy_from_slice(text.as_bytes());
-    put(0, "pause");
-    put(100, "0000755\0");
-    put(108, "0000000\0");
-    put(116, "0000000\0");
-    put(124, &format!("{:011o}\0", content.len()));
-    put(136, "00000000000\0");
-    put(156, "0");
-    put(257, "ustar\x0000");
-    // The checksum counts its own field as blanks.
-    put(148, "        ");
-    let sum: u32 = head.iter().map(|byte| u32::from(*byte)).sum();
-    head[148..156].copy_from_slice(format!("{sum:06o}\0 ").as_bytes());
-    head.extend_from_slice(content);
-    // Padded to a full block, followed by two empty ones.
-    head.resize(head.len().next_multiple_of(BLOCK) + 2 * BLOCK, 0);
-    head
+    let mut header = tar::Header::new_ustar();
+    header.set_entry_type(tar::EntryType::Regular);
+    header.set_mode(0o755);
+    header.set_uid(0);
+    header.set_gid(0);
+    header.set_size(content.len() as u64);
+    let mut archive = tar::Builder::new(Vec::new());
+    let appended = archive.append_data(&mut header, "pause", content);
+    appended
+        .and_then(|()| archive.into_inner())
+        .expect("the name is valid, and a Vec takes everything")
 }
 
 #[cfg(test)]

@@ -11,10 +11,10 @@ use bosun_proto::Kind;
 use bosun_proto::core_v1::Node;
 use tokio::time::{Instant, sleep};
 
-use crate::calendar::{self, Wrong};
 use crate::machine::{Machine, Needs};
 use crate::network::Network;
 use crate::now_ms;
+use crate::wall_clock::{self, Wrong};
 
 /// How long a cluster may take to come up, also on a busy machine.
 const START_MAX: Duration = Duration::from_mins(3);
@@ -49,7 +49,7 @@ pub struct Cluster {
     host: Host,
     /// Outlives the machines.
     pub(crate) network: Option<Network>,
-    /// When calendars were wrong.
+    /// When wall clocks were wrong.
     wrong_times: Vec<Wrong>,
     awakenings: Vec<Awakening>,
 }
@@ -117,7 +117,7 @@ impl Cluster {
         server.map_or(Ok(()), |server| server.in_data_directory(script))
     }
 
-    /// Puts the calendar of a server wrong for a while.
+    /// Puts the wall clock of a server wrong for a while.
     pub(crate) async fn misdate(
         &mut self,
         server: usize,
@@ -125,13 +125,13 @@ impl Cluster {
         length: Duration,
     ) -> Result<()> {
         let begin = now_ms();
-        if let Some(calendar) = self.servers[server]
+        if let Some(wall_clock) = self.servers[server]
             .processes()
-            .and_then(|server| server.calendar.as_ref())
+            .and_then(|server| server.wall_clock.as_ref())
         {
-            calendar.set(ahead_seconds)?;
+            wall_clock.set(ahead_seconds)?;
             sleep(length).await;
-            calendar.set(0)?;
+            wall_clock.set(0)?;
         }
         self.wrong_times.push((begin, now_ms()));
         Ok(())
@@ -164,9 +164,9 @@ impl Cluster {
         &self.awakenings
     }
 
-    /// Whether some calendar was wrong when what was due in that time was decided.
+    /// Whether some wall clock was wrong when what was due in that time was decided.
     pub fn was_misdated(&self, from_ms: i64, to_ms: i64) -> bool {
-        calendar::touches(&self.wrong_times, from_ms, to_ms)
+        wall_clock::touches(&self.wrong_times, from_ms, to_ms)
     }
 
     /// Waits until every server votes, and has everything that was agreed on before; false if that takes too long.

@@ -5,12 +5,12 @@ use std::time::Duration;
 use anyhow::{Result, bail};
 use tokio::time::{Instant, sleep};
 
-use crate::calendar;
 use crate::cluster::Cluster;
 use crate::disk_damage::{self, DiskDamage};
 use crate::machine::{Machine, Needs};
 use crate::random::Random;
 use crate::slow_disk::SlowDisk;
+use crate::wall_clock;
 
 /// How long a server that was replaced or killed before may take until it votes.
 pub(crate) const VOTE_MAX: Duration = Duration::from_mins(1);
@@ -67,7 +67,7 @@ pub enum Fault {
     DamageDisk(DiskDamage),
     /// A server dies with its disk, and another one comes under its name.
     ReplaceServer,
-    /// The leader's calendar is set wrong, and right again.
+    /// The leader's wall clock is set wrong, and right again.
     MisdateLeader,
 }
 
@@ -114,7 +114,7 @@ impl Fault {
             Self::KillAgent | Self::PauseAgent | Self::ReplaceServer | Self::DamageDisk(_) => {
                 Needs::Processes
             }
-            Self::MisdateLeader => Needs::Calendars,
+            Self::MisdateLeader => Needs::WallClocks,
             Self::SlowDisks => Needs::Tracer,
             Self::KillLeader
             | Self::KillServer
@@ -297,7 +297,7 @@ impl Faults {
             Fault::DamageDisk(damage) => disk_damage::damage(cluster, server, damage).await?,
             Fault::ReplaceServer => replace(cluster, server).await?,
             Fault::MisdateLeader => {
-                let seconds = i64::try_from(1 + self.random.below(calendar::OFF_MAX_SECONDS))?;
+                let seconds = i64::try_from(1 + self.random.below(wall_clock::OFF_MAX_SECONDS))?;
                 let ahead = if self.random.below(2) == 0 {
                     seconds
                 } else {

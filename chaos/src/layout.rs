@@ -9,11 +9,11 @@ use bosun_host::Host;
 use bosun_identity::Keyring;
 use rustix::mount::{UnmountFlags, unmount};
 
-use crate::calendar::Calendar;
 use crate::cluster::Cluster;
 use crate::machine::Machine;
 use crate::network::Network;
 use crate::processes::Processes;
+use crate::wall_clock::WallClock;
 
 /// In namespaces, every server has an address of its own, and this port.
 const PORT: u16 = 7600;
@@ -39,7 +39,7 @@ pub struct Layout {
     pub server_options: Vec<String>,
     /// More options of `bosun agent`.
     pub agent_options: Vec<String>,
-    /// In a [`Network`], the servers get calendars of their own, and the last one gets a disk that can be filled.
+    /// In a [`Network`], the servers get wall clocks of their own, and the last one gets a disk that can be filled.
     pub has_breakable_servers: bool,
 }
 
@@ -132,7 +132,7 @@ impl Layout {
             address,
             directory,
             place,
-            calendar: None,
+            wall_clock: None,
             program: self.program.clone(),
             arguments: Vec::new(),
             process: None,
@@ -177,7 +177,7 @@ fn make_breakable(servers: &mut [Processes]) -> Result<()> {
     for server in &mut *servers {
         // What libfaketime shares between processes ends with the namespace.
         server.in_data_directory("mount -t tmpfs chaos /dev/shm")?;
-        server.calendar = Calendar::new(server.directory.join("calendar"))?;
+        server.wall_clock = WallClock::new(server.directory.join("wall_clock"))?;
     }
     let small_disk = format!("mount -t tmpfs -o size={SMALL_DISK} chaos .");
     servers

@@ -7,7 +7,6 @@
     reason = "this crate is about real processes, files and sockets"
 )]
 
-mod calendar;
 mod cluster;
 mod disk_damage;
 mod faults;
@@ -19,6 +18,7 @@ mod processes;
 mod random;
 mod slow_disk;
 pub mod trial;
+mod wall_clock;
 
 pub use cluster::{Awakening, Cluster};
 pub use faults::{Fault, Faults, PlannedFault};

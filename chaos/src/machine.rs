@@ -15,8 +15,8 @@ pub enum Needs {
     Network,
     /// Links and disks of their own.
     Places,
-    /// Calendars of their own.
-    Calendars,
+    /// Wall clocks of their own.
+    WallClocks,
     /// Programs that strace can attach to.
     Tracer,
 }

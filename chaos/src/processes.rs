@@ -12,11 +12,11 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::calendar::Calendar;
 use crate::machine::{Machine, Needs};
 use crate::network::{Holder, run_tool};
 use crate::process_table::{self, Process};
 use crate::slow_disk::SlowDisk;
+use crate::wall_clock::WallClock;
 
 /// How often killed processes are looked for before that counts as a failure.
 const SWEEPS_MAX: usize = 500;
@@ -32,7 +32,7 @@ pub struct Processes {
     /// Its namespaces, if it has any.
     pub(crate) place: Option<Holder>,
     /// Absent where it is the system's.
-    pub(crate) calendar: Option<Calendar>,
+    pub(crate) wall_clock: Option<WallClock>,
     pub(crate) program: PathBuf,
     pub(crate) arguments: Vec<OsString>,
     pub(crate) process: Option<Child>,
@@ -84,7 +84,7 @@ impl Machine for Processes {
         match needs {
             Needs::Nothing | Needs::Processes => true,
             Needs::Network | Needs::Places => self.place.is_some(),
-            Needs::Calendars => self.calendar.is_some(),
+            Needs::WallClocks => self.wall_clock.is_some(),
             // Only root has places, and root may trace any process.
             Needs::Tracer => self.place.is_some() && SlowDisk::is_possible(),
         }
@@ -94,8 +94,12 @@ impl Machine for Processes {
         if self.pid().is_some() {
             return Ok(());
         }
-        let calendar = self.calendar.iter().flat_map(Calendar::words).map(OsString::from);
-        let mut words: Vec<OsString> = calendar.chain([self.program.clone().into()]).collect();
+        let wall_clock = self
+            .wall_clock
+            .iter()
+            .flat_map(WallClock::words)
+            .map(OsString::from);
+        let mut words: Vec<OsString> = wall_clock.chain([self.program.clone().into()]).collect();
         let log = OpenOptions::new().create(true).append(true).open(self.log())?;
         let process = self
             .command(words.remove(0))

@@ -13,7 +13,7 @@ pub(crate) const BOOT_CLOCK: ClockId = ClockId::Boottime;
 #[cfg(not(target_os = "linux"))]
 pub(crate) const BOOT_CLOCK: ClockId = ClockId::Monotonic;
 
-/// A reading of the calendar clock. It may jump; use it for what people and objects see, never for measuring spans.
+/// A reading of the wall clock. It may jump; use it for what people and objects see, never for measuring spans.
 pub type WallTime = DateTime<Utc>;
 
 /// The clocks of one host.
@@ -21,7 +21,7 @@ pub type WallTime = DateTime<Utc>;
 /// Spans, deadlines and waiting use `tokio::time` (`sleep`, `sleep_until`, `timeout`, `interval`): it is monotonic and
 /// follows a simulated clock where one is installed.
 pub trait Clock: Send + Sync + 'static {
-    /// The calendar time.
+    /// The wall-clock time.
     fn wall(&self) -> WallTime;
 
     /// The monotonic time, comparable only within this process.

@@ -31,7 +31,7 @@ pub(crate) struct Args {
     /// so a variable is better [env: BOSUN_INVITATION]
     #[arg(long, value_name = "INVITATION", value_parser = invitation_parser())]
     invitation: Option<ParsedInvitation>,
-    /// The node's name [default: the machine's name]
+    /// The node's name [default: the hostname]
     #[arg(long, value_name = "NAME")]
     node_name: Option<String>,
     /// Where records and output are kept [default: $XDG_DATA_HOME/bosun/agent or ~/.local/share/bosun/agent]

@@ -12,7 +12,7 @@ use clap::Args as ClapArgs;
 /// The arguments of `logout`.
 #[derive(Debug, ClapArgs)]
 pub(crate) struct Args {
-    /// The context to remove [default: that of the latest login]
+    /// The context to remove [default: the context of the latest login]
     #[arg(value_name = "NAME")]
     name: Option<String>,
 }

@@ -30,7 +30,7 @@ pub(crate) struct Args {
     /// Where to listen; port 0 takes a free one
     #[arg(long, value_name = "IP:PORT", default_value = DEFAULT_SERVER, value_parser = parse_listen)]
     listen: SocketAddr,
-    /// The server's name, unlike that of any other server of the cluster [default: as the data directory has it, or server-1]
+    /// The server's name, unique in the cluster [default: the name in the data directory, or server-1]
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
     /// Where the other servers reach this one [default: the address it listens on]

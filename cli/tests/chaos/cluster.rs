@@ -35,8 +35,8 @@ impl Cluster {
             .extend(["--max-pods", "40"].map(str::to_owned));
         layout.has_breakable_servers = true;
         let machines = layout.start(network.ok())?;
-        if machines.can(Needs::Places) && !machines.can(Needs::Calendars) {
-            skipped("steps of the calendar: install libfaketime");
+        if machines.can(Needs::Places) && !machines.can(Needs::WallClocks) {
+            skipped("steps of the wall clock: install libfaketime");
         }
         Ok(Self {
             machines,

@@ -36,10 +36,10 @@ const PLANS_IN_FLIGHT_MAX: usize = 256;
 const PODS_PER_BATCH_MAX: usize = 1_000;
 /// The pause after raft has not accepted a proposal.
 const NOT_PROPOSED_PAUSE: Duration = Duration::from_millis(50);
-/// The longest pause. It limits the delay of due work after the calendar clock was set.
+/// The longest pause. It limits the delay of due work after the wall clock was set.
 const SLEEP_MAX: Duration = Duration::from_secs(1);
 
-/// A calendar that was set back by less delays due work by less.
+/// A wall clock that was set back by less delays due work by less.
 const SET_BACK_SECONDS: i64 = 1;
 
 /// The controllers that start, fail or delete objects by the time of day. They wait while this server does not know that time.
@@ -64,7 +64,7 @@ pub(super) async fn run(
     loop {
         let begin = host.clock.instant();
         let snapshot = snapshots.borrow_and_update().clone();
-        driver.check_calendar();
+        driver.check_wall_clock();
         driver.observe(&snapshot);
         let keys_are_left = driver.control(&snapshot);
         driver.schedule(&snapshot);
@@ -148,7 +148,7 @@ struct Driver {
     to_schedule: WorkQueue,
     /// The version up to which changes are in the queues; `None` before all keys were added.
     observed: Option<u64>,
-    /// When the calendar was last checked.
+    /// When the wall clock was last checked.
     checked: Time,
     /// Keys were left out because the time of day was not known.
     waits_for_time: bool,
@@ -172,9 +172,9 @@ impl Driver {
         }
     }
 
-    /// If the calendar was set back, all keys are decided again. Their due times come from the calendar as it was, and would come a
+    /// If the wall clock was set back, all keys are decided again. Their due times come from the wall clock as it was, and would come a
     /// year too late if that was a year ahead. The same holds when the time has become known.
-    fn check_calendar(&mut self) {
+    fn check_wall_clock(&mut self) {
         let (now, verdict) = self.replica.raft().clocks().now();
         if now.plus_seconds(SET_BACK_SECONDS) < self.checked || (self.waits_for_time && verdict.knows_time())
         {

@@ -15,7 +15,7 @@ const TICKS_PER_SECOND: u64 = 100;
 /// Adds the metrics. Without /proc, there are none.
 pub(super) fn write(disk: &dyn Disk, text: &mut MetricsText) {
     if let Some(ticks) = read(disk, "/proc/self/stat").and_then(|stat| processor_ticks(&stat)) {
-        let help = "Processor time that the process has used.";
+        let help = "CPU time that the process has used.";
         if let Some(mut samples) = text.metric("process_cpu_seconds_total", MetricType::Counter, help) {
             let (seconds, rest) = (ticks / TICKS_PER_SECOND, ticks % TICKS_PER_SECOND);
             samples.add(&[], format_args!("{seconds}.{rest:02}"));

@@ -1,4 +1,4 @@
-//! A host for tests: seeded entropy, a calendar clock that follows tokio's (so paused time steers it), a disk in
+//! A host for tests: seeded entropy, a wall clock that follows tokio's (so paused time steers it), a disk in
 //! memory that can lose power, work run as ordinary tasks. The network stays the real loopback, unless a test lays
 //! pipes.
 
@@ -35,14 +35,14 @@ impl Entropy for SeededEntropy {
     }
 }
 
-/// A calendar that starts at a given time and runs with tokio's clock.
+/// A wall clock that starts at a given time and runs with tokio's clock.
 pub struct TokioClock {
     start: Instant,
     epoch: WallTime,
 }
 
 impl TokioClock {
-    /// A calendar that shows `epoch` now. Must be called inside a tokio runtime for paused time to be seen.
+    /// A wall clock that shows `epoch` now. Must be called inside a tokio runtime for paused time to be seen.
     pub fn starting_at(epoch: WallTime) -> Self {
         Self {
             start: Instant::now(),
@@ -87,7 +87,7 @@ pub fn host(seed: u64, epoch: WallTime) -> (Host, SimulatedDisk) {
     (host, disk)
 }
 
-/// A host with a disk that was used before. Its calendar begins in 1970.
+/// A host with a disk that was used before. Its wall clock begins in 1970.
 pub fn host_with(disk: &SimulatedDisk) -> Host {
     Host {
         disk: Arc::new(disk.clone()),
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_calendar_follows_paused_time() {
+    async fn the_wall_clock_follows_paused_time() {
         let clock = TokioClock::starting_at(WallTime::UNIX_EPOCH);
         tokio::time::advance(Duration::from_secs(90)).await;
         assert_eq!((clock.wall() - WallTime::UNIX_EPOCH).num_seconds(), 90);

@@ -104,7 +104,7 @@ impl Connections {
         replace(&mut self.own, link)
     }
 
-    /// The same, but keeps the earlier connection: for a later attempt, or to remember that its server owes an answer.
+    /// Like [`Self::switch_to`], but keeps the earlier connection: for a later attempt, or to remember that its server owes an answer.
     pub(super) fn move_to(&mut self, server: &str, now: Instant) {
         let left = self.switch_to(server, now);
         if left.connection.server != server {

@@ -60,7 +60,7 @@ pub(crate) struct Notes {
     pub(crate) marks: BTreeSet<String>,
     /// From when to when each request took that was answered: a leader was at work in between.
     pub(crate) answered: Vec<(Duration, Duration)>,
-    /// Until then the calendars of all servers were right.
+    /// Until then the wall clocks of all servers were right.
     pub(crate) in_time_until: Duration,
     /// If the servers are only slow: when the operator asked for the leader, and whether one answered.
     pub(crate) looks_for_leader: Option<Vec<(Duration, bool)>>,

@@ -36,7 +36,7 @@ pub(crate) struct Args {
     /// The image of the temporary pod that mounts a claim
     #[arg(long, default_value = "busybox:1.37")]
     image: String,
-    /// The user of that pod [default: that of the image, or 65534 where root is forbidden]
+    /// The user of that pod [default: the image's user, or 65534 where root is forbidden]
     #[arg(long, value_name = "UID")]
     user: Option<u32>,
 }

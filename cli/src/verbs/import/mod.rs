@@ -48,7 +48,7 @@ struct Options {
     /// The lines name no user, and run as this one [default: you]
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
-    /// The time zone of lines without CRON_TZ [default: that of this machine]
+    /// The time zone of lines without CRON_TZ [default: this machine's time zone]
     #[arg(long, value_name = "ZONE")]
     time_zone: Option<String>,
     /// Run the commands only on this node

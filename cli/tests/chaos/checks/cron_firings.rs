@@ -1,5 +1,5 @@
 //! Each CronJob made one Job for each of its due times, and none for any other time. A due time may be left out only when
-//! the servers could not act until the next one, or a calendar was wrong: that is what the schedule's rules say about a start
+//! the servers could not act until the next one, or a wall clock was wrong: that is what the schedule's rules say about a start
 //! that was missed.
 
 use std::collections::BTreeSet;

@@ -58,7 +58,7 @@ impl Measured for HeardNode {
         ),
         counter(
             "node_cpu_usage_seconds_total",
-            "Processor time that the machine of a node has used.",
+            "CPU time that the machine of a node has used.",
             |node: &Self, samples| {
                 if let Some(usage) = &node.usage {
                     add_processor_time(samples, &[], usage.cpu_total_nanos);
@@ -88,7 +88,7 @@ impl Measured for MeasuredContainer {
     const METRICS: &'static [Metric<Self>] = &[
         counter(
             "container_cpu_usage_seconds_total",
-            "Processor time that a container has used.",
+            "CPU time that a container has used.",
             |container: &Self, samples| {
                 add_processor_time(samples, &[("cpu", "total")], container.usage.cpu_total_nanos);
             },

@@ -137,7 +137,7 @@ impl Nemesis {
             Fault::Far(one, other, milliseconds) => {
                 sim.set_link_latency(one.as_str(), other.as_str(), Duration::from_millis(*milliseconds));
             }
-            Fault::Skew(name, milliseconds) => world.machine(name).set_calendar(*milliseconds),
+            Fault::Skew(name, milliseconds) => world.machine(name).set_wall_clock(*milliseconds),
             Fault::SlowDisk(name, milliseconds) => world.machine(name).slow_down(*milliseconds),
             Fault::FullDisk(name, bytes) => world.machine(name).leave_free(Some(*bytes)),
             Fault::Hold(..) | Fault::Cut(..) | Fault::CutOneWay(..) | Fault::Isolate(_) => {}

@@ -33,7 +33,7 @@ pub(crate) enum Fault {
     Slow(String, String, u64),
     /// Each message takes exactly so many milliseconds.
     Far(String, String, u64),
-    /// The machine's calendar is off by so many milliseconds from now on, for good.
+    /// The machine's wall clock is off by so many milliseconds from now on, for good.
     Skew(String, i64),
     /// Each sync of the machine's disk takes so many milliseconds more.
     SlowDisk(String, u64),
@@ -67,11 +67,11 @@ pub(crate) enum Change {
     Damage(DiskDamage),
 }
 
-/// A calendar that is wrong by hours or by a year for a while.
+/// A wall clock that is wrong by hours or by a year for a while.
 #[derive(Clone, Debug)]
 pub(crate) struct Jump {
     pub(crate) machine: String,
-    /// Whether the calendar is ahead; otherwise it is behind.
+    /// Whether the wall clock is ahead; otherwise it is behind.
     pub(crate) is_ahead: bool,
     pub(crate) hours: u64,
     /// It begins then, or as soon as all nodes have joined.
@@ -156,7 +156,7 @@ impl Plan {
         self.jump.is_none() && self.faults.iter().all(|planned| is_outage(&planned.fault))
     }
 
-    /// When the calendar of one of these machines is put wrong first; without end if none is.
+    /// When the wall clock of one of these machines is put wrong first; without end if none is.
     pub(crate) fn in_time_until(&self, machines: &[String]) -> Duration {
         let is_skew = |fault: &Fault| matches!(fault, Fault::Skew(machine, _) if machines.contains(machine));
         let skewed = self.faults.iter().filter(|planned| is_skew(&planned.fault));

@@ -37,7 +37,7 @@ pub(super) fn check(_: &Evidence, notes: &Notes) -> Result<(), String> {
         if let Some(time) = fired.iter().find(out_of_step) {
             return Err(format!("{key}, made at {created} s, fired for {time} s"));
         }
-        // While a calendar is wrong, nobody can say what was due when.
+        // While a wall clock is wrong, nobody can say what was due when.
         let end = notes.in_time_until.min(SAFETY);
         let due = (1..).map(|times| created + times * period());
         let due = due.map_while(|time| Some((time, Duration::from_secs(u64::try_from(time).ok()?))));

@@ -67,7 +67,7 @@ pub(crate) async fn operate(machine: Machine, tasks: Tasks, evidence: Arc<Eviden
         receive_people(&host, tasks.farewell, &evidence),
         change_server(&host, tasks.change),
         rotate_data_key(&host, tasks.rotation),
-        let_calendar_jump(&host, tasks.jump),
+        let_wall_clock_jump(&host, tasks.jump),
         compete(&host),
         compete_for_quota(&host),
         compete_for_devices(&host),
@@ -198,9 +198,9 @@ async fn rotate_data_key(host: &Host, at: Option<Duration>) {
     }
 }
 
-/// Puts a calendar wrong, and right again. Not before all nodes have joined: their invitation would expire, and they would
+/// Puts a wall clock wrong, and right again. Not before all nodes have joined: their invitation would expire, and they would
 /// need a new one.
-async fn let_calendar_jump(host: &Host, jump: Option<(Jump, Machine)>) {
+async fn let_wall_clock_jump(host: &Host, jump: Option<(Jump, Machine)>) {
     let Some((jump, machine)) = jump else { return };
     sleep(jump.from).await;
     let nodes = &Query::new(Kind::Node, "");
@@ -211,13 +211,13 @@ async fn let_calendar_jump(host: &Host, jump: Option<(Jump, Machine)>) {
     let left = SAFETY.saturating_sub(elapsed());
     if !left.is_zero() {
         let milliseconds = i64::try_from(jump.hours * 3_600_000).expect("a year at most");
-        machine.set_calendar(if jump.is_ahead {
+        machine.set_wall_clock(if jump.is_ahead {
             milliseconds
         } else {
             -milliseconds
         });
         sleep(jump.lasts.min(left)).await;
-        machine.set_calendar(0);
+        machine.set_wall_clock(0);
     }
 }
 

@@ -1,4 +1,4 @@
-//! The clocks of a machine: a calendar, which may be off, and one for spans, which may run a little fast or slow.
+//! The clocks of a machine: a wall clock, which may be off, and one for spans, which may run a little fast or slow.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::{elapsed, epoch};
 
-/// How far a machine's calendar is ahead of the truth, in milliseconds. Clones share it.
+/// How far a machine's wall clock is ahead of the truth, in milliseconds. Clones share it.
 #[derive(Clone, Default)]
 pub(super) struct Skew(Arc<AtomicI64>);
 

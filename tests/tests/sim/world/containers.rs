@@ -223,7 +223,7 @@ impl PlayedRuntime {
             .collect()
     }
 
-    /// A moment as this machine's calendar has it now.
+    /// A moment as this machine's wall clock has it now.
     fn wall(&self, at: Duration) -> bosun_host::WallTime {
         let now = self.host.clock.wall();
         now - elapsed().saturating_sub(at)

@@ -57,7 +57,7 @@ pub(crate) struct Machine {
 }
 
 impl Machine {
-    /// One with an empty disk and a right calendar.
+    /// One with an empty disk and a right wall clock.
     pub(super) fn new(
         name: &str,
         seed: u64,
@@ -137,10 +137,10 @@ impl Machine {
         self.lost_answer.set(text);
     }
 
-    /// Puts the calendar ahead of the truth by so many milliseconds.
-    pub(crate) fn set_calendar(&self, ahead: i64) {
+    /// Puts the wall clock ahead of the truth by so many milliseconds.
+    pub(crate) fn set_wall_clock(&self, ahead: i64) {
         self.trace
-            .note(&self.name, "sets its calendar", &ahead.to_le_bytes());
+            .note(&self.name, "sets its wall clock", &ahead.to_le_bytes());
         self.skew.set_milliseconds(ahead);
     }
 

@@ -32,7 +32,7 @@ pub(crate) fn elapsed() -> Duration {
     turmoil::sim_elapsed().unwrap_or_default()
 }
 
-/// What a calendar that is right shows at the beginning.
+/// What a wall clock that is right shows at the beginning.
 pub(crate) fn epoch() -> WallTime {
     WallTime::UNIX_EPOCH + Duration::from_hours(500_000)
 }

@@ -1,34 +1,34 @@
-//! The calendar of a server's machine, which can be set while the server runs: libfaketime stands between the program and the
+//! The wall clock of a server's machine, which can be set while the server runs: libfaketime stands between the program and the
 //! system's clock. Monotonic clocks stay as they are, as when somebody sets the time of day.
 
 use std::path::PathBuf;
 
 use anyhow::{Context, Result};
 
-/// How far a calendar is put wrong at most, in seconds.
+/// How far a wall clock is put wrong at most, in seconds.
 pub(crate) const OFF_MAX_SECONDS: usize = 15;
 /// For how long the library goes by what it has read of the file, in seconds.
 const READ_AGAIN_SECONDS: usize = 1;
 
-/// One machine's calendar.
-pub(crate) struct Calendar {
+/// One machine's wall clock.
+pub(crate) struct WallClock {
     library: PathBuf,
     /// Says how far it is off.
     file: PathBuf,
 }
 
-impl Calendar {
+impl WallClock {
     /// A right one, kept in `file`; `None` where libfaketime is not installed.
     pub(crate) fn new(file: PathBuf) -> Result<Option<Self>> {
         let Some(library) = library() else {
             return Ok(None);
         };
-        let calendar = Self { library, file };
-        calendar.set(0)?;
-        Ok(Some(calendar))
+        let wall_clock = Self { library, file };
+        wall_clock.set(0)?;
+        Ok(Some(wall_clock))
     }
 
-    /// What is put before a command line, so that the program sees this calendar.
+    /// What is put before a command line, so that the program sees this wall clock.
     pub(crate) fn words(&self) -> Vec<String> {
         vec![
             "env".to_owned(),
@@ -60,10 +60,10 @@ fn library() -> Option<PathBuf> {
         .find(|library| library.exists())
 }
 
-/// A stretch of time, in milliseconds of the true calendar, in which one was wrong.
+/// A stretch of time, in milliseconds of the true wall clock, in which one was wrong.
 pub(crate) type Wrong = (i64, i64);
 
-/// Whether any calendar was wrong at a time that such a stretch could have had to do with.
+/// Whether any wall clock was wrong at a time that such a stretch could have had to do with.
 pub(crate) fn touches(wrong: &[Wrong], from_ms: i64, to_ms: i64) -> bool {
     let margin = i64::try_from((OFF_MAX_SECONDS + 2 * READ_AGAIN_SECONDS) * 1_000).expect("some seconds");
     wrong

@@ -1,7 +1,7 @@
 //! Decides whether and when a failed request is sent again.
 
 use crate::error::ApiError;
-use bosun_host::Backoff;
+use bosun_proto::Backoff;
 use std::time::Duration;
 use tokio::time::Instant;
 

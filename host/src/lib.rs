@@ -3,7 +3,6 @@
 //! Everything above gets a [`Host`] value once, at the edge, and uses nothing else; clippy.toml at the root of the
 //! repository bans the direct ways. `main` passes [`Host::system`], tests and simulations pass their own parts.
 
-mod backoff;
 mod clock;
 mod data_directory;
 mod disk;
@@ -17,7 +16,6 @@ mod workers;
 use std::io;
 use std::sync::Arc;
 
-pub use backoff::Backoff;
 pub use clock::{Clock, WallTime};
 pub use data_directory::{DataDirectory, DataDirectoryError};
 pub use disk::{Disk, DiskFile, DiskLock, OpenMode, Space, read_fully};

@@ -4,6 +4,7 @@
 //! serve gRPC and storage (prost), Kubernetes JSON ([`json`]) and kubectl's binary bodies.
 
 pub mod absent_kinds;
+mod backoff;
 #[cfg(feature = "grpc")]
 mod codec;
 mod command;
@@ -27,6 +28,7 @@ pub mod spdy;
 pub mod times;
 pub mod volumes;
 
+pub use backoff::Backoff;
 pub use json::SchemaError;
 pub use key::{Key, Name};
 pub use kind::{Kind, KindInfo};

@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bosun_core::traces::Span;
-use bosun_host::Backoff;
+use bosun_proto::Backoff;
 use bytes::Bytes;
 use tokio::time::{sleep, timeout};
 

@@ -11,7 +11,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use bosun_host::{Backoff, Disk, OpenMode};
+use bosun_host::{Disk, OpenMode};
+use bosun_proto::Backoff;
 use rustix::fs::{AtFlags, CWD, unlinkat};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process};

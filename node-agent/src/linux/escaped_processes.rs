@@ -10,8 +10,8 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use bosun_host::Backoff;
 use bosun_host::Disk;
+use bosun_proto::Backoff;
 use rustix::process::{Signal, getpid, set_child_subreaper};
 use tokio::time::{Instant, sleep};
 

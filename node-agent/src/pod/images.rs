@@ -1,7 +1,10 @@
 //! Prepares containers with images: when to request the image and sandbox, and what follows from the result. The
 //! runtime does the work ([`crate::runtime::Preparation`]).
 
+use std::time::Duration;
+
 use bosun_host::WallTime;
+use bosun_proto::Backoff;
 use bosun_proto::core_v1::{Container, Pod};
 use chrono::TimeDelta;
 
@@ -16,10 +19,8 @@ use crate::runtime::{
     ContainerId, PortMapping, Preparation, PrepareError, Prepared, PullPolicy, SandboxSpec,
 };
 
-/// The pause after the first failed pull. It doubles each time. Source: Kubernetes.
-const BACK_OFF_FIRST: TimeDelta = TimeDelta::seconds(10);
-/// The longest pause. Source: Kubernetes.
-pub(super) const BACK_OFF_MAX: TimeDelta = TimeDelta::seconds(300);
+/// The pauses after failed pulls. Source: Kubernetes.
+pub(super) const PULL_BACKOFF: Backoff = Backoff::new(Duration::from_secs(10), Duration::from_mins(5));
 /// How long the status shows why a pull has failed. After that, it shows that the next attempt is being waited for.
 const FAILURE_TOLD: TimeDelta = TimeDelta::seconds(2);
 /// The reason in the status after a failed pull.
@@ -123,8 +124,7 @@ fn mappings(container: &Container) -> impl Iterator<Item = PortMapping> {
 
 /// The pause after this many failed pulls.
 fn back_off(failures: u32) -> TimeDelta {
-    let doubled = BACK_OFF_FIRST * (1 << failures.saturating_sub(1).min(8));
-    doubled.min(BACK_OFF_MAX)
+    TimeDelta::seconds(PULL_BACKOFF.after(failures).as_secs().cast_signed())
 }
 
 /// Changes the status from the failed pull to the pause before the next one.

@@ -166,7 +166,7 @@ fn run_container(
             // A time that is further away is by the clock as it was before it was set back.
             ContainerState::Blocked {
                 retry_at: Some(time), ..
-            } if now < *time && *time - now <= images::BACK_OFF_MAX => {
+            } if now < *time && *time <= now + images::PULL_BACKOFF.longest() => {
                 advance.requeue_no_later_than(*time);
                 images::show_pull_back_off(&mut record.containers[index], now, advance);
                 return Outcome::Going;
@@ -203,7 +203,7 @@ fn run_container(
                     advance.requeue_no_later_than(until);
                     return Outcome::Going;
                 }
-                if let Some(due) = record.containers[index].back_off.wait_until(&ended, now) {
+                if let Some(due) = record.containers[index].crash_loop.wait_until(&ended, now) {
                     advance.requeue_no_later_than(due);
                     report_back_off(record, index, &ended, advance);
                     return Outcome::Going;
@@ -253,7 +253,7 @@ pub(super) fn adopt_late_start(record: &mut PodRecord, event: &RuntimeEvent) {
 
 /// Resets a container for its next run.
 fn next_run(container: &mut ContainerRecord, ended: Ended) {
-    container.back_off.restarted(&ended);
+    container.crash_loop.restarted(&ended);
     container.run += 1;
     container.last = Some(ended);
     container.state = ContainerState::Waiting;
@@ -315,7 +315,7 @@ fn restart_all(record: &mut PodRecord, node: &NodeFacts, now: WallTime, advance:
         }
         return true;
     }
-    if let Some(due) = record.containers[cause].back_off.wait_until(&ended, now) {
+    if let Some(due) = record.containers[cause].crash_loop.wait_until(&ended, now) {
         advance.requeue_no_later_than(due);
         report_back_off(record, cause, &ended, advance);
         return true;
@@ -354,7 +354,7 @@ fn report_back_off(record: &mut PodRecord, index: usize, ended: &Ended, advance:
     let container = &mut record.containers[index];
     if !container.back_off_reported {
         container.back_off_reported = true;
-        let seconds = container.back_off.delay_seconds(ended);
+        let seconds = container.crash_loop.delay(ended).as_secs();
         advance.notes.push(Note {
             warning: true,
             reason: "BackOff",

@@ -52,7 +52,7 @@ pub use self::lifecycle::Note;
 pub use self::new_record::{forgotten_record, new_record};
 pub use self::node_facts::NodeFacts;
 use self::pause::{AfterPause, Pause};
-pub use self::restart::BackOff;
+pub use self::restart::CrashLoop;
 use crate::runtime::{ContainerId, Ended, KILLED, LEASE_EXPIRED, RuntimeEvent};
 
 /// The phase of a pod. It only moves forward.
@@ -178,7 +178,7 @@ pub struct ContainerRecord {
     /// How the previous run ended.
     pub last: Option<Ended>,
     /// How long the next restart is delayed.
-    pub back_off: BackOff,
+    pub crash_loop: CrashLoop,
     /// Its image, once it was pulled or found.
     pub image: Option<Image>,
     /// The image in the spec when the current run was prepared; empty before that, and if it is unknown.
@@ -382,7 +382,7 @@ impl PodRecord {
             }
             // Failures with the old image do not count for the new one.
             let container = &mut self.containers[index];
-            container.back_off = BackOff::default();
+            container.crash_loop = CrashLoop::default();
             container.failed_pulls = 0;
             if let ContainerState::Blocked { retry_at, .. } = &mut container.state {
                 *retry_at = None;

@@ -14,7 +14,7 @@ use super::pause::AfterPause;
 use super::status::OWN_CONDITIONS;
 use super::termination::begin_stop;
 use super::{
-    BackOff, Cause, ContainerRecord, ContainerState, HookState, Image, Phase, PodRecord, Role, RunProgress,
+    Cause, ContainerRecord, ContainerState, CrashLoop, HookState, Image, Phase, PodRecord, Role, RunProgress,
 };
 use crate::runtime::{ContainerId, Ended, RunState};
 
@@ -132,7 +132,7 @@ fn new_container(
         run: 0,
         state: ContainerState::Waiting,
         last: None,
-        back_off: BackOff::default(),
+        crash_loop: CrashLoop::default(),
         has_started: false,
         image: None,
         run_image: String::new(),
@@ -147,7 +147,7 @@ fn new_container(
     for (id, found) in found.iter().filter(|(id, _)| *id.container == container.name) {
         apply_found(&mut record, id.run, found);
     }
-    record.back_off = BackOff::after_runs(record.run);
+    record.crash_loop = CrashLoop::after_runs(record.run);
     record
 }
 

@@ -4,14 +4,15 @@
 use std::time::Duration;
 
 use bosun_host::WallTime;
+use bosun_proto::Backoff;
 use bosun_proto::core_v1::{Container, Probe};
 use chrono::TimeDelta;
 
 use super::action::{Action, of_probe};
 use crate::runtime::ContainerId;
 
-/// How often the time between two runs of a new readiness probe doubles at most. By then it is longer than any period.
-const DOUBLINGS_MAX: i32 = 32;
+/// The times between the runs of a readiness probe that has only failed yet. The longest is longer than any period.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(1 << 32));
 
 /// The kind of a probe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -140,7 +141,10 @@ impl ProbeState {
         if self.kind != ProbeKind::Readiness || self.has_passed || self.failures == 0 {
             return self.period;
         }
-        let seconds = 1_i64 << (self.failures - 1).min(DOUBLINGS_MAX);
+        let seconds = BACKOFF
+            .after(self.failures.unsigned_abs())
+            .as_secs()
+            .cast_signed();
         self.period.min(TimeDelta::seconds(seconds))
     }
 

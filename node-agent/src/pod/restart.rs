@@ -1,35 +1,31 @@
 //! Decides whether and when an ended container is restarted: the rules of restartPolicy and CrashLoopBackOff.
 
+use std::time::Duration;
+
 use bosun_host::WallTime;
+use bosun_proto::Backoff;
 use bosun_proto::core_v1::Container;
 use chrono::TimeDelta;
 
 use super::Role;
 use crate::runtime::{Ended, is_of_node};
 
-/// The delay before the second restart. The first one is immediate. Source: Kubernetes.
-const DELAY_FIRST_SECONDS: u32 = 10;
-/// The longest delay. Delays double each time.
-const DELAY_MAX_SECONDS: u32 = 300;
+/// The delays from the second restart on. The first restart is immediate. Source: Kubernetes.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(10), Duration::from_mins(5));
 /// After a run of this length, the delay starts from the beginning.
 const RESET_AFTER: TimeDelta = TimeDelta::minutes(10);
 
-/// How long the next restart of a container is delayed.
+/// The restarts of a container since its last long run. They decide how long the next restart is delayed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct BackOff {
-    delay_seconds: u32,
+pub struct CrashLoop {
+    restarts: u32,
 }
 
-impl BackOff {
-    /// The back-off of a container in its run number `run`, if none of its runs was long. Used if its history is
+impl CrashLoop {
+    /// The restarts of a container in its run number `run`, if none of its runs was long. Used if its history is
     /// unknown.
     pub fn after_runs(run: u32) -> Self {
-        let mut back_off = Self::default();
-        // Five doublings reach the longest delay.
-        for _ in 0..run.min(8) {
-            back_off.lengthen();
-        }
-        back_off
+        Self { restarts: run }
     }
 
     /// Until when a container that ended this way has to wait; `None` if it may be restarted now.
@@ -37,22 +33,17 @@ impl BackOff {
         let due = self.due(ended);
         // If the clock was set back since, the container has ended in the future, and must not wait until then. But one that has just
         // ended may be a moment ahead of `now`.
-        let wait_max = TimeDelta::seconds(2 * i64::from(DELAY_MAX_SECONDS));
-        (now < due && due - now <= wait_max).then_some(due)
+        (now < due && due <= now + 2 * BACKOFF.longest()).then_some(due)
     }
 
     /// When a container that ended this way may be restarted.
     fn due(self, ended: &Ended) -> WallTime {
-        if is_forgiven(ended) {
-            ended.finished_at
-        } else {
-            ended.finished_at + TimeDelta::seconds(i64::from(self.delay_seconds))
-        }
+        ended.finished_at + self.delay(ended)
     }
 
-    /// The current delay after a container ended this way, in seconds.
-    pub fn delay_seconds(self, ended: &Ended) -> u32 {
-        if is_forgiven(ended) { 0 } else { self.delay_seconds }
+    /// The current delay after a container ended this way.
+    pub fn delay(self, ended: &Ended) -> Duration {
+        BACKOFF.after(if is_forgiven(ended) { 0 } else { self.restarts })
     }
 
     /// Records that a container that ended this way was restarted.
@@ -60,15 +51,7 @@ impl BackOff {
         if is_forgiven(ended) {
             *self = Self::default();
         }
-        self.lengthen();
-    }
-
-    fn lengthen(&mut self) {
-        self.delay_seconds = if self.delay_seconds == 0 {
-            DELAY_FIRST_SECONDS
-        } else {
-            (self.delay_seconds * 2).min(DELAY_MAX_SECONDS)
-        };
+        self.restarts = self.restarts.saturating_add(1);
     }
 }
 
@@ -141,45 +124,48 @@ mod tests {
 
     #[test]
     fn the_first_restart_is_at_once_then_delays_double_up_to_five_minutes() {
-        let mut back_off = BackOff::default();
+        let mut crash_loop = CrashLoop::default();
         let mut delays = Vec::new();
         for run in 0..9 {
-            assert_eq!(back_off, BackOff::after_runs(run));
+            assert_eq!(crash_loop, CrashLoop::after_runs(run));
             let last = ended(1);
-            delays.push((back_off.due(&last) - last.finished_at).num_seconds());
-            assert_eq!(i64::from(back_off.delay_seconds(&last)), delays[delays.len() - 1]);
-            back_off.restarted(&last);
+            delays.push((crash_loop.due(&last) - last.finished_at).num_seconds());
+            assert_eq!(
+                crash_loop.delay(&last).as_secs().cast_signed(),
+                delays[delays.len() - 1]
+            );
+            crash_loop.restarted(&last);
         }
         assert_eq!(delays, [0, 10, 20, 40, 80, 160, 300, 300, 300]);
     }
 
     #[test]
     fn a_clock_that_was_set_back_puts_off_no_restart() {
-        let (back_off, ended) = (BackOff::after_runs(1), ended(1));
+        let (crash_loop, ended) = (CrashLoop::after_runs(1), ended(1));
         let is_waiting = |seconds| {
             let now = ended.finished_at + TimeDelta::seconds(seconds);
-            back_off.wait_until(&ended, now).is_some()
+            crash_loop.wait_until(&ended, now).is_some()
         };
         assert_eq!([9, 10, -100, -1_000].map(is_waiting), [true, false, true, false]);
         let just_before = ended.finished_at - TimeDelta::milliseconds(1);
-        assert!(BackOff::after_runs(8).wait_until(&ended, just_before).is_some());
+        assert!(CrashLoop::after_runs(8).wait_until(&ended, just_before).is_some());
     }
 
     #[test]
     fn ten_minutes_of_running_reset_the_delay() {
-        let mut back_off = BackOff::after_runs(5);
+        let mut crash_loop = CrashLoop::after_runs(5);
         let short = ended(599);
-        assert_eq!((back_off.due(&short) - short.finished_at).num_seconds(), 160);
+        assert_eq!((crash_loop.due(&short) - short.finished_at).num_seconds(), 160);
         let long = ended(600);
-        assert_eq!(back_off.due(&long), long.finished_at);
-        back_off.restarted(&long);
-        assert_eq!(back_off, BackOff::after_runs(1));
+        assert_eq!(crash_loop.due(&long), long.finished_at);
+        crash_loop.restarted(&long);
+        assert_eq!(crash_loop, CrashLoop::after_runs(1));
         // A restart of the node was taken for a crash.
         let stopped = Ended {
             reason: NODE_SHUTDOWN.to_owned(),
             ..ended(1)
         };
-        assert_eq!(BackOff::after_runs(5).due(&stopped), stopped.finished_at);
+        assert_eq!(CrashLoop::after_runs(5).due(&stopped), stopped.finished_at);
     }
 
     #[test]

@@ -240,7 +240,7 @@ fn reported_state(
             ..
         }) if container.progress.awaits_client => running(*started_at),
         ContainerState::Ended(ended) if container.back_off_reported && record.ending.is_none() => {
-            let seconds = container.back_off.delay_seconds(ended);
+            let seconds = container.crash_loop.delay(ended).as_secs();
             let message =
                 format!("the container has ended too often; it is restarted {seconds} s after its last exit");
             waiting("CrashLoopBackOff", message)

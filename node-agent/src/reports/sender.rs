@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use bosun_host::Backoff;
+use bosun_proto::Backoff;
 use bosun_proto::node::ReportRequest;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use bosun_host::Backoff;
+use bosun_proto::Backoff;
 use bosun_proto::node::{HeartbeatResponse, JoinResponse, LeaderContactResponse, SessionOrigin};
 use tokio::time::Instant;
 

@@ -56,6 +56,12 @@ impl Time {
         }
     }
 
+    /// The point that is `duration` later, cut to whole milliseconds; saturating.
+    #[must_use]
+    pub fn plus(self, duration: std::time::Duration) -> Self {
+        self.plus_millis(i64::try_from(duration.as_millis()).unwrap_or(i64::MAX))
+    }
+
     /// The same point `millis` later (earlier, when negative); saturating.
     #[must_use]
     #[expect(clippy::cast_possible_truncation, reason = "a remainder below 10^9")]

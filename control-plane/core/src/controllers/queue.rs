@@ -6,16 +6,15 @@
 
 use std::collections::{BTreeMap, BTreeSet, btree_map};
 use std::mem;
+use std::time::Duration;
 
-use bosun_proto::Key;
 use bosun_proto::scalars::Time;
+use bosun_proto::{Backoff, Key};
 
 use crate::state::Reason;
 
-/// The wait after the first rejection for which an immediate retry would not help.
-const BACK_OFF_FIRST_MILLIS: i64 = 5;
-/// The longest wait after rejections.
-const BACK_OFF_LAST_MILLIS: i64 = 30_000;
+/// The waits after rejections for which an immediate retry would not help.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(5), Duration::from_secs(30));
 /// The wait after raft has not accepted a proposal.
 const NOT_PROPOSED_MILLIS: i64 = 250;
 
@@ -131,7 +130,7 @@ impl WorkQueue {
                 entry.again = true;
                 entry.due
             } else {
-                Some(now.plus_millis(back_off_millis(entry.rejections)))
+                Some(now.plus(BACKOFF.after(entry.rejections)))
             }
         });
     }
@@ -221,11 +220,6 @@ impl WorkQueue {
 
 /// An outdated decision is repeated this many times in a row without a wait.
 const STALE_AT_ONCE_MAX: u32 = 16;
-
-fn back_off_millis(rejections: u32) -> i64 {
-    let doublings = rejections.saturating_sub(1).min(20);
-    (BACK_OFF_FIRST_MILLIS << doublings).min(BACK_OFF_LAST_MILLIS)
-}
 
 #[cfg(test)]
 mod tests {
@@ -318,7 +312,6 @@ mod tests {
             queue.rejected(&item("a"), &Reason::NamespaceTerminating, at(now));
             assert_eq!(queue.next_due(), Some(at(next)));
         }
-        assert_eq!(back_off_millis(u32::MAX), BACK_OFF_LAST_MILLIS);
     }
 
     #[test]

@@ -1,8 +1,10 @@
 //! When the next message of a Notification is due, and what it says.
 
-use bosun_proto::Resource;
+use std::time::Duration;
+
 use bosun_proto::notifications_v1::{Notification, NotificationStatus, Problem};
 use bosun_proto::scalars::Time;
+use bosun_proto::{Backoff, Resource};
 
 use super::pipeline_news::PIPELINE_RUN;
 use super::servers::DIFFERS;
@@ -12,10 +14,9 @@ use crate::kinds::cron_job::REPLACED_REASON;
 
 /// How long a message waits for what happens next, so that a burst of failures gives one message.
 const GATHER_SECONDS: i64 = 3;
-/// The pause after the first message. It doubles with each further one.
-const PAUSE_SECONDS: i64 = 5;
-/// The longest pause.
-const PAUSE_SECONDS_MAX: i64 = 600;
+/// The pauses between messages.
+const PAUSES: Backoff = Backoff::new(Duration::from_secs(5), Duration::from_mins(10));
+const PAUSE_SECONDS_MAX: i64 = PAUSES.longest().as_secs().cast_signed();
 /// After this time without a message, the pauses begin with the shortest again. In a storm, messages come more often.
 const QUIET_SECONDS: i64 = 2 * PAUSE_SECONDS_MAX;
 /// The longest text, in bytes. ntfy makes an attachment of a text with more than 4,096.
@@ -47,18 +48,13 @@ pub(super) fn due_at(generation: i64, status: &NotificationStatus, now: Time) ->
     let first = first.or(status.last_message_time.filter(|_| status.omitted_problems > 0))?;
     let gathered = first.plus_seconds(GATHER_SECONDS);
     let last = status.last_message_time;
-    let paused = last.map(|last| last.plus_seconds(pause_seconds(status.recent_messages)));
+    let paused = last.map(|last| last.plus(PAUSES.after(status.recent_messages.max(1).cast_unsigned())));
     let due = paused.map_or(gathered, |paused| paused.max(gathered));
     Some(if has_come(due, now, PAUSE_SECONDS_MAX) {
         now
     } else {
         due
     })
-}
-
-fn pause_seconds(recent_messages: i32) -> i64 {
-    let doublings = recent_messages.clamp(1, 10) - 1;
-    (PAUSE_SECONDS << doublings).min(PAUSE_SECONDS_MAX)
 }
 
 /// Takes in that a message was sent.

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_host::Entropy;
+use bosun_proto::Backoff;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use openraft::ServerState;
@@ -185,9 +186,8 @@ struct Activity {
 /// How long an election gets after this server has voted. The other voters may need as long for their disks as this one. Their disks and
 /// the network may be slower still, so the wait doubles with each vote that has led to no leader.
 fn wait_after_vote(votes: VoteWrites, timeout: Duration) -> Duration {
-    let factor = 2_u32.saturating_pow(votes.without_leader.saturating_sub(1));
-    let grown = (timeout + votes.took).saturating_mul(factor);
-    grown.min(STALL_MAX.max(timeout))
+    let longest = STALL_MAX.max(timeout);
+    Backoff::new((timeout + votes.took).min(longest), longest).after(votes.without_leader.max(1))
 }
 
 /// A voter that knows a later term refuses, but would vote in a term after that. The election tells this server the term, and the next

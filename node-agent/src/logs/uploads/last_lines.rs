@@ -4,7 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bosun_host::{Backoff, Host};
+use bosun_host::Host;
+use bosun_proto::Backoff;
 use bosun_proto::api::tails_client::TailsClient;
 use bosun_proto::api::{KeepTailsRequest, Tail};
 use bosun_proto::retained_logs::{RETAINED_LOG_BYTES_MAX, RETAINED_LOGS_MAX};

@@ -12,9 +12,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bosun_host::{Backoff, Host};
+use bosun_host::Host;
 use bosun_proto::api::Tail;
-use bosun_proto::{Resource as _, core_v1::Pod};
+use bosun_proto::{Backoff, Resource as _, core_v1::Pod};
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::time::timeout;

@@ -4,7 +4,8 @@
 
 use std::time::Duration;
 
-use bosun_host::{Backoff, Disk, Host};
+use bosun_host::{Disk, Host};
+use bosun_proto::Backoff;
 use tokio::sync::OwnedMutexGuard;
 use tokio::task::JoinSet;
 use tokio::time::sleep;

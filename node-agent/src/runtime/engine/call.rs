@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use bosun_host::Backoff;
+use bosun_proto::Backoff;
 use tokio::time::sleep;
 
 /// The first pause before a call is repeated.

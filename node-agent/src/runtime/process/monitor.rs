@@ -7,7 +7,8 @@ use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bosun_host::{Backoff, Disk};
+use bosun_host::Disk;
+use bosun_proto::Backoff;
 use bytes::Bytes;
 use futures::FutureExt;
 use rustix::io::Errno;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use bosun_host::Backoff;
+use bosun_proto::Backoff;
 use bosun_proto::supervisor::from_agent::Request;
 use bosun_proto::supervisor::from_supervisor::Event;
 use bosun_proto::supervisor::{

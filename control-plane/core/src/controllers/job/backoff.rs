@@ -1,26 +1,22 @@
 //! How long a Job waits after failed pods before it creates new ones. Computed from the stored pods, so that a
 //! restart or a new leader neither forgets nor restarts the wait.
 
-use bosun_proto::Resource;
+use std::time::Duration;
+
 use bosun_proto::core_v1::Pod;
 use bosun_proto::scalars::Time;
+use bosun_proto::{Backoff, Resource};
 
 use super::context::JobContext;
 use crate::kinds::job::node_losses;
 use crate::kinds::pod;
 
-/// The wait after the first failure; it doubles with each further one. Source: Kubernetes' Job back-off.
-const FIRST_SECONDS: i64 = 10;
-/// The longest wait. Source: Kubernetes since 1.28 (its documentation still says six minutes).
-const LAST_SECONDS: i64 = 600;
+/// The waits after failures. Source: Kubernetes since 1.28 (its documentation still says six minutes).
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(10), Duration::from_mins(10));
 
 /// When new pods may be created after `failures` in a row, the last one at `last_end`.
 pub(super) fn after(failures: i32, last_end: Time) -> Time {
-    if failures <= 0 {
-        return last_end;
-    }
-    let doublings = (failures - 1).clamp(0, 16);
-    last_end.plus_seconds((FIRST_SECONDS << doublings).min(LAST_SECONDS))
+    last_end.plus(BACKOFF.after(u32::try_from(failures).unwrap_or(0)))
 }
 
 /// When new pods may be created; `None` when they may be created now.
@@ -47,7 +43,7 @@ pub(super) fn wait_until(context: &JobContext<'_>) -> Option<Time> {
 pub(super) fn end_of_failure(pod: &Pod, now: Time) -> Option<Time> {
     let end = pod::finished_at(pod).filter(|_| ended_by_itself(pod))?;
     // A leader whose clock was ahead has stored a later one. The Job would wait until then.
-    (end <= now.plus_seconds(LAST_SECONDS)).then_some(end)
+    (end <= now.plus(BACKOFF.longest())).then_some(end)
 }
 
 /// True for a pod that failed by itself. Only those cause a back-off, which spares the cluster pods that fail again

@@ -1,4 +1,6 @@
 //! Exponential back-off: the delays between attempts. The caller sleeps, adds jitter, and decides when to give up.
+//!
+//! It is in this crate because the pure core depends on no other of ours.
 
 use std::time::Duration;
 
@@ -32,10 +34,17 @@ impl Backoff {
         delay
     }
 
-    /// The delay after this many failures in a row, for a caller that counts them itself.
+    /// The delay after this many failures in a row, for a caller that counts them itself. Zero without a failure.
     pub fn after(&self, failures: u32) -> Duration {
-        let factor = 2_u32.saturating_pow(failures.saturating_sub(1));
+        let factor = failures
+            .checked_sub(1)
+            .map_or(0, |doublings| 2_u32.saturating_pow(doublings));
         self.first.saturating_mul(factor).min(self.longest)
+    }
+
+    /// No delay is longer than this.
+    pub const fn longest(&self) -> Duration {
+        self.longest
     }
 
     /// Starts again at the first delay, usually after a success.
@@ -53,8 +62,8 @@ mod tests {
         let mut backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(5));
         assert_eq!([(); 5].map(|()| backoff.next().as_secs()), [1, 2, 4, 5, 5]);
         assert_eq!(
-            [1, 2, 3, 4, u32::MAX].map(|failures| backoff.after(failures).as_secs()),
-            [1, 2, 4, 5, 5]
+            [0, 1, 2, 3, 4, u32::MAX].map(|failures| backoff.after(failures).as_secs()),
+            [0, 1, 2, 4, 5, 5]
         );
         backoff.reset();
         assert_eq!([(); 2].map(|()| backoff.next().as_secs()), [1, 2]);

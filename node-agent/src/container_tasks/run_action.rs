@@ -14,7 +14,7 @@ use tonic_health::pb::health_client::HealthClient;
 
 use super::http_get;
 use crate::pod::action::Action;
-use crate::runtime::{ContainerId, ExecOutput, ExecRequest, Runtime, StreamRequest};
+use crate::runtime::{ContainerId, ExecOutput, ExecRequest, Runtime, StreamError, StreamRequest};
 
 /// How much of a failed command's output is reported, in bytes.
 const OUTPUT_BYTES_MAX: usize = 1024;
@@ -77,12 +77,11 @@ async fn exec<R: Runtime>(runtime: &R, id: &ContainerId, command: &[OsString]) -
         ..ExecRequest::default()
     };
     let exec = runtime.connect(StreamRequest::Exec(request)).await;
-    let mut pieces = exec
-        .map_err(|error| ActionError::Unknown(error.to_string()))?
-        .output;
+    let unknown = |error: StreamError| ActionError::Unknown(error.to_string());
+    let mut pieces = exec.map_err(unknown)?.output;
     let mut output = Vec::new();
     while let Some(piece) = pieces.recv().await {
-        match piece.map_err(ActionError::Unknown)? {
+        match piece.map_err(unknown)? {
             ExecOutput::Stdout(data) | ExecOutput::Stderr(data) => {
                 let room = OUTPUT_BYTES_MAX - output.len();
                 output.extend_from_slice(&data[..room.min(data.len())]);

@@ -115,7 +115,7 @@ pub(crate) async fn serve<R: Runtime>(
             relay = tokio::select! {
                 piece = output.recv() => match piece {
                     Some(Ok(data)) => LogRelay { data, ..LogRelay::default() },
-                    Some(Err(error)) => LogRelay { error, ..LogRelay::default() },
+                    Some(Err(error)) => LogRelay { error: error.to_string(), ..LogRelay::default() },
                     None => {
                         let last = LogRelay { last: true, ..LogRelay::default() };
                         drop(sender.send(last).await);

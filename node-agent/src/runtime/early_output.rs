@@ -7,7 +7,7 @@ use tokio::sync::mpsc;
 
 use super::logs::filter::Stream;
 use super::streams::pass_on;
-use super::{Exec, ExecOutput};
+use super::{Exec, ExecOutput, StreamError};
 
 /// Only the end of longer output is kept, in bytes.
 const BYTES_MAX: usize = 1 << 20;
@@ -76,7 +76,7 @@ impl EarlyOutput {
     }
 
     /// Sends it to a client. Returns false if the client has disconnected.
-    pub(super) async fn send(self, client: &mpsc::Sender<Result<ExecOutput, String>>) -> bool {
+    pub(super) async fn send(self, client: &mpsc::Sender<Result<ExecOutput, StreamError>>) -> bool {
         for (stream, chunk) in self.chunks {
             let piece = match stream {
                 Stream::Stdout => ExecOutput::Stdout(chunk.into()),

@@ -4,6 +4,8 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use super::EngineError;
+
 /// Why a runtime cannot be used at all. The message names the file or feature and the way out.
 #[derive(Debug, thiserror::Error)]
 pub enum RuntimeError {
@@ -69,8 +71,8 @@ pub enum RuntimeError {
     Unfit(String),
 }
 
-/// Why a runtime cannot open a stream to a container, or its output.
-#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+/// Why a runtime cannot open a stream to a container, or its output, or why an open stream breaks off.
+#[derive(Debug, thiserror::Error)]
 pub enum StreamError {
     /// The container has not started, or has ended.
     #[error("the container does not run")]
@@ -95,7 +97,19 @@ pub enum StreamError {
     /// The runtime has no such streams.
     #[error("the runtime of this node has no such stream")]
     Unsupported,
-    /// What the kernel, an engine or the supervisor has answered. The protocols of the last two carry only text.
+    /// The container engine reports an error, or does not answer.
+    #[error(transparent)]
+    Engine(#[from] EngineError),
+    /// A log file cannot be read.
+    #[error("cannot read the output in {0}: {1}")]
+    LogFile(PathBuf, io::Error),
+    /// The connection to the supervisor broke.
+    #[error("cannot read from the supervisor of the containers: {0}")]
+    Supervisor(io::Error),
+    /// The connection to the supervisor broke in the middle of a log.
+    #[error("the output was cut off: {0}")]
+    CutOff(io::Error),
+    /// Any other failure. Every error that the supervisor sends arrives as this, because its protocol carries only text.
     #[error("{0}")]
     Failed(String),
 }

@@ -49,6 +49,7 @@ pub use self::container::{
     SecurityOptions, StopSignal, User,
 };
 pub use self::device::{ContainerDevice, DeviceFile};
+pub use self::engine::EngineError;
 pub use self::error::{HostPathError, RuntimeError, StreamError};
 pub(crate) use self::exit::KILLED;
 pub use self::exit::{Ended, LEASE_EXPIRED, NODE_SHUTDOWN, is_of_node};

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::sync::mpsc;
 
-use super::ContainerId;
+use super::{ContainerId, StreamError};
 
 /// Chunks of output that may wait for a client.
 pub(super) const OUTPUT_CHUNKS_MAX: usize = 4;
@@ -61,7 +61,7 @@ pub struct Exec {
     /// Input for the command. Sending waits until there is room. Dropping this ends the command's standard input.
     pub input: mpsc::Sender<ExecInput>,
     /// The command's output. An error comes once, as the last item.
-    pub output: mpsc::Receiver<Result<ExecOutput, String>>,
+    pub output: mpsc::Receiver<Result<ExecOutput, StreamError>>,
 }
 
 /// Something for a command.
@@ -95,8 +95,8 @@ pub enum ExecOutput {
 
 /// Passes output on to a client until one of them ends.
 pub(super) async fn pass_on(
-    output: &mut mpsc::Receiver<Result<ExecOutput, String>>,
-    client: &mpsc::Sender<Result<ExecOutput, String>>,
+    output: &mut mpsc::Receiver<Result<ExecOutput, StreamError>>,
+    client: &mpsc::Sender<Result<ExecOutput, StreamError>>,
 ) {
     loop {
         let next = tokio::select! {

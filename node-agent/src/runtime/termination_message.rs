@@ -8,7 +8,7 @@ use std::time::Duration;
 use bosun_host::{Disk, OpenMode, read_fully};
 use tokio::time::timeout;
 
-use super::{LogRequest, LogStream};
+use super::{LogRequest, LogStream, StreamError};
 
 /// How much of the file counts, in bytes. Source: Kubernetes.
 const FILE_BYTES_MAX: usize = 4096;
@@ -30,7 +30,7 @@ pub(super) fn last_lines() -> LogRequest {
 pub(super) async fn read(
     disk: &dyn Disk,
     file: Option<PathBuf>,
-    output: Option<impl Future<Output = Result<LogStream, String>>>,
+    output: Option<impl Future<Output = Result<LogStream, StreamError>>>,
 ) -> String {
     let content = file.and_then(|path| read_end(disk, &path).ok());
     let content = content.unwrap_or_default();
@@ -95,7 +95,7 @@ mod tests {
         let file = disk.open(&path, OpenMode::CreateNew).unwrap();
         // What lies before it takes no space on the disk.
         file.write_at(1 << 40, b"end").unwrap();
-        let no_output = None::<std::future::Ready<Result<LogStream, String>>>;
+        let no_output = None::<std::future::Ready<Result<LogStream, StreamError>>>;
         let message = read(&*disk, Some(path), no_output).await;
         assert!(message.ends_with("end"));
         assert_eq!(message.len(), FILE_BYTES_MAX);

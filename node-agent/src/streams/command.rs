@@ -11,7 +11,9 @@ use tokio::time::timeout;
 use tonic::Status;
 
 use super::{Client, ClientGone};
-use crate::runtime::{ContainerId, Exec, ExecInput, ExecOutput, LogRequest, Runtime, TerminalSize};
+use crate::runtime::{
+    ContainerId, Exec, ExecInput, ExecOutput, LogRequest, Runtime, StreamError, TerminalSize,
+};
 
 /// How long a command may run after its client has disconnected and its input has ended. That is enough to read the
 /// roughly 1 MiB that the runtime and the pipe can hold, and to finish writing a file.
@@ -58,7 +60,7 @@ pub(super) async fn replay<R: Runtime>(
     while let Some(piece) = output.recv().await {
         match piece {
             Ok(data) => client.send(Some(Output::Data(data))).await?,
-            Err(error) => return client.fail(error).await,
+            Err(error) => return client.fail(error.to_string()).await,
         }
     }
     client.send(Some(Output::ExitCode(exit_code))).await
@@ -74,14 +76,14 @@ enum InputEnd {
 
 async fn forward_output(
     client: &Client,
-    mut output: mpsc::Receiver<Result<ExecOutput, String>>,
+    mut output: mpsc::Receiver<Result<ExecOutput, StreamError>>,
 ) -> Result<(), ClientGone> {
     while let Some(piece) = output.recv().await {
         match piece {
             Ok(ExecOutput::Stdout(data)) => client.send(Some(Output::Data(data))).await?,
             Ok(ExecOutput::Stderr(data)) => client.send(Some(Output::Stderr(data))).await?,
             Ok(ExecOutput::Ended(code)) => return client.send(Some(Output::ExitCode(code))).await,
-            Err(error) => return client.fail(error).await,
+            Err(error) => return client.fail(error.to_string()).await,
         }
     }
     client

@@ -249,7 +249,7 @@ async fn last_lines<R: Runtime>(runtime: &R, tail: &Tail) -> Result<(Bytes, bool
     let mut output = runtime.logs(request).await.map_err(|error| error.to_string())?;
     let mut end = EndOfText::default();
     while let Some(piece) = output.recv().await {
-        end.push(&piece?);
+        end.push(&piece.map_err(|error| error.to_string())?);
     }
     Ok(end.finish())
 }

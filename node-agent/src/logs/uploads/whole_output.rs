@@ -16,7 +16,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 use super::{BACKOFF, RETRY_MAX};
-use crate::runtime::{LogRequest, Runtime};
+use crate::runtime::{LogRequest, Runtime, StreamError};
 use crate::session::{Sessions, next_session};
 
 /// How many outputs are uploaded at the same time.
@@ -111,11 +111,8 @@ impl<R: Runtime> WholeOutputUploader<R> {
     /// If the output breaks off, the last piece is missing, and the server discards the upload.
     async fn upload(&self, tail: Tail) -> Result<(), Status> {
         let mut client = self.client().await?;
-        let mut output = self
-            .runtime
-            .logs(request(&tail))
-            .await
-            .map_err(|error| Status::unavailable(error.to_string()))?;
+        let unavailable = |error: StreamError| Status::unavailable(error.to_string());
+        let mut output = self.runtime.logs(request(&tail)).await.map_err(unavailable)?;
         let (pieces, sent) = mpsc::channel(PIECES_MAX);
         let feed = async move {
             let mut piece = WholeOutput {
@@ -129,7 +126,7 @@ impl<R: Runtime> WholeOutputUploader<R> {
                 if pieces.send(piece).await.is_err() || is_last {
                     break;
                 }
-                let data = output.recv().await.transpose().map_err(Status::unavailable)?;
+                let data = output.recv().await.transpose().map_err(unavailable)?;
                 piece = WholeOutput {
                     tail: None,
                     last: data.is_none(),

@@ -222,11 +222,8 @@ impl Rig {
             .map_err(|error| error.to_string())?;
         let mut said = String::new();
         loop {
-            match timeout(WAIT_TIMEOUT, exec.output.recv())
-                .await
-                .unwrap()
-                .unwrap()?
-            {
+            let piece = timeout(WAIT_TIMEOUT, exec.output.recv()).await.unwrap();
+            match piece.unwrap().map_err(|error| error.to_string())? {
                 ExecOutput::Stdout(data) | ExecOutput::Stderr(data) => {
                     said += std::str::from_utf8(&data).unwrap();
                 }

@@ -147,7 +147,7 @@ pub(super) async fn clients_can_attach_to_a_container(rig: &mut Rig) {
     let mut exec = rig.attach(&spec.id, true).await.unwrap();
     say(&exec, "end\n").await;
     hear(&mut exec, "end\n").await;
-    assert_eq!(exec.output.recv().await, Some(Ok(ExecOutput::Ended(4))));
+    assert_eq!(exec.output.recv().await.unwrap().unwrap(), ExecOutput::Ended(4));
     assert_eq!(rig.ended().await.exit_code, 4);
     let last = LogRequest {
         tail_lines: Some(1),

@@ -30,18 +30,18 @@ pub(super) async fn find(client: &ContainerdClient, name: &str) -> Result<Option
     }))
 }
 
-/// Pulls an image. The error is a sentence for people.
+/// Pulls an image.
 pub(super) async fn pull(
     client: &ContainerdClient,
     name: &str,
     credential: Option<&Credential>,
-) -> Result<(), String> {
+) -> Result<(), EngineError> {
     let request = PullImageRequest {
         image: Some(named(name)),
         auth: credential.map(auth),
     };
     let answer = client.call(PULL_MAX, client.images().pull_image(request)).await;
-    answer.map(drop).map_err(EngineError::into_message)
+    answer.map(drop)
 }
 
 async fn status(

@@ -98,7 +98,10 @@ mod tests {
             }
             assert_eq!(received, expected);
             engine.send(Ok(ExecOutput::Ended(3))).await.unwrap();
-            assert_eq!(attached.output.recv().await, Some(Ok(ExecOutput::Ended(3))));
+            assert_eq!(
+                attached.output.recv().await.unwrap().unwrap(),
+                ExecOutput::Ended(3)
+            );
         }
     }
 }

@@ -47,7 +47,7 @@ use super::hosts_file::{self, HOSTS};
 use super::logs::{self, FILE_BYTES_MAX, Follow, rotated_path, run_path};
 use super::{
     API_HOST, ContainerId, ContainerSpec, Credential, Exec, LogRequest, LogStream, Preparation, Propagation,
-    StreamRequest, address_for_pod,
+    StreamError, StreamRequest, address_for_pod,
 };
 
 /// The usual socket.
@@ -318,7 +318,7 @@ impl Engine for Containerd {
         id: &ContainerId,
         request: &LogRequest,
         runs: StillRuns,
-    ) -> Result<LogStream, String> {
+    ) -> Result<LogStream, StreamError> {
         let path = run_path(&self.logs_root, id);
         Ok(logs::read(
             &self.host.disk,
@@ -358,7 +358,7 @@ impl Engine for Containerd {
         handle: &str,
         facts: &ContainerFacts,
         request: StreamRequest,
-    ) -> Result<Exec, String> {
+    ) -> Result<Exec, StreamError> {
         let request = match request {
             StreamRequest::Exec(request) => request,
             StreamRequest::Attach { id, stdin } => {
@@ -366,12 +366,10 @@ impl Engine for Containerd {
                 return streams::attach(&self.client, &self.host, handle, facts, stdin, &log_path).await;
             }
         };
-        let first = match self.inspect(handle, Detail::Process).await {
-            Ok(Some(InspectedState::Running { pid, .. })) => pid,
-            Ok(_) => return Err("the container does not run".to_owned()),
-            Err(error) => return Err(error.into_message()),
+        let Some(InspectedState::Running { pid, .. }) = self.inspect(handle, Detail::Process).await? else {
+            return Err(StreamError::NotRunning);
         };
-        let starting = self.starting_commands.begin(&self.host, handle, first).await;
+        let starting = self.starting_commands.begin(&self.host, handle, pid).await;
         streams::exec(&self.client, &self.host, handle, request, starting).await
     }
 }
@@ -415,7 +413,7 @@ impl Images for Containerd {
         images::find(&self.client, name).await
     }
 
-    async fn pull_image(&self, name: &str, credential: Option<&Credential>) -> Result<(), String> {
+    async fn pull_image(&self, name: &str, credential: Option<&Credential>) -> Result<(), EngineError> {
         images::pull(&self.client, name, credential).await
     }
 

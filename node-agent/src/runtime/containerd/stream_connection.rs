@@ -17,7 +17,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
 use super::client::CALL_MAX;
-use crate::runtime::{ExecInput, ExecOutput};
+use crate::runtime::{ExecInput, ExecOutput, StreamError};
 
 /// The streams, in the order in which they are opened.
 const STATUS: u32 = 1;
@@ -37,8 +37,10 @@ pub(super) struct StreamConnection {
 
 impl StreamConnection {
     /// Connects to the streaming server and opens all streams, without waiting for its answer.
-    pub(super) async fn open(host: &Host, url: &str, wanted: StreamSet) -> Result<Self, String> {
-        let broken = |error: &dyn Display| format!("cannot open streams of containerd at {url}: {error}");
+    pub(super) async fn open(host: &Host, url: &str, wanted: StreamSet) -> Result<Self, StreamError> {
+        let broken = |error: &dyn Display| {
+            StreamError::Failed(format!("cannot open streams of containerd at {url}: {error}"))
+        };
         let uri: Uri = url.parse().map_err(|error| broken(&error))?;
         let address = uri.authority().map(ToString::to_string).unwrap_or_default();
         let request = Request::post(uri.path_and_query().map_or("/", |path| path.as_str()))
@@ -79,8 +81,12 @@ impl StreamConnection {
     }
 
     /// Waits until containerd has accepted all streams. Right after that, it connects them to the container.
-    pub(super) async fn wait_until_accepted(&mut self) -> Result<(), String> {
-        let failed = |why: &dyn Display| format!("containerd did not accept the streams of a client: {why}");
+    pub(super) async fn wait_until_accepted(&mut self) -> Result<(), StreamError> {
+        let failed = |why: &dyn Display| {
+            StreamError::Failed(format!(
+                "containerd did not accept the streams of a client: {why}"
+            ))
+        };
         let StreamDecoder { bytes, headers, .. } = &mut self.decoder;
         let mut missing = self.wanted.streams().count();
         let accepted = async {

@@ -20,7 +20,7 @@ use crate::runtime::early_output::EarlyOutput;
 use crate::runtime::engine::{ContainerFacts, EngineError, command_text, join_attached};
 use crate::runtime::logs::AddedOutput;
 use crate::runtime::streams::{EXIT_CODE_MAX, INPUT_CHUNKS_MAX, OUTPUT_CHUNKS_MAX};
-use crate::runtime::{Exec, ExecOutput, ExecRequest};
+use crate::runtime::{Exec, ExecOutput, ExecRequest, StreamError};
 
 /// No more input is taken while this many bytes are unsent.
 const UNSENT_MAX: usize = 64 << 10;
@@ -36,20 +36,19 @@ pub(super) async fn exec(
     handle: &str,
     request: ExecRequest,
     starting: StartingCommand,
-) -> Result<Exec, String> {
+) -> Result<Exec, StreamError> {
     let ExecRequest {
         command, stdin, tty, ..
     } = request;
     let request = CriExecRequest {
         container_id: handle.to_owned(),
-        cmd: command_text(&command).map_err(EngineError::into_message)?,
+        cmd: command_text(&command)?,
         tty,
         stdin,
         stdout: true,
         stderr: !tty,
     };
-    let response = client.call(CALL_MAX, client.runtime().exec(request)).await;
-    let response = response.map_err(EngineError::into_message)?;
+    let response = client.call(CALL_MAX, client.runtime().exec(request)).await?;
     let wanted = StreamSet {
         stdin,
         output: true,
@@ -74,15 +73,14 @@ pub(super) async fn attach(
     facts: &ContainerFacts,
     stdin: bool,
     log_path: &Path,
-) -> Result<Exec, String> {
+) -> Result<Exec, StreamError> {
     let tty = facts.tty;
     let log = if facts.is_for(stdin) {
         AddedOutput::with_earlier(&*host.disk, log_path, tty)
     } else {
         AddedOutput::from_now(&*host.disk, log_path, tty).map(|added| (EarlyOutput::default(), added))
     };
-    let (early, added) =
-        log.map_err(|error| format!("cannot read the output in {}: {error}", log_path.display()))?;
+    let (early, added) = log.map_err(|error| StreamError::LogFile(log_path.to_owned(), error))?;
     let output = StreamSet {
         stdin: false,
         output: true,
@@ -111,7 +109,7 @@ async fn connect_attach(
     host: &Host,
     handle: &str,
     wanted: StreamSet,
-) -> Result<StreamConnection, String> {
+) -> Result<StreamConnection, StreamError> {
     let request = AttachRequest {
         container_id: handle.to_owned(),
         stdin: wanted.stdin,
@@ -119,8 +117,7 @@ async fn connect_attach(
         stdout: wanted.output,
         stderr: wanted.output && !wanted.tty,
     };
-    let response = client.call(CALL_MAX, client.runtime().attach(request)).await;
-    let response = response.map_err(EngineError::into_message)?;
+    let response = client.call(CALL_MAX, client.runtime().attach(request)).await?;
     StreamConnection::open(host, &response.url, wanted).await
 }
 
@@ -185,9 +182,11 @@ fn forward(connection: StreamConnection, target: Target) -> Exec {
                 () = sender.closed() => return,
             },
             (Target::Command(..), StreamEnd::Complete) if decoder.status.is_empty() => {
-                Err("the connection ended, and the exit code of the command is unknown".to_owned())
+                Err(StreamError::Failed(
+                    "the connection ended, and the exit code of the command is unknown".to_owned(),
+                ))
             }
-            (Target::Command(..), StreamEnd::Complete) => exit_code(&decoder.status),
+            (Target::Command(..), StreamEnd::Complete) => exit_code(&decoder.status).map_err(Into::into),
         };
         // The client may have disconnected.
         drop(sender.send(last.map(ExecOutput::Ended)).await);
@@ -204,7 +203,7 @@ enum StreamEnd {
 }
 
 /// The exit code of a command, from its Status object.
-fn exit_code(status: &[u8]) -> Result<i32, String> {
+fn exit_code(status: &[u8]) -> Result<i32, EngineError> {
     let status: Value = serde_json::from_slice(status).unwrap_or_default();
     let text = |path: &str| status.pointer(path).and_then(Value::as_str).unwrap_or_default();
     if text("/status") == "Success" {
@@ -215,11 +214,11 @@ fn exit_code(status: &[u8]) -> Result<i32, String> {
         let is_code = cause.get("reason").and_then(Value::as_str) == Some("ExitCode");
         cause.get("message").filter(|_| is_code)?.as_str()?.parse().ok()
     });
-    code.ok_or_else(|| text("/message").to_owned())
+    code.ok_or_else(|| EngineError::Refused(text("/message").to_owned()))
 }
 
 /// The exit code of a container that has just closed its output.
-async fn container_exit_code(client: &ContainerdClient, handle: &str) -> Result<i32, String> {
+async fn container_exit_code(client: &ContainerdClient, handle: &str) -> Result<i32, StreamError> {
     let deadline = Instant::now() + EXIT_CODE_MAX;
     let mut pause = EXIT_PAUSE_FIRST;
     while Instant::now() < deadline {
@@ -230,7 +229,7 @@ async fn container_exit_code(client: &ContainerdClient, handle: &str) -> Result<
         let found = client
             .call(CALL_MAX, client.runtime().container_status(request))
             .await;
-        let Some(status) = found.map_err(EngineError::into_message)?.status else {
+        let Some(status) = found?.status else {
             break;
         };
         if status.finished_at > 0 {
@@ -240,7 +239,9 @@ async fn container_exit_code(client: &ContainerdClient, handle: &str) -> Result<
         // It grows by a sixteenth, so the exit code is noticed little later than containerd knows it.
         pause = (pause * 17 / 16).min(EXIT_PAUSE_MAX);
     }
-    Err("the connection ended, and the exit code of the container is not known yet".to_owned())
+    Err(StreamError::Failed(
+        "the connection ended, and the exit code of the container is not known yet".to_owned(),
+    ))
 }
 
 #[cfg(test)]
@@ -252,6 +253,9 @@ mod tests {
         assert_eq!(exit_code(br#"{"status": "Success"}"#), Ok(0));
         let failed = br#"{"status": "Failure", "message": "m", "details": {"causes": [{"reason": "ExitCode", "message": "3"}]}}"#;
         assert_eq!(exit_code(failed), Ok(3));
-        assert_eq!(exit_code(br#"{"message": "m"}"#), Err("m".to_owned()));
+        assert_eq!(
+            exit_code(br#"{"message": "m"}"#),
+            Err(EngineError::Refused("m".to_owned()))
+        );
     }
 }

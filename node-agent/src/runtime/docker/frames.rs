@@ -3,7 +3,7 @@
 
 use bytes::{Buf, Bytes, BytesMut};
 
-use crate::runtime::ExecOutput;
+use crate::runtime::{EngineError, ExecOutput};
 
 const HEAD_BYTES: usize = 8;
 /// In the first byte of a header.
@@ -40,11 +40,11 @@ pub(super) struct FramePiece {
 
 impl FramePiece {
     /// For the client of a command or a container.
-    pub(super) fn into_exec(self) -> Result<ExecOutput, String> {
+    pub(super) fn into_exec(self) -> Result<ExecOutput, EngineError> {
         match self.source {
             FrameSource::Stdout => Ok(ExecOutput::Stdout(self.data)),
             FrameSource::Stderr => Ok(ExecOutput::Stderr(self.data)),
-            FrameSource::Docker => Err(self.message()),
+            FrameSource::Docker => Err(EngineError::Refused(self.message())),
         }
     }
 
@@ -144,6 +144,9 @@ mod tests {
         assert_eq!(frames.next_piece(), None);
         frames.push(b"k\n");
         let piece = frames.next_piece().unwrap();
-        assert_eq!(piece.into_exec(), Err("Docker reports: disk".to_owned()));
+        assert_eq!(
+            piece.into_exec(),
+            Err(EngineError::Refused("Docker reports: disk".to_owned()))
+        );
     }
 }

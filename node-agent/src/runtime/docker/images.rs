@@ -40,28 +40,29 @@ pub(super) async fn unused(client: &DockerClient) -> Result<Vec<String>, EngineE
     Ok(ids.filter(|id| !used.contains(id)).map(str::to_owned).collect())
 }
 
-/// Pulls an image. The error is a sentence for people.
+/// Pulls an image.
 pub(super) async fn pull(
     client: &DockerClient,
     name: &str,
     credential: Option<&Credential>,
-) -> Result<(), String> {
+) -> Result<(), EngineError> {
     let path = format!("/images/create?fromImage={}", url_encoded(&with_tag(name)));
     let mut progress = PullProgress::default();
     let answer = client
         .pull(&path, credential.map(auth_header), progress.idle_timeout())
-        .await
-        .map_err(EngineError::into_message)?;
+        .await?;
     let is_success = answer.status().is_success();
     let mut body = answer.into_body();
     let mut waiting = Vec::new();
     loop {
         let idle_timeout = progress.idle_timeout();
         let Ok(frame) = timeout(idle_timeout, body.frame()).await else {
-            return Err(format!("no progress for {} s", idle_timeout.as_secs()));
+            let message = format!("no progress for {} s", idle_timeout.as_secs());
+            return Err(EngineError::NoAnswer(message));
         };
         let Some(frame) = frame else { break };
-        let frame = frame.map_err(|error| format!("the connection to Docker broke: {error}"))?;
+        let frame = frame
+            .map_err(|error| EngineError::NoAnswer(format!("the connection to Docker broke: {error}")))?;
         waiting.extend_from_slice(&frame.into_data().unwrap_or_default());
         // Each line is a progress message. An error has no newline at its end.
         while let Some(end) = waiting.iter().position(|byte| *byte == b'\n') {
@@ -71,9 +72,9 @@ pub(super) async fn pull(
     }
     progress.read_line(&waiting);
     match progress.into_problem() {
-        Some(problem) => Err(problem),
+        Some(problem) => Err(EngineError::Refused(problem)),
         None if is_success => Ok(()),
-        None => Err("Docker gave no reason".to_owned()),
+        None => Err(EngineError::Refused("Docker gave no reason".to_owned())),
     }
 }
 

@@ -15,7 +15,7 @@ use super::frames::{FramePiece, FrameSource, Frames};
 use crate::runtime::engine::EngineError;
 use crate::runtime::logs::CHUNKS_MAX;
 use crate::runtime::logs::filter::{LogFilter, LogRecord, Stream};
-use crate::runtime::{LogRequest, LogStream};
+use crate::runtime::{LogRequest, LogStream, StreamError};
 
 /// How much output is sent on at once, in bytes, and how long to wait for that much: Docker sends line by line.
 const CHUNK_BYTES: usize = 32 << 10;
@@ -29,18 +29,17 @@ pub(super) async fn read(
     client: &DockerClient,
     handle: &str,
     request: &LogRequest,
-) -> Result<LogStream, String> {
-    let response = client.open(Method::GET, &path(handle, request), None).await;
-    let response = response.map_err(EngineError::into_message)?;
+) -> Result<LogStream, StreamError> {
+    let response = client.open(Method::GET, &path(handle, request), None).await?;
     if !response.status().is_success() {
-        return Err(format!("Docker does not send the output: {}", response.status()));
+        let message = format!("Docker does not send the output: {}", response.status());
+        return Err(EngineError::Refused(message).into());
     }
     let content_type = response.headers().get(http::header::CONTENT_TYPE);
     let has_frames = if content_type.is_some_and(|content_type| content_type == FRAMES) {
         true
     } else {
-        let container = client.get(&format!("/containers/{handle}/json")).await;
-        let container = container.map_err(EngineError::into_message)?;
+        let container = client.get(&format!("/containers/{handle}/json")).await?;
         container.body.pointer("/Config/Tty") != Some(&Value::Bool(true))
     };
     let (sender, chunks) = mpsc::channel(CHUNKS_MAX);
@@ -80,7 +79,7 @@ struct DockerLogReader {
     filter: LogFilter,
     /// Output that was not sent yet.
     chunk: Vec<u8>,
-    sender: mpsc::Sender<Result<Bytes, String>>,
+    sender: mpsc::Sender<Result<Bytes, StreamError>>,
 }
 
 impl DockerLogReader {
@@ -100,16 +99,20 @@ impl DockerLogReader {
                 }
                 // A container that runs may be silent for any time.
                 () = sleep(ANSWER_MAX), if !is_followed => {
-                    break Some("Docker stopped sending the output".to_owned());
+                    break Some(EngineError::NoAnswer("Docker stopped sending the output".to_owned()));
                 }
             };
             let data = match frame {
                 Some(Ok(frame)) => frame.into_data().unwrap_or_default(),
-                Some(Err(error)) => break Some(format!("the connection to Docker broke: {error}")),
+                Some(Err(error)) => {
+                    break Some(EngineError::NoAnswer(format!(
+                        "the connection to Docker broke: {error}"
+                    )));
+                }
                 None => break None,
             };
             if let Err(problem) = self.take(&data) {
-                break Some(problem);
+                break Some(EngineError::Refused(problem));
             }
             if self.filter.is_full() {
                 break None;
@@ -119,7 +122,7 @@ impl DockerLogReader {
             && let Some(problem) = problem
         {
             // The client may have disconnected.
-            drop(self.sender.send(Err(problem)).await);
+            drop(self.sender.send(Err(problem.into())).await);
         }
     }
 

@@ -34,7 +34,8 @@ use super::engine::{
     InspectedState, Sandboxes, StillRuns,
 };
 use super::{
-    ContainerId, ContainerSpec, Credential, Exec, LogRequest, LogStream, Preparation, StreamRequest,
+    ContainerId, ContainerSpec, Credential, Exec, LogRequest, LogStream, Preparation, StreamError,
+    StreamRequest,
 };
 use crate::linux::signal_names::signal_number;
 
@@ -220,7 +221,7 @@ impl Engine for Docker {
         _id: &ContainerId,
         request: &LogRequest,
         _runs: StillRuns,
-    ) -> Result<LogStream, String> {
+    ) -> Result<LogStream, StreamError> {
         logs::read(&self.client, handle, request).await
     }
 
@@ -229,7 +230,7 @@ impl Engine for Docker {
         handle: &str,
         facts: &ContainerFacts,
         request: StreamRequest,
-    ) -> Result<Exec, String> {
+    ) -> Result<Exec, StreamError> {
         match request {
             StreamRequest::Exec(request) => streams::exec(&self.client, &self.host, handle, request).await,
             StreamRequest::Attach { stdin, .. } => {
@@ -264,7 +265,7 @@ impl Images for Docker {
         images::find(&self.client, name).await
     }
 
-    async fn pull_image(&self, name: &str, credential: Option<&Credential>) -> Result<(), String> {
+    async fn pull_image(&self, name: &str, credential: Option<&Credential>) -> Result<(), EngineError> {
         images::pull(&self.client, name, credential).await
     }
 

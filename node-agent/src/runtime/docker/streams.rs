@@ -17,7 +17,7 @@ use super::{logs, state_of, text};
 use crate::linux::watched_process::hang_up;
 use crate::runtime::engine::{ContainerFacts, EngineError, InspectedState, command_text, join_attached};
 use crate::runtime::streams::{EXIT_CODE_MAX, INPUT_CHUNKS_MAX, OUTPUT_CHUNKS_MAX, pass_on};
-use crate::runtime::{Exec, ExecInput, ExecOutput, ExecRequest, LogRequest, TerminalSize};
+use crate::runtime::{Exec, ExecInput, ExecOutput, ExecRequest, LogRequest, StreamError, TerminalSize};
 
 /// Bytes read at once.
 const READ_BYTES: usize = 32 << 10;
@@ -58,7 +58,7 @@ pub(super) async fn exec(
     host: &Host,
     handle: &str,
     request: ExecRequest,
-) -> Result<Exec, String> {
+) -> Result<Exec, StreamError> {
     let ExecRequest {
         command, stdin, tty, ..
     } = request;
@@ -67,19 +67,16 @@ pub(super) async fn exec(
         "AttachStdout": true,
         "AttachStderr": true,
         "Tty": tty,
-        "Cmd": command_text(&command).map_err(EngineError::into_message)?,
+        "Cmd": command_text(&command)?,
     });
-    let created = async {
-        let path = format!("/containers/{handle}/exec");
-        let created = client.post(&path, Some(&description)).await?.success()?;
-        let missing = || EngineError::Refused("Docker returned no ID for the command".to_owned());
-        let id = text(&created, "/Id").ok_or_else(missing)?;
-        let path = format!("/exec/{id}");
-        let body = json!({ "Detach": false, "Tty": tty });
-        let stream = client.open_stream(&format!("{path}/start"), &body).await?;
-        Ok((path, stream))
-    };
-    let (path, stream) = created.await.map_err(EngineError::into_message)?;
+    let path = format!("/containers/{handle}/exec");
+    let created = client.post(&path, Some(&description)).await?.success()?;
+    let missing = || EngineError::Refused("Docker returned no ID for the command".to_owned());
+    let id = text(&created, "/Id").ok_or_else(missing)?;
+    let path = format!("/exec/{id}");
+    let body = json!({ "Detach": false, "Tty": tty });
+    let stream = client.open_stream(&format!("{path}/start"), &body).await?;
+
     let target = Target {
         client: client.clone(),
         host: host.clone(),
@@ -99,7 +96,7 @@ pub(super) async fn attach(
     handle: &str,
     facts: &ContainerFacts,
     stdin: bool,
-) -> Result<Exec, String> {
+) -> Result<Exec, StreamError> {
     let connect = async |kind, streams: &str| {
         let path = format!("/containers/{handle}");
         let attach = format!("{path}/attach?{streams}");
@@ -112,14 +109,14 @@ pub(super) async fn attach(
             tty: facts.tty,
             kind,
         };
-        Ok::<_, String>(target.forward(stream.map_err(EngineError::into_message)?))
+        stream.map(|stream| target.forward(stream))
     };
     let wanted = format!("stdout=1&stderr=1&logs={}", u8::from(facts.is_for(stdin)));
     // When this returns, Docker collects the output for the client, so no response to its input is lost.
     let mut output = connect(Kind::Container, &format!("stream=1&{wanted}")).await?;
     let found = client.get(&format!("/containers/{handle}/json")).await;
     let found = found.and_then(DockerResponse::success);
-    let state = state_of(&found.map_err(EngineError::into_message)?, host.clock.wall());
+    let state = state_of(&found?, host.clock.wall());
     if let InspectedState::Ended { .. } = state {
         // Docker would never end the stream of a container that had ended before.
         output = connect(Kind::Container, &wanted).await?;
@@ -197,7 +194,7 @@ impl Target {
     async fn forward_output(
         &self,
         mut reader: ReadHalf<TokioIo<Upgraded>>,
-        sender: &mpsc::Sender<Result<ExecOutput, String>>,
+        sender: &mpsc::Sender<Result<ExecOutput, StreamError>>,
     ) -> bool {
         let mut frames = Frames::default();
         let mut may_be_error = self.kind == Kind::Command;
@@ -220,7 +217,7 @@ impl Target {
                     piece = self.find_start_error(piece).await;
                 }
                 let is_output = piece.is_ok();
-                if sender.send(piece).await.is_err() || !is_output {
+                if sender.send(piece.map_err(StreamError::Engine)).await.is_err() || !is_output {
                     return false;
                 }
             }
@@ -229,12 +226,15 @@ impl Target {
 
     /// Returns the first output of a command, or an error if that output is Docker's message that it cannot start the
     /// command. Docker sends the message as standard output, with CR LF behind it.
-    async fn find_start_error(&self, first: Result<ExecOutput, String>) -> Result<ExecOutput, String> {
+    async fn find_start_error(
+        &self,
+        first: Result<ExecOutput, EngineError>,
+    ) -> Result<ExecOutput, EngineError> {
         if let Ok(ExecOutput::Stdout(data)) = &first
             && let Some(message) = data.strip_suffix(b"\r\n")
             && self.inspect().await.is_ok_and(|found| never_started(&found))
         {
-            return Err(String::from_utf8_lossy(message).into_owned());
+            return Err(EngineError::Refused(String::from_utf8_lossy(message).into()));
         }
         first
     }
@@ -274,7 +274,7 @@ impl Target {
     }
 
     /// The exit code, after the last output.
-    async fn exit_code(&self) -> Result<i32, String> {
+    async fn exit_code(&self) -> Result<i32, StreamError> {
         let deadline = Instant::now() + EXIT_CODE_MAX;
         let mut pause = INSPECT_PAUSE_FIRST;
         while Instant::now() < deadline {
@@ -296,7 +296,9 @@ impl Target {
             sleep(pause).await;
             pause = longer(pause);
         }
-        Err("the connection ended, and the exit code of the command is not known yet".to_owned())
+        Err(StreamError::Failed(
+            "the connection ended, and the exit code of the command is not known yet".to_owned(),
+        ))
     }
 
     /// Docker keeps a command running after its client has disconnected.
@@ -317,11 +319,9 @@ impl Target {
     }
 
     /// What Docker reports about it now.
-    async fn inspect(&self) -> Result<Value, String> {
+    async fn inspect(&self) -> Result<Value, EngineError> {
         let answer = self.client.get(&format!("{}/json", self.path)).await;
-        answer
-            .and_then(DockerResponse::success)
-            .map_err(EngineError::into_message)
+        answer.and_then(DockerResponse::success)
     }
 }
 

@@ -12,11 +12,13 @@ const PAUSE_FIRST: Duration = Duration::from_millis(50);
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// Why a call to an engine failed. The text is shown to users.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::runtime) enum EngineError {
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum EngineError {
     /// The engine reports an error.
+    #[error("{0}")]
     Refused(String),
     /// The engine does not answer, so it is unknown whether it did the work.
+    #[error("{0}")]
     NoAnswer(String),
 }
 

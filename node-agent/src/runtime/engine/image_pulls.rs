@@ -45,7 +45,7 @@ impl<E: Engine> Shared<E> {
                 break;
             }
         }
-        pulled.map_err(|problem| PrepareError::failed_pull(problem, before.is_some()))?;
+        pulled.map_err(|failure| PrepareError::failed_pull(failure.into_message(), before.is_some()))?;
         let found = self.find_image(name).await?;
         let found =
             found.ok_or_else(|| PrepareError::Pull("the image was pulled but cannot be found".to_owned()))?;

@@ -11,7 +11,8 @@ use serde::{Deserialize, Serialize};
 use super::{BindMount, EngineError};
 use crate::runtime::fence::LeaseTerms;
 use crate::runtime::{
-    ContainerId, ContainerSpec, Credential, Exec, LogRequest, LogStream, Preparation, StreamRequest,
+    ContainerId, ContainerSpec, Credential, Exec, LogRequest, LogStream, Preparation, StreamError,
+    StreamRequest,
 };
 
 /// The containers of an engine. Each call has its own timeout and can be repeated: if its work is done already, it
@@ -73,7 +74,7 @@ pub(in crate::runtime) trait Engine: Sandboxes + Images + Send + Sync + 'static 
         id: &ContainerId,
         request: &LogRequest,
         runs: StillRuns,
-    ) -> impl Future<Output = Result<LogStream, String>> + Send;
+    ) -> impl Future<Output = Result<LogStream, StreamError>> + Send;
 
     /// The disk space that a container uses outside its volumes, in bytes. `None` if the engine does not say it now.
     ///
@@ -96,7 +97,7 @@ pub(in crate::runtime) trait Engine: Sandboxes + Images + Send + Sync + 'static 
         handle: &str,
         facts: &ContainerFacts,
         request: StreamRequest,
-    ) -> impl Future<Output = Result<Exec, String>> + Send;
+    ) -> impl Future<Output = Result<Exec, StreamError>> + Send;
 }
 
 /// The sandboxes of an engine: what the containers of a pod share.
@@ -136,14 +137,14 @@ pub(in crate::runtime) trait Images {
     /// The pull policy depends on whether the image is there. After a pull, the ID shows whether the image is new.
     fn find_image(&self, name: &str) -> impl Future<Output = Result<Option<FoundImage>, EngineError>> + Send;
 
-    /// Pulls an image, with a credential if there is one. The error is a sentence for users.
+    /// Pulls an image, with a credential if there is one.
     ///
     /// Separate from the search, so that the pull policy and the choice of credentials are the same for all engines.
     fn pull_image(
         &self,
         name: &str,
         credential: Option<&Credential>,
-    ) -> impl Future<Output = Result<(), String>> + Send;
+    ) -> impl Future<Output = Result<(), EngineError>> + Send;
 
     /// The IDs of images that no container uses.
     ///

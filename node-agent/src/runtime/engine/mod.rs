@@ -30,7 +30,7 @@ use tokio::time::{Instant, timeout};
 
 pub(super) use self::attach::join_attached;
 pub(super) use self::bind_mounts::BindMount;
-pub(super) use self::call::EngineError;
+pub use self::call::EngineError;
 pub(super) use self::interface::{
     ContainerFacts, Detail, Engine, EngineInventory, FoundImage, Images, InspectedState, Sandboxes, StillRuns,
 };
@@ -249,11 +249,7 @@ impl<E: Engine> Runtime for EngineRuntime<E> {
         };
         let (shared, run) = (Arc::clone(shared), id.clone());
         let still_runs = Box::new(move || shared.runs.is_in_progress(&run));
-        self.shared
-            .engine
-            .logs(&handle, &id, &request, still_runs)
-            .await
-            .map_err(StreamError::Failed)
+        self.shared.engine.logs(&handle, &id, &request, still_runs).await
     }
 
     async fn connect(&self, request: StreamRequest) -> Result<Exec, StreamError> {
@@ -264,11 +260,7 @@ impl<E: Engine> Runtime for EngineRuntime<E> {
             if shared.runs.with_fence(request.id(), Fence::is_frozen) == Some(true) {
                 return Err(StreamError::Paused);
             }
-            return shared
-                .engine
-                .connect(&handle, &facts, request)
-                .await
-                .map_err(StreamError::Failed);
+            return shared.engine.connect(&handle, &facts, request).await;
         };
         if stdin && !facts.stdin {
             return Err(StreamError::NoStdin);
@@ -279,11 +271,7 @@ impl<E: Engine> Runtime for EngineRuntime<E> {
             id: id.clone(),
             stdin,
         };
-        let attached = shared
-            .engine
-            .connect(&handle, &facts, request)
-            .await
-            .map_err(StreamError::Failed)?;
+        let attached = shared.engine.connect(&handle, &facts, request).await?;
         Ok(replay_if_silent(self, &id, requested_at, attached))
     }
 

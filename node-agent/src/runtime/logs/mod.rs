@@ -27,7 +27,7 @@ pub(super) const CHUNKS_MAX: usize = 4;
 pub(super) const FILE_BYTES_MAX: u64 = 10 << 20;
 
 /// Output in chunks, until there is no more. An error comes once, as the last item.
-pub type LogStream = mpsc::Receiver<Result<Bytes, String>>;
+pub type LogStream = mpsc::Receiver<Result<Bytes, StreamError>>;
 
 /// Which output is wanted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -14,6 +14,7 @@ use tokio::time::sleep;
 use super::filter::{LogFilter, LogRecord, TIME_BYTES};
 use super::writer::LogProgress;
 use super::{CHUNKS_MAX, LogRequest, LogStream, rotated_path};
+use crate::runtime::StreamError;
 use crate::runtime::early_output::EarlyOutput;
 
 /// How much is read and sent at once, in bytes.
@@ -47,9 +48,9 @@ pub(in crate::runtime) fn read(
     let (tail_lines, is_followed) = (request.tail_lines, request.follow);
     bosun_host::spawn(async move {
         if let Err(error) = reader.send_all(tail_lines, is_followed).await {
-            let message = format!("cannot read the output in {}: {error}", reader.path.display());
+            let error = StreamError::LogFile(reader.path, error);
             // The client may have disconnected.
-            drop(reader.sender.send(Err(message)).await);
+            drop(reader.sender.send(Err(error)).await);
         }
     });
     chunks
@@ -109,7 +110,7 @@ struct FileReader {
     path: PathBuf,
     follow: Option<Follow>,
     filter: LogFilter,
-    sender: mpsc::Sender<Result<Bytes, String>>,
+    sender: mpsc::Sender<Result<Bytes, StreamError>>,
 }
 
 /// Whether to continue.

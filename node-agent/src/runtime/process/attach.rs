@@ -20,7 +20,7 @@ const CHUNKS_MAX: usize = 64;
 /// How long a container waits for clients that do not read.
 const CLIENT_READ_TIMEOUT: Duration = Duration::from_secs(5);
 
-type OutputPiece = Result<ExecOutput, String>;
+type OutputPiece = Result<ExecOutput, StreamError>;
 
 /// All clients that are attached to one container. Cheap to clone.
 #[derive(Clone)]
@@ -85,7 +85,7 @@ impl AttachedClients {
                 Err(_) => {
                     let message =
                         "disconnected, because the output of the container was not read for too long";
-                    client.last.send(Err(message.to_owned()));
+                    client.last.send(Err(StreamError::Failed(message.to_owned())));
                 }
             }
         }

@@ -84,7 +84,7 @@ async fn a_container_can_have_a_terminal_with_jobs_that_end_with_it() {
     assert_eq!(rig.ended().await.exit_code, 137);
     assert!(gone(job));
     while let Some(piece) = attached.output.recv().await {
-        if piece == Ok(ExecOutput::Ended(137)) {
+        if matches!(piece, Ok(ExecOutput::Ended(137))) {
             return;
         }
     }

@@ -170,7 +170,7 @@ async fn forward(
     id: ContainerId,
     launched: Launched,
     input: mpsc::Receiver<ExecInput>,
-    sender: mpsc::Sender<Result<ExecOutput, String>>,
+    sender: mpsc::Sender<Result<ExecOutput, StreamError>>,
 ) {
     let disk = &*shared.host.disk;
     let _awaited = shared.awaited_children.add(launched.mark);
@@ -207,7 +207,7 @@ async fn forward(
     });
     let last = code
         .map(ExecOutput::Ended)
-        .ok_or_else(|| "the exit code of the command is unknown".to_owned());
+        .ok_or_else(|| StreamError::Failed("the exit code of the command is unknown".to_owned()));
     if sender.send(last).await.is_err() {
         tracing::trace!("the client of a command has disconnected");
     }
@@ -227,7 +227,7 @@ async fn forward_output(
     exit: &AsyncFd<OwnedFd>,
     stdout: &mut Source,
     stderr: &mut Source,
-    sender: &mpsc::Sender<Result<ExecOutput, String>>,
+    sender: &mpsc::Sender<Result<ExecOutput, StreamError>>,
 ) -> std::io::Result<OutputEnd> {
     let mut runs = true;
     while runs || stdout.is_open() || stderr.is_open() {

@@ -62,7 +62,7 @@ fn on_terminal() -> ExecRequest {
 pub(super) async fn whole(mut exec: Exec) -> Result<Said, String> {
     let (mut out, mut err) = (Vec::new(), Vec::new());
     while let Some(piece) = exec.output.recv().await {
-        match piece? {
+        match piece.map_err(|error| error.to_string())? {
             ExecOutput::Stdout(data) => out.extend_from_slice(&data),
             ExecOutput::Stderr(data) => err.extend_from_slice(&data),
             ExecOutput::Ended(code) => {
@@ -184,7 +184,10 @@ async fn a_command_ends_with_its_container_also_when_that_is_fenced() {
     clock.suspend(LONG * 2);
     assert_eq!(rig.ended().await.exit_code, 137);
     assert!(gone(child), "nothing of a fenced pod outlives its lease");
-    assert_eq!(stream.output.recv().await, Some(Ok(ExecOutput::Ended(137))));
+    assert_eq!(
+        stream.output.recv().await.unwrap().unwrap(),
+        ExecOutput::Ended(137)
+    );
 }
 
 #[tokio::test]

@@ -206,8 +206,8 @@ async fn exec_commands_see_the_volumes_of_the_container() {
     };
     let mut exec = rig.runtime().connect(StreamRequest::Exec(request)).await.unwrap();
     assert_eq!(
-        exec.output.recv().await,
-        Some(Ok(ExecOutput::Stdout("x\n".into())))
+        exec.output.recv().await.unwrap().unwrap(),
+        ExecOutput::Stdout("x\n".into())
     );
 }
 

@@ -282,9 +282,7 @@ impl Runtime for SupervisedRuntime {
 
     async fn logs(&self, request: LogRequest) -> Result<LogStream, StreamError> {
         let purpose = Purpose::Logs(messages::encode_log_request(&request));
-        logs::read(self.open(purpose).await?)
-            .await
-            .map_err(StreamError::Failed)
+        logs::read(self.open(purpose).await?).await
     }
 
     async fn connect(&self, request: StreamRequest) -> Result<Exec, StreamError> {
@@ -302,9 +300,7 @@ impl Runtime for SupervisedRuntime {
                 stdin,
             }),
         };
-        streams::connect(self.open(purpose).await?)
-            .await
-            .map_err(StreamError::Failed)
+        streams::connect(self.open(purpose).await?).await
     }
 
     async fn isolates_pods(&self) -> bool {

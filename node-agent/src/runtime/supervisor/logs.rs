@@ -35,7 +35,7 @@ pub(super) async fn serve(mut stream: MessageStream, output: Result<LogStream, S
         tokio::select! {
             piece = output.recv() => match piece {
                 Some(Ok(data)) => stream.put(&LogPiece { data, ..LogPiece::default() }),
-                Some(Err(error)) => stream.put(&LogPiece { error, ..LogPiece::default() }),
+                Some(Err(error)) => stream.put(&LogPiece { error: error.to_string(), ..LogPiece::default() }),
                 None => {
                     stream.put(&LogPiece { complete: true, ..LogPiece::default() });
                     drop(stream.flush().await);
@@ -52,21 +52,20 @@ pub(super) async fn serve(mut stream: MessageStream, output: Result<LogStream, S
 }
 
 /// The agent's side.
-pub(super) async fn read(mut stream: MessageStream) -> Result<LogStream, String> {
+pub(super) async fn read(mut stream: MessageStream) -> Result<LogStream, StreamError> {
+    let failed = |message: &str| StreamError::Failed(message.to_owned());
     let first = match timeout(ANSWER_MAX, stream.get::<LogPiece>()).await {
         Ok(Ok(Some(piece))) => piece,
-        Ok(Ok(None)) => return Err("the supervisor of the containers is ending; try again".to_owned()),
-        Ok(Err(error)) => {
-            return Err(format!(
-                "cannot read from the supervisor of the containers: {error}"
-            ));
-        }
+        Ok(Ok(None)) => return Err(failed("the supervisor of the containers is ending; try again")),
+        Ok(Err(error)) => return Err(StreamError::Supervisor(error)),
         Err(_) => {
-            return Err("the supervisor of the containers does not answer; see the agent's log".to_owned());
+            return Err(failed(
+                "the supervisor of the containers does not answer; see the agent's log",
+            ));
         }
     };
     if !first.error.is_empty() {
-        return Err(first.error);
+        return Err(StreamError::Failed(first.error));
     }
     let (sender, receiver) = mpsc::channel(CHUNKS_MAX);
     bosun_host::spawn(async move {
@@ -78,9 +77,11 @@ pub(super) async fn read(mut stream: MessageStream) -> Result<LogStream, String>
             let piece = match piece {
                 Ok(Some(LogPiece { complete: true, .. })) => return,
                 Ok(Some(LogPiece { data, error, .. })) if error.is_empty() => Ok(data),
-                Ok(Some(LogPiece { error, .. })) => Err(error),
-                Ok(None) => Err("the output was cut off: the supervisor of the containers ended".to_owned()),
-                Err(error) => Err(format!("the output was cut off: {error}")),
+                Ok(Some(LogPiece { error, .. })) => Err(StreamError::Failed(error)),
+                Ok(None) => Err(failed(
+                    "the output was cut off: the supervisor of the containers ended",
+                )),
+                Err(error) => Err(StreamError::CutOff(error)),
             };
             let last = piece.is_err();
             if sender.send(piece).await.is_err() || last {

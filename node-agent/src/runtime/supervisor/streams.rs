@@ -59,7 +59,7 @@ async fn send(sender: &mut Sender, output: Output) -> io::Result<()> {
 /// Sends the output. Also tells the client about each of `grants`: it may then send one more message.
 async fn send_output(
     mut sender: Sender,
-    mut output: mpsc::Receiver<Result<ExecOutput, String>>,
+    mut output: mpsc::Receiver<Result<ExecOutput, StreamError>>,
     mut grants: mpsc::Receiver<()>,
 ) -> io::Result<()> {
     loop {
@@ -68,7 +68,7 @@ async fn send_output(
                 Some(Ok(ExecOutput::Stdout(data))) => Output::Stdout(data),
                 Some(Ok(ExecOutput::Stderr(data))) => Output::Stderr(data),
                 Some(Ok(ExecOutput::Ended(code))) => Output::ExitCode(code),
-                Some(Err(error)) => Output::Error(error),
+                Some(Err(error)) => Output::Error(error.to_string()),
                 None => return Ok(()),
             },
             Some(()) = grants.recv() => Output::Room(1),
@@ -128,10 +128,10 @@ async fn reserve(input: Option<&mpsc::Sender<ExecInput>>) -> mpsc::OwnedPermit<E
 }
 
 /// The agent's side.
-pub(super) async fn connect(stream: MessageStream) -> Result<Exec, String> {
+pub(super) async fn connect(stream: MessageStream) -> Result<Exec, StreamError> {
     let (mut receiver, to_command) = stream.split();
     let granted = match received(receiver.get().await)? {
-        Output::Error(error) => return Err(error),
+        Output::Error(error) => return Err(StreamError::Failed(error)),
         Output::Room(count) => permits(count),
         Output::Stdout(_) | Output::Stderr(_) | Output::ExitCode(_) => 0,
     };
@@ -186,7 +186,7 @@ async fn send_message(sender: &mut Sender, input: Input, granted: &Semaphore) ->
 /// Receives output until the command has ended.
 async fn receive_output(
     mut receiver: Receiver,
-    sender: &mpsc::Sender<Result<ExecOutput, String>>,
+    sender: &mpsc::Sender<Result<ExecOutput, StreamError>>,
     granted: &Semaphore,
 ) {
     loop {
@@ -198,7 +198,8 @@ async fn receive_output(
                 granted.add_permits(permits(count));
                 continue;
             }
-            Ok(Output::Error(error)) | Err(error) => Err(error),
+            Ok(Output::Error(error)) => Err(StreamError::Failed(error)),
+            Err(error) => Err(error),
         };
         let is_last = matches!(piece, Err(_) | Ok(ExecOutput::Ended(_)));
         if sender.send(piece).await.is_err() || is_last {
@@ -211,14 +212,14 @@ fn permits(count: u32) -> usize {
     usize::try_from(count).unwrap_or(1).min(INPUT_CHUNKS_MAX)
 }
 
-fn received(message: io::Result<Option<ExecPiece>>) -> Result<Output, String> {
+fn received(message: io::Result<Option<ExecPiece>>) -> Result<Output, StreamError> {
     match message {
         Ok(Some(ExecPiece { piece: Some(output) })) => Ok(output),
         // From a newer supervisor.
         Ok(Some(ExecPiece { piece: None })) => Ok(Output::Room(0)),
-        Ok(None) => Err("the supervisor of the containers closed the connection".to_owned()),
-        Err(error) => Err(format!(
-            "cannot read from the supervisor of the containers: {error}"
+        Ok(None) => Err(StreamError::Failed(
+            "the supervisor of the containers closed the connection".to_owned(),
         )),
+        Err(error) => Err(StreamError::Supervisor(error)),
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::contexts::{Contexts, Login};
 use crate::environment::Environment;
-use crate::failure::{Advice, render, render_delay};
+use crate::failure::{Advice, render};
 use crate::manifest::{ManifestObject, Namespace, RejectedDocument};
 use crate::options::{ClusterUse, Global, Selection};
 use crate::output::terminal::Terminal;
@@ -254,7 +254,10 @@ impl CommandContext {
     pub(crate) fn client(&self) -> Result<Client> {
         let terminal = self.terminal;
         let client = self.silent_client()?;
-        Ok(client.with_delay_notice(move |error| terminal.note(&render_delay(error))))
+        Ok(
+            client
+                .with_delay_notice(move |error| terminal.note(&format!("Waiting for the cluster: {error}"))),
+        )
     }
 
     /// The same without a word about delays.

@@ -106,21 +106,6 @@ pub(crate) fn render_api(error: &ApiError) -> String {
     }
 }
 
-/// Why a command takes long while its request is repeated: the first sentence of the latest error. The rest is advice, and follows if the
-/// command gives up.
-pub(crate) fn render_delay(error: &ApiError) -> String {
-    let text = error.to_string();
-    let sentence = text.split_once(". ").map_or(&*text, |(first, _)| first);
-    // The command does that by itself.
-    let reason = sentence
-        .split_once("try again")
-        .map_or(sentence, |(reason, _)| reason);
-    format!(
-        "Waiting for the cluster: {}.",
-        reason.trim_end_matches([' ', ':', ';', '.'])
-    )
-}
-
 /// What to do if no server answers at these addresses.
 fn way_out(addresses: &[String]) -> &'static str {
     if addresses.iter().all(|address| is_loopback(address)) {
@@ -224,28 +209,6 @@ mod tests {
         assert_eq!(render(&advised), "no address\nGive one.");
         let error = anyhow::anyhow!("disk full").context("cannot write: disk full");
         assert_eq!(render(&error), "cannot write: disk full");
-    }
-
-    #[test]
-    fn a_delay_is_explained_without_advice() {
-        for (message, told) in [
-            (
-                "no server leads: 1 of 3 servers answers, and 2 are needed. No answer from b (b:7600). Start it again",
-                "no server leads: 1 of 3 servers answers, and 2 are needed.",
-            ),
-            (
-                "no server leads just now (2 of 3 servers answer, and 2 are needed): try again shortly",
-                "no server leads just now (2 of 3 servers answer, and 2 are needed).",
-            ),
-            (
-                "no server leads just now; try again shortly",
-                "no server leads just now.",
-            ),
-        ] {
-            let error = refused("ServiceUnavailable", message, &[]);
-            let error = error.downcast_ref().expect("it comes from a server");
-            assert_eq!(render_delay(error), format!("Waiting for the cluster: {told}"));
-        }
     }
 
     #[test]

@@ -79,10 +79,11 @@ pub(super) fn original_caller<B>(request: &mut Request<B>, connected: Caller) ->
         headers.remove(CALLER);
         return Ok(connected);
     }
-    match headers.get(CALLER) {
-        None => Ok(connected),
-        Some(name) => Caller::from_header(name).ok_or_else(|| BlockReason::UnknownCaller(name.clone())),
-    }
+    let name = headers
+        .get(CALLER)
+        .cloned()
+        .unwrap_or(HeaderValue::from_static(""));
+    Caller::from_header(&name).ok_or(BlockReason::UnknownCaller(name))
 }
 
 /// Removes the headers that the authenticator has checked from a request that this server forwards. They concern the connection
@@ -296,10 +297,10 @@ mod tests {
         let by_server = "bosun-forwarded-by: 2; bosun-caller: server/3";
         assert_eq!(caller(Version::HTTP_2, by_server), ("Server(3)".to_owned(), true));
         assert_eq!(caller(Version::HTTP_11, forwarded), ("Owner".to_owned(), false));
-        // Servers of earlier versions do not name the caller.
+        let (answer, _) = caller(Version::HTTP_2, "bosun-forwarded-by: 2");
         assert_eq!(
-            caller(Version::HTTP_2, "bosun-forwarded-by: 2"),
-            ("Owner".to_owned(), true)
+            answer,
+            told(Err(BlockReason::UnknownCaller(HeaderValue::from_static(""))))
         );
         assert_eq!(
             caller(Version::HTTP_2, "bosun-caller: anybody"),

@@ -139,9 +139,10 @@ pub(super) enum BlockReason {
     /// A browser that has signed in by a link may only use the Kubernetes API.
     #[error("refused a call of gRPC with the session of a browser: sessions are for the web page only")]
     CallOfBrowser,
-    /// Another server forwards it for a caller of a kind that this version does not know.
+    /// Another server forwards it without a caller, or for one of a kind that this version does not know.
     #[error(
-        "refused a request that another server forwards for the caller {0:?}: this server does not know such callers; upgrade it"
+        "refused a request that another server forwards for the caller {0:?}: this server does not know such callers; upgrade \
+         the older of the two servers"
     )]
     UnknownCaller(HeaderValue),
 }

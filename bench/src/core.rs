@@ -45,7 +45,7 @@ pub(crate) struct Settings {
 
 pub(crate) fn measure(settings: &Settings) -> anyhow::Result<()> {
     println!(
-        "core alone, {} nodes, Jobs of {} pods, {} at once; processor time per pod in microseconds",
+        "core alone, {} nodes, Jobs of {} pods, {} at once; CPU time per pod in microseconds",
         settings.nodes, settings.pods_per_job, settings.jobs_at_once
     );
     println!(

@@ -113,7 +113,7 @@ async fn side<S: Store>(settings: &Settings, rates: &mut [Vec<f64>]) -> anyhow::
             .await
             .with_context(|| format!("{} with {clients} clients", S::NAME))?;
         println!(
-            "  {}, {clients} clients: {:.0}/s, p50 {:.2?}, p99 {:.2?}, processor time of all servers {:.1?} each",
+            "  {}, {clients} clients: {:.0}/s, p50 {:.2?}, p99 {:.2?}, CPU time of all servers {:.1?} each",
             S::NAME,
             figure.rate,
             figure.times.percentile(50),

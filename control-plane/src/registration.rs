@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bosun_core::access::{self, InvitationError, KeyRegistration};
-use bosun_core::admission::node_join::{self, LabelRights};
+use bosun_core::admission::node_join::{self, AllowedLabels};
 use bosun_core::refusal::Refusal;
 use bosun_core::stamp::Stamp;
 use bosun_core::state::{Outcome, Reason, Snapshot, Write};
@@ -45,7 +45,7 @@ impl Registration {
     /// Writes the node as its agent describes it, and returns the uid of the Node object. The agent has no key.
     pub(crate) async fn update_node(&self, reported: &Node) -> Result<String, Status> {
         self.write(|snapshot, stamp| {
-            node_join::join(snapshot, reported, LabelRights::All, stamp).map_err(status_of)
+            node_join::join(snapshot, reported, AllowedLabels::All, stamp).map_err(status_of)
         })
         .await
     }
@@ -56,7 +56,7 @@ impl Registration {
             if snapshot.find::<Node>("", &reported.metadata().name).is_none() {
                 return Err(unknown_agent());
             }
-            node_join::join(snapshot, reported, LabelRights::OfAgents, stamp).map_err(status_of)
+            node_join::join(snapshot, reported, AllowedLabels::OfAgents, stamp).map_err(status_of)
         })
         .await
     }

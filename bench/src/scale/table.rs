@@ -51,7 +51,7 @@ impl Figure {
             Self::FullLoad => ("Large Jobs, as fast as possible", "3000 pods/s (1000 nodes)"),
             Self::HalfLoad => ("Large Jobs, half as fast", ""),
             Self::TimePerPod => (
-                "The leader's processor time for each of these pods",
+                "The leader's CPU time for each of these pods",
                 "0.25 ms, and 25 % more with 5000 nodes than with 100",
             ),
             Self::SinglePods => ("Jobs of one pod, submitted until bound", "1500/s, p99 below 1 s"),

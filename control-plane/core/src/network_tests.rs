@@ -7,7 +7,7 @@ use bosun_proto::network::{NETWORK_CONDITION, TUNNEL_KEY_ANNOTATION, gateway, of
 use serde_json::json;
 
 use super::*;
-use crate::admission::node_join::{self, LabelRights};
+use crate::admission::node_join::{self, AllowedLabels};
 use crate::admission::{self, node_pressure};
 use crate::kinds::{endpoint_slice, node};
 use crate::node_health::NodeHealth;
@@ -43,7 +43,7 @@ fn join(fixture: &mut Fixture, name: &str, key: Option<&str>) -> Node {
         "status": {"allocatable": {"pods": "999"}},
     });
     let (snapshot, reported) = (fixture.snapshot(), serde_json::from_value(reported).unwrap());
-    let joined = fixture.stamp(|stamp| node_join::join(&snapshot, &reported, LabelRights::All, stamp));
+    let joined = fixture.stamp(|stamp| node_join::join(&snapshot, &reported, AllowedLabels::All, stamp));
     fixture.execute(joined.unwrap().0).unwrap();
     fixture.settle();
     fixture.get(name)

@@ -41,7 +41,7 @@ pub(crate) struct RetainedLogs {
     others: PeerServers,
     archive: Option<Archive>,
     store: Arc<RecordStore<RetainedLog>>,
-    whole_turns: Arc<Semaphore>,
+    upload_permits: Arc<Semaphore>,
 }
 
 impl RetainedLogs {
@@ -58,7 +58,7 @@ impl RetainedLogs {
             host,
             others,
             archive,
-            whole_turns: Arc::new(Semaphore::new(WHOLE_MAX)),
+            upload_permits: Arc::new(Semaphore::new(WHOLE_MAX)),
         }
     }
 
@@ -91,8 +91,8 @@ impl RetainedLogs {
     }
 
     /// Waits until another whole output may be received. Dropping the result makes room for the next one.
-    pub(crate) async fn whole_turn(&self) -> Option<SemaphorePermit<'_>> {
-        self.whole_turns.acquire().await.ok()
+    pub(crate) async fn upload_permit(&self) -> Option<SemaphorePermit<'_>> {
+        self.upload_permits.acquire().await.ok()
     }
 
     /// Stores the whole output of a run in the archive.

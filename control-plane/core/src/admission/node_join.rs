@@ -31,7 +31,7 @@ const EVENT_SOURCE: &str = "node-controller";
 
 /// Which labels an agent may give to its node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LabelRights {
+pub enum AllowedLabels {
     /// All: nothing tells the agent from clients that may do everything.
     All,
     /// Not those by which users mark nodes that they trust.
@@ -41,14 +41,14 @@ pub enum LabelRights {
 /// The writes that bring the Node object up to date with what the agent reports, and the node's uid. There are none if
 /// the object is up to date: after a change of leader, thousands of agents join again at the same time.
 ///
-/// A new node gets all labels of the agent, as far as it has the rights to them. Later only those that describe the machine
+/// A new node gets all labels of the agent, as far as they are allowed. Later only those that describe the machine
 /// are updated; the others belong to users, as do annotations and spec, which includes the taints. The status belongs to the
 /// agent, except for the extended resources that users have added. The node becomes ready.
 /// If it was known and not ready, the Event NodeReady says so.
 pub fn join(
     snapshot: &Snapshot,
     reported: &Node,
-    rights: LabelRights,
+    allowed: AllowedLabels,
     stamp: &mut Stamp<'_>,
 ) -> Result<(Vec<Write>, String), Refusal> {
     let stored = snapshot.find::<Node>("", &reported.metadata().name);
@@ -62,9 +62,9 @@ pub fn join(
     }
     follow_tunnel(&mut node, reported);
     let labels = changed_labels(stored, reported);
-    let mut wrong = match rights {
-        LabelRights::All => Vec::new(),
-        LabelRights::OfAgents => forbidden_labels(&reported.metadata().name, &labels),
+    let mut wrong = match allowed {
+        AllowedLabels::All => Vec::new(),
+        AllowedLabels::OfAgents => forbidden_labels(&reported.metadata().name, &labels),
     };
     node.metadata.get_or_insert_default().labels.extend(labels);
     let conditions = std::mem::take(&mut node.status.get_or_insert_default().conditions);
@@ -168,7 +168,7 @@ pub fn join_with_new_key(
     reported: &Node,
     stamp: &mut Stamp<'_>,
 ) -> Result<(Vec<Write>, String), Refusal> {
-    let (mut writes, uid) = join(snapshot, reported, LabelRights::OfAgents, stamp)?;
+    let (mut writes, uid) = join(snapshot, reported, AllowedLabels::OfAgents, stamp)?;
     if writes.is_empty()
         && let Some(stored) = snapshot.find::<Node>("", &reported.metadata().name)
     {
@@ -244,7 +244,7 @@ mod tests {
     const TRUSTED: &str = "node-restriction.kubernetes.io/trusted";
 
     /// The node n1 after its agent has joined with a label, or why it may not.
-    fn join(fixture: &mut Fixture, rights: LabelRights, label: &str) -> Result<Node, String> {
+    fn join(fixture: &mut Fixture, allowed: AllowedLabels, label: &str) -> Result<Node, String> {
         let reported = Node {
             metadata: Some(ObjectMeta {
                 name: "n1".into(),
@@ -254,7 +254,7 @@ mod tests {
             ..Node::default()
         };
         let snapshot = fixture.snapshot();
-        let joined = fixture.stamp(|stamp| super::join(&snapshot, &reported, rights, stamp));
+        let joined = fixture.stamp(|stamp| super::join(&snapshot, &reported, allowed, stamp));
         let (writes, _) = joined.map_err(|refusal| refusal.to_string())?;
         fixture.execute(writes).expect("nothing has changed meanwhile");
         Ok(fixture.get("n1"))
@@ -263,13 +263,13 @@ mod tests {
     #[test]
     fn an_agent_with_a_key_cannot_say_that_its_node_is_trusted() {
         let mut fixture = Fixture::default();
-        let refused = join(&mut fixture, LabelRights::OfAgents, TRUSTED).expect_err("it is for users");
+        let refused = join(&mut fixture, AllowedLabels::OfAgents, TRUSTED).expect_err("it is for users");
         let way_out = "kubectl label node n1 node-restriction.kubernetes.io/trusted=yes";
         assert!(refused.contains(way_out), "{refused}");
-        let node = join(&mut fixture, LabelRights::All, TRUSTED).expect("it may do everything");
+        let node = join(&mut fixture, AllowedLabels::All, TRUSTED).expect("it may do everything");
         assert_eq!(node.metadata().labels[TRUSTED], "yes");
         // The agent got a key later, and still has the option.
-        join(&mut fixture, LabelRights::OfAgents, TRUSTED).expect("it changes nothing");
+        join(&mut fixture, AllowedLabels::OfAgents, TRUSTED).expect("it changes nothing");
     }
 
     /// Each of thousands of agents caused an entry in the log when it came back, and changed nothing by it.
@@ -297,7 +297,7 @@ mod tests {
             };
             let snapshot = fixture.snapshot();
             let joined =
-                fixture.stamp(|stamp| super::join(&snapshot, &reported, LabelRights::OfAgents, stamp));
+                fixture.stamp(|stamp| super::join(&snapshot, &reported, AllowedLabels::OfAgents, stamp));
             let (writes, uid) = joined.expect("a good node");
             let count = writes.len();
             fixture.execute(writes).expect("nothing has changed meanwhile");
@@ -315,7 +315,7 @@ mod tests {
             if let Some(health) = health {
                 fixture.set_node_health("n1", health);
             }
-            join(&mut fixture, LabelRights::All, "first").expect("it may join");
+            join(&mut fixture, AllowedLabels::All, "first").expect("it may join");
             let events = fixture.events(Kind::Node, "n1");
             let told = events.iter().filter(|event| event.reason == "NodeReady");
             told.map(|event| event.count).sum::<i32>()
@@ -338,7 +338,7 @@ mod tests {
             }),
             ..Node::default()
         };
-        join(&mut fixture, LabelRights::All, "first").expect("a new node");
+        join(&mut fixture, AllowedLabels::All, "first").expect("a new node");
         let snapshot = fixture.snapshot();
         let mut decide = || {
             let joined = fixture.stamp(|stamp| join_with_new_key(&snapshot, &reported, stamp));
@@ -352,7 +352,7 @@ mod tests {
     #[test]
     fn labels_and_taints_of_users_stay_when_the_agent_joins_again() {
         let mut fixture = Fixture::default();
-        join(&mut fixture, LabelRights::OfAgents, "first").expect("a new node");
+        join(&mut fixture, AllowedLabels::OfAgents, "first").expect("a new node");
         let taint = Taint {
             key: "dedicated".into(),
             effect: "NoSchedule".into(),
@@ -362,8 +362,8 @@ mod tests {
             node.metadata_mut().labels.insert(TRUSTED.into(), "no".into());
             node.spec.get_or_insert_default().taints.push(taint.clone());
         });
-        for rights in [LabelRights::OfAgents, LabelRights::All] {
-            let node = join(&mut fixture, rights, TRUSTED).expect("a known node");
+        for allowed in [AllowedLabels::OfAgents, AllowedLabels::All] {
+            let node = join(&mut fixture, allowed, TRUSTED).expect("a known node");
             assert_eq!(node.metadata().labels[TRUSTED], "no");
             assert_eq!(node::spec(&node).taints, std::slice::from_ref(&taint));
         }

@@ -65,7 +65,7 @@ impl tails_server::Tails for RetainedLogsService {
         agent_caller.check(&self.replica.snapshot(), &first)?;
         let required = || Status::invalid_argument("tail: required in the first message");
         let tail = first.tail.ok_or_else(required)?;
-        let _turn = self.logs.whole_turn().await;
+        let _permit = self.logs.upload_permit().await;
         let mut lines = BytesMut::new();
         let mut is_whole = false;
         while let Some(WholeOutput { data, last, .. }) = pieces.message().await? {

@@ -6,7 +6,7 @@ use bosun_proto::core_v1::{Node, NodeCondition, Pod};
 use bosun_proto::node_loss::{DATA_DIRECTORY_ANNOTATION, SHUTTING_DOWN, SIGNED_OFF, STOPPING_PODS};
 use bosun_proto::{Key, Kind, Object, Resource};
 
-use crate::admission::node_join::{LabelRights, join};
+use crate::admission::node_join::{AllowedLabels, join};
 use crate::admission::node_loss_policy::choose;
 use crate::admission::{self, DeleteRequest, node_pressure};
 use crate::controllers::node_lifecycle;
@@ -309,7 +309,7 @@ fn an_agent_on_a_copy_of_the_data_directory_joins_only_when_no_fenced_pod_is_lef
             .metadata_mut()
             .annotations
             .insert(DATA_DIRECTORY_ANNOTATION.into(), directory.into());
-        let joined = fixture.stamp(|stamp| join(&snapshot, &reported, LabelRights::OfAgents, stamp));
+        let joined = fixture.stamp(|stamp| join(&snapshot, &reported, AllowedLabels::OfAgents, stamp));
         joined
             .map(|(writes, _)| drop(fixture.execute(writes).unwrap()))
             .map_err(|refusal| refusal.to_string())
@@ -366,7 +366,7 @@ fn a_node_that_shuts_down_gets_no_pods_and_its_sign_off_confirms_the_end_of_all(
     assert!(has_ended(&fixture, &name));
 
     let (snapshot, reported) = (fixture.snapshot(), fixture.get::<Node>("n1"));
-    let joined = fixture.stamp(|stamp| join(&snapshot, &reported, LabelRights::All, stamp));
+    let joined = fixture.stamp(|stamp| join(&snapshot, &reported, AllowedLabels::All, stamp));
     fixture.execute(joined.unwrap().0).unwrap();
     assert_eq!(node::spec(&fixture.get::<Node>("n1")).taints, []);
 }

@@ -46,4 +46,5 @@ pub use raft::{BackupWriter, StorageLimits};
 pub use record_files::Retention;
 pub use retained_logs::Archive;
 pub use server::Server;
+pub use shared_value::SharedValue;
 pub use traces::{CollectorError, TraceCollector, TraceSampler, TraceSettings};

@@ -9,7 +9,7 @@ use std::sync::Arc;
 /// Works like `Arc<T>`, but compiles faster. For each gRPC method, the compiler checks that the future is `Send`. With
 /// an `Arc<T>`, it checks every type inside the state each time. It does not look behind a trait object, which saves
 /// a third of the time that this crate takes to compile.
-pub(crate) struct SharedValue<T>(Arc<dyn Holds<T>>);
+pub struct SharedValue<T>(Arc<dyn Holds<T>>);
 
 trait Holds<T>: Send + Sync {
     fn value(&self) -> &T;
@@ -24,7 +24,8 @@ impl<T: Send + Sync> Holds<T> for Held<T> {
 }
 
 impl<T: Send + Sync + 'static> SharedValue<T> {
-    pub(crate) fn new(value: T) -> Self {
+    /// Shares the value.
+    pub fn new(value: T) -> Self {
         Self(Arc::new(Held(value)))
     }
 }

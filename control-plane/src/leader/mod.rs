@@ -18,7 +18,7 @@ use bosun_proto::access_v1::Invitation;
 use futures::FutureExt;
 use tokio_util::sync::CancellationToken;
 
-use crate::nodes::heartbeats::{Sessions, TimeoutSettings, monitor};
+use crate::nodes::heartbeats::{NodeMonitor, Sessions, TimeoutSettings};
 use crate::notifications::{self, WebhookClient};
 use crate::replica::Replica;
 use routine_events::RoutineEvents;
@@ -72,7 +72,7 @@ pub(crate) async fn run(
             biased;
             () = stop.cancelled() => return,
             _ = leadership.wait_for(|leadership| !leadership.elected || leadership.term != term) => {}
-            () = monitor::run(&replica, &sessions, &*host.clock, &settings, &execute_for_nodes) => {}
+            () = NodeMonitor::new(&replica, &sessions, &*host.clock, &execute_for_nodes).run(&settings) => {}
             () = driver::run(&replica, &host, &routine_events, &from_keyring.invitations) => {}
             () = recording => {}
             () = wrong_clock::hand_over(&replica) => {}

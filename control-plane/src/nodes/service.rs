@@ -13,7 +13,7 @@ use bosun_proto::node::node_agents_server::NodeAgents;
 use bosun_proto::node::{
     DialogueRelay, HeartbeatRequest, HeartbeatResponse, JoinRequest, JoinResponse, LastingSessionRequest,
     LeaderContactRequest, LeaderContactResponse, LogRelay, ReportRequest, ReportResponse, SendLogsResponse,
-    SessionEvent, SessionOrigin, VoterSet, Voters,
+    SessionEvent,
 };
 use futures::StreamExt;
 use futures::stream::BoxStream;
@@ -24,8 +24,7 @@ use super::agent_caller::{AgentCaller, receive};
 use super::agent_requests::AgentRequests;
 use super::assignments::replaced_pods;
 use super::heartbeats::{
-    BOOT_ID_BYTES_MAX, Heartbeats, NodeTimeouts, Sessions, TimeoutSettings, milliseconds, session_over,
-    timeouts_in_force,
+    BOOT_ID_BYTES_MAX, Heartbeats, Sessions, TimeoutSettings, session_over, timeouts_in_force,
 };
 use super::log_relay::LogRelays;
 use super::node_changes::NodeChanges;
@@ -86,7 +85,8 @@ impl NodeAgentsService {
     /// would both run the node's pods. An agent that has just ended does not count, because its stream has ended.
     async fn require_unserved(&self, node: &str, boot_id: &str) -> Result<(), Status> {
         let now = self.host.clock.instant();
-        let silence = self.timeouts().heartbeat_interval * HEARTBEATS_MISSED_MAX;
+        let timeouts = timeouts_in_force(&self.timeouts, &self.replica.snapshot());
+        let silence = timeouts.heartbeat_interval * HEARTBEATS_MISSED_MAX;
         let since = now.checked_sub(silence).unwrap_or(now);
         if self.sessions.has_heard_another(node, boot_id, since) && self.requests.may_be_connected(node).await
         {
@@ -110,10 +110,6 @@ impl NodeAgentsService {
             )));
         }
         Ok(())
-    }
-
-    fn timeouts(&self) -> NodeTimeouts {
-        timeouts_in_force(&self.timeouts, &self.replica.snapshot())
     }
 
     fn require_session(&self, node: &str, session_id: &str) -> Result<(), Status> {
@@ -193,32 +189,10 @@ impl NodeAgents for NodeAgentsService {
             .await
             .map_err(status_of)?;
         let session_id = self.host.entropy.uuid().to_string();
-        let now = self.host.clock.instant();
         self.require_leader()?;
-        let term = self.heartbeats.certain_term()?;
-        let timeouts = self.timeouts();
-        let lease_ms = milliseconds(timeouts.lease);
-        let origin = SessionOrigin {
-            boot_id: boot_id.to_owned(),
-            lease_ms,
-            term,
-        };
-        if !self.sessions.begin(name, &session_id, origin, now) {
-            return Err(Status::unavailable(
-                "the node has sent no heartbeat for too long, and its pods are being given up: try again",
-            ));
-        }
+        let joined = self.heartbeats.leases.begin_session(name, boot_id, session_id)?;
         tracing::info!(node = name, "node joined");
-        let (servers_version, servers) = self.replica.raft().voter_addresses();
-        Ok(Response::new(JoinResponse {
-            node_uid,
-            session_id,
-            heartbeat_interval_ms: milliseconds(timeouts.heartbeat_interval),
-            lease_ms,
-            servers,
-            servers_version,
-            term,
-        }))
+        Ok(Response::new(JoinResponse { node_uid, ..joined }))
     }
 
     async fn lasting_session(
@@ -280,21 +254,9 @@ impl NodeAgents for NodeAgentsService {
             Status::invalid_argument("round_ms is how long a round of questions lasts: 0 or more")
         })?;
         let contact = self.replica.raft().leader_contact();
-        let (term, leader_id, index) = contact.voters_made_by;
         Ok(Response::new(LeaderContactResponse {
-            server_id: contact.server_id,
-            knows_no_leader: contact.knows_no_leader(Duration::from_millis(round_ms)),
             replaced_uids: replaced_pods(&self.replica.snapshot(), &request.node_name, request.paused_pods),
-            voters: Some(Voters {
-                term,
-                leader_id,
-                index,
-                sets: contact
-                    .voters
-                    .into_iter()
-                    .map(|server_ids| VoterSet { server_ids })
-                    .collect(),
-            }),
+            ..contact.into_response(Duration::from_millis(round_ms))
         }))
     }
 

@@ -9,7 +9,7 @@ use bosun_node_agent::session::lease::{FencingState, Lease};
 use bosun_proto::node::HeartbeatRequest;
 use tokio::time::Instant;
 
-use crate::server::NODE;
+use crate::state::NODE;
 use crate::world::{Clock, Message, Who, World};
 
 /// After how many milliseconds a call fails, one of these by chance. Safety must not depend on it.
@@ -154,7 +154,7 @@ fn step(world: &mut World, event: Event) -> bool {
 
 /// Returns what has to be sent.
 fn carry_out(world: &mut World, action: Action) -> Option<(Connection, Message)> {
-    let fails_at = world.now + TIMEOUTS[usize::try_from(world.draw(4)).expect("small")];
+    let fails_at = world.now + world.choose(&TIMEOUTS);
     let agent = &mut world.agent;
     match action {
         Action::Leave => {
@@ -182,6 +182,7 @@ fn carry_out(world: &mut World, action: Action) -> Option<(Connection, Message)>
                 node_name: NODE.to_owned(),
                 session_id,
                 origin: origin.or(streamed.map(|session| session.origin.clone())),
+                follows_lease: true,
                 ..HeartbeatRequest::default()
             };
             Some((connection, Message::Heartbeat(sent, heartbeat)))

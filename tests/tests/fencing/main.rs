@@ -1,20 +1,31 @@
-//! Attacks fencing: servers that elect leaders and give a node up, and an agent with a lease, all with the decisions of the
+//! Attacks fencing: servers that elect leaders and give a node up, and an agent with a lease, all with the code of the
 //! real program, in a world that delays and loses messages, stops processes and runs clocks apart. At no instant may a
 //! fenced pod live that has been replaced. docs/design/fencing.md has the argument that this tests.
 
 mod agent;
+mod grace;
+mod leader;
 mod server;
+mod state;
 mod world;
 
-use world::{Rules, SUSPENDING, World};
+use world::{MIXED_TIMES, Rules, SUSPENDING, World};
 
 /// How long each world goes on, in milliseconds.
 const SPAN: u64 = 90_000;
 
-/// Worlds in which the rules as they are must hold.
+/// Worlds of each of the three kinds in which the rules as they are must hold. `BOSUN_FENCING_WORLDS` asks for more.
 const WORLDS: u64 = 90;
-/// Worlds that find a missing rule out. Some are one in hundreds, so the rules as they are must hold in these, too.
-const TELLING: [u64; 7] = [5, 25, 43, 194, 248, 753, SUSPENDING + 665];
+/// Worlds that find a missing rule out. The rules as they are must hold in these, too.
+const TELLING: [u64; 7] = [
+    7,
+    25,
+    SUSPENDING + 10,
+    SUSPENDING + 67,
+    MIXED_TIMES + 6,
+    MIXED_TIMES + 9,
+    MIXED_TIMES + 29,
+];
 
 /// What happened in a number of worlds.
 #[derive(Debug, Default)]
@@ -27,12 +38,17 @@ struct Seen {
     taken_over: usize,
     /// Times an agent stopped its pods.
     stopped: usize,
+    /// Milliseconds in which a pod lived. Only then can fencing fail.
+    lived: u64,
 }
 
 /// Plays a world; the first pod that lives on after it was replaced, in words.
 fn play(seed: u64, rules: Rules, seen: &mut Seen) -> Option<String> {
     let mut world = World::new(seed, rules);
-    let violation = (0..SPAN / world::STEP).find_map(|_| world.step());
+    let violation = (0..SPAN / world::STEP).find_map(|_| {
+        seen.lived += u64::from(!world.agent.alive.is_empty()) * world::STEP;
+        world.step()
+    });
     seen.given_up += world.pods.given_up_count();
     seen.prolonged += world.agent.prolonged;
     seen.taken_over += world.agent.taken_over;
@@ -41,14 +57,22 @@ fn play(seed: u64, rules: Rules, seen: &mut Seen) -> Option<String> {
 }
 
 #[test]
+#[expect(
+    clippy::disallowed_methods,
+    reason = "the environment only chooses the number of seeds"
+)]
 fn no_pod_lives_after_it_was_replaced() {
+    let worlds = std::env::var("BOSUN_FENCING_WORLDS").map_or(WORLDS, |text| {
+        text.parse().expect("BOSUN_FENCING_WORLDS is a number")
+    });
     let mut seen = Seen::default();
-    let mut seeds = [0, SUSPENDING]
+    let mut seeds = [0, SUSPENDING, MIXED_TIMES]
         .into_iter()
-        .flat_map(|first| first..first + WORLDS)
+        .flat_map(|first| first..first + worlds)
         .chain(TELLING);
     let violation = seeds.find_map(|seed| play(seed, Rules::default(), &mut seen));
     assert_eq!(violation, None);
+    assert!(seen.lived > worlds * SPAN, "{seen:?}");
     // The worlds are hard enough to mean something.
     assert!(
         seen.given_up > 60 && seen.prolonged > 60 && seen.stopped > 60 && seen.taken_over > 60,
@@ -60,7 +84,7 @@ fn no_pod_lives_after_it_was_replaced() {
 fn assert_is_found_out(rules: Rules) {
     let finds_out = |seed: &u64| play(*seed, rules, &mut Seen::default()).is_some();
     if !TELLING.iter().any(finds_out) {
-        let mut seeds = (0..2_000).flat_map(|seed| [seed, SUSPENDING + seed]);
+        let mut seeds = (0..2_000).flat_map(|seed| [seed, SUSPENDING + seed, MIXED_TIMES + seed]);
         panic!("add this seed to TELLING: {:?}", seeds.find(finds_out));
     }
 }
@@ -123,6 +147,15 @@ fn the_attack_finds_out_a_leader_that_forgets_that_it_was_cut_off() {
 fn the_attack_finds_out_a_lease_that_is_revived_in_a_session_of_an_earlier_leader() {
     let rules = Rules {
         revive_only_by_joining: false,
+        ..Rules::default()
+    };
+    assert_is_found_out(rules);
+}
+
+#[test]
+fn the_attack_finds_out_a_leader_that_forgets_the_longer_leases_of_another() {
+    let rules = Rules {
+        keep_lease_record: false,
         ..Rules::default()
     };
     assert_is_found_out(rules);

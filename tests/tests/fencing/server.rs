@@ -1,27 +1,28 @@
-//! A server. Its elections are the least that Raft promises, without any lease of the voters. Its [`QuorumContact`], its [`Sessions`] and its
-//! [`Liveness`] are the real ones.
+//! A server's raft. Its elections are the least that Raft promises, without any lease of the voters. Its [`QuorumContact`] is the real
+//! one. Joins and heartbeats go to the [`Leader`].
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use bosun_control_plane::heartbeats::{Liveness, NodeTimeouts, ReceivedHeartbeat, Sessions};
+use bosun_control_plane::SharedValue;
+use bosun_control_plane::heartbeats::{RaftView, Sessions, TimeoutSettings};
 use bosun_control_plane::raft::{ClockReadings, LastContact, LeaderContact, QuorumContact, SeenQuorum};
-use bosun_core::node_health::NodeHealth;
-use bosun_node_agent::session::heartbeat_protocol::{Failure, Sent};
-use bosun_proto::node::{
-    HeartbeatRequest, HeartbeatResponse, JoinResponse, LeaderContactResponse, SessionOrigin, VoterSet, Voters,
-};
+use bosun_core::state::Write;
+use bosun_node_agent::session::heartbeat_protocol::Failure;
+use bosun_node_agent::session::leaderless::ROUND_MAX;
+use bosun_proto::node::{JoinResponse, LeaderContactResponse};
 use tokio::time::Instant;
 
+use crate::leader::{Leader, Proposal};
+use crate::state::{self, NODE};
 use crate::world::{Clock, Message, Rules, Who, World};
 
-pub(crate) const NODE: &str = "n";
 const HEARTBEAT: u64 = 50;
 const ELECTION: (u64, u64) = (150, 300);
 /// For how long a leader goes by its older contact.
 const CONTACT_TIMEOUT: Duration = Duration::from_millis(ELECTION.1);
-const LOOK: u64 = 100;
-const NODE_HEARTBEAT_MS: i64 = 500;
+/// After how many milliseconds a proposal of the monitor is committed, one of these by chance.
+const COMMIT_DELAYS: [u64; 4] = [0, 0, 100, 2_000];
 
 pub(crate) struct Server {
     place: usize,
@@ -37,6 +38,7 @@ pub(crate) struct Server {
     votes: Option<(u64, usize)>,
     office: Option<Office>,
     sessions: Sessions,
+    settings: TimeoutSettings,
 }
 
 /// What a server has while it leads.
@@ -44,20 +46,15 @@ struct Office {
     acknowledged: BTreeMap<usize, Instant>,
     contact: Option<QuorumContact>,
     next_append: u64,
-    monitor: Option<Monitor>,
-    /// What it knows to be assigned: it cannot see what others wrote after it was replaced.
-    pods: Vec<u64>,
-}
-
-struct Monitor {
-    liveness: Liveness,
     /// The beginning of the first contact with the majority.
-    first_contact: Instant,
-    check_at: Instant,
+    first_contact: Option<Instant>,
+    leader: Leader,
+    /// The proposals of the monitor, and when they are committed.
+    proposals: Vec<(Proposal, u64)>,
 }
 
 impl Server {
-    pub(crate) fn new(place: usize, count: usize, clock: Clock) -> Self {
+    pub(crate) fn new(place: usize, count: usize, clock: Clock, settings: TimeoutSettings) -> Self {
         Self {
             place,
             count,
@@ -70,6 +67,7 @@ impl Server {
             votes: None,
             office: None,
             sessions: Sessions::default(),
+            settings,
         }
     }
 
@@ -91,9 +89,19 @@ impl Server {
         }
     }
 
-    fn contact(&self, now: u64, rules: Rules) -> Option<QuorumContact> {
-        let contact = self.office.as_ref()?.contact?;
-        contact.holds(self.contact_instant(now, rules)).then_some(contact)
+    /// Brings the readings of the leader up to date. To do without a rule of the leader, this function changes what the leader gets to see.
+    fn leader(&mut self, now: u64, rules: Rules) -> Option<&mut Leader> {
+        let (instant, contact_instant) = (self.instant(now), self.contact_instant(now, rules));
+        let office = self.office.as_mut()?;
+        let mut contact = office.contact.filter(|contact| contact.holds(contact_instant));
+        if let Some(contact) = contact.as_mut().filter(|_| !rules.grace_after_a_break) {
+            contact.since = *office.first_contact.get_or_insert(contact.since);
+        }
+        let mut readings = office.leader.view.0.lock();
+        (readings.instant, readings.contact) = (instant, contact);
+        readings.certain_term = (contact.is_some() || !rules.answer_only_when_certain).then_some(self.term);
+        drop(readings);
+        Some(&mut office.leader)
     }
 
     /// When the calls were sent that a majority, this server included, has answered.
@@ -110,24 +118,13 @@ impl Server {
             silence: self.last_contact.silence(here),
             election_timeout: CONTACT_TIMEOUT,
             voters_made_by: (1, 0, 1),
-            voters: vec![voters.clone()],
+            voters: vec![voters],
         };
-        let knows_no_leader = if ask_for_silence {
-            contact.knows_no_leader(bosun_node_agent::session::leaderless::ROUND_MAX)
-        } else {
-            self.office.is_none()
-        };
-        LeaderContactResponse {
-            server_id: contact.server_id,
-            knows_no_leader,
-            replaced_uids: Vec::new(),
-            voters: Some(Voters {
-                term: 1,
-                leader_id: 0,
-                index: 1,
-                sets: vec![VoterSet { server_ids: voters }],
-            }),
+        let mut response = contact.into_response(ROUND_MAX);
+        if !ask_for_silence {
+            response.knows_no_leader = self.office.is_none();
         }
+        response
     }
 }
 
@@ -139,7 +136,7 @@ pub(crate) fn turn(world: &mut World, place: usize, inbox: Vec<(Who, Message)>) 
     follow(world, place);
     elect(world, place);
     append(world, place);
-    look(world, place);
+    monitor(world, place);
 }
 
 /// Keeps the contact with the majority up to date.
@@ -161,10 +158,6 @@ fn follow(world: &mut World, place: usize) {
     }
 }
 
-#[expect(
-    clippy::too_many_lines,
-    reason = "one arm per message; together they are the protocol"
-)]
 fn take_in(world: &mut World, place: usize, from: Who, message: Message) {
     let now = world.now;
     let election = Duration::from_millis(ELECTION.0 + world.draw(ELECTION.1 - ELECTION.0));
@@ -215,30 +208,13 @@ fn take_in(world: &mut World, place: usize, from: Who, message: Message) {
             {
                 *votes += 1;
                 if *votes * 2 > server.count {
-                    server.votes = None;
-                    server.sessions.start_leading(term);
-                    server.office = Some(Office {
-                        acknowledged: BTreeMap::new(),
-                        contact: None,
-                        next_append: now,
-                        monitor: None,
-                        pods: world.pods.assigned(),
-                    });
+                    take_office(world, place);
                 }
             }
             None
         }
-        Message::Join(sent) => Some(Message::Joined(sent, join(world, place))),
-        Message::Heartbeat(sent, heartbeat) => {
-            return pass_on_or_answer(world, (from, place), sent, heartbeat);
-        }
-        Message::Open(number, id) => {
-            // Also one that was replaced long ago goes on telling what it knows.
-            let office = server
-                .office
-                .as_ref()
-                .filter(|_| server.sessions.is_current(NODE, &id));
-            office.map(|office| Message::FullSet(number, office.pods.clone()))
+        Message::Join(_) | Message::Heartbeat(..) | Message::Open(..) => {
+            return pass_on_or_answer(world, from, place, message);
         }
         Message::AskForLeader(sent) => Some(Message::LeaderContact(
             sent,
@@ -251,73 +227,61 @@ fn take_in(world: &mut World, place: usize, from: Who, message: Message) {
     }
 }
 
-fn join(world: &mut World, place: usize) -> Result<JoinResponse, Failure> {
-    follow(world, place);
-    let (now, rules) = (world.now, world.rules);
+fn take_office(world: &mut World, place: usize) {
+    if !world.rules.keep_lease_record {
+        world.state.delete_lease_record();
+    }
     let server = &mut world.servers[place];
-    // What it writes needs a majority, so only a leader that has one can take a node in.
-    server.contact(now, rules).ok_or(Failure::Refused)?;
-    let joined = JoinResponse {
-        session_id: format!("{place}/{now}"),
-        heartbeat_interval_ms: NODE_HEARTBEAT_MS,
-        lease_ms: rules.lease.cast_signed(),
-        term: server.term,
-        ..JoinResponse::default()
-    };
-    let origin = SessionOrigin {
-        lease_ms: joined.lease_ms,
-        term: joined.term,
-        ..SessionOrigin::default()
-    };
-    let has_begun = server
-        .sessions
-        .begin(NODE, &joined.session_id, origin, server.instant(now));
-    let office = server.office.as_mut().filter(|_| has_begun);
-    office.ok_or(Failure::Refused)?.pods = world.pods.assigned();
-    Ok(joined)
+    server.votes = None;
+    server.sessions.start_leading(server.term);
+    let (sessions, here) = (server.sessions.clone(), server.instant(world.now));
+    server.office = Some(Office {
+        acknowledged: BTreeMap::new(),
+        contact: None,
+        next_append: world.now,
+        first_contact: None,
+        leader: Leader::new(world.state.snapshot(), sessions, server.settings, here),
+        proposals: Vec::new(),
+    });
 }
 
-/// A follower passes a heartbeat on to anybody who may be taken for the leader.
-fn pass_on_or_answer(world: &mut World, (from, place): (Who, usize), sent: Sent, request: HeartbeatRequest) {
-    let (now, rules, server) = (world.now, world.rules, &world.servers[place]);
+fn join(world: &mut World, place: usize) -> Result<JoinResponse, Failure> {
+    follow(world, place);
+    if can_commit(world, place) {
+        let writes = state::join(&world.state.snapshot(), &world.pods.assigned());
+        assert!(commit(world, place, writes));
+    }
+    // A leader that has just been replaced goes on, too: it may have committed a moment earlier.
+    let leader = world.servers[place].leader(world.now, world.rules);
+    let leases = &leader.ok_or(Failure::Refused)?.leases;
+    let joined = leases.begin_session(NODE, "boot", format!("{place}/{}", world.now));
+    joined.map_err(|_| Failure::Refused)
+}
+
+/// A follower passes a request of the agent on to every server that may be taken for the leader.
+fn pass_on_or_answer(world: &mut World, from: Who, place: usize, request: Message) {
+    let server = &mut world.servers[place];
     if !server.leads() && from == Who::Agent {
         let leaders = (0..world.servers.len()).filter(|other| world.servers[*other].leads());
         for leader in leaders.collect::<Vec<_>>() {
-            world.send(
-                Who::Server(place),
-                Who::Server(leader),
-                Message::Heartbeat(sent, request.clone()),
-            );
+            world.send(Who::Server(place), Who::Server(leader), request.clone());
         }
         return;
     }
-    let is_certain =
-        server.contact(now, rules).is_some() || (server.leads() && !rules.answer_only_when_certain);
-    let (heartbeat, lease) = (
-        ReceivedHeartbeat {
-            request,
-            stream: None,
-        },
-        Duration::from_millis(rules.lease),
-    );
-    let result = if !is_certain {
-        Err(Failure::Refused)
-    } else if server.sessions.record_heartbeat(
-        heartbeat,
-        (server.term, lease),
-        server.instant(now),
-        |_, _| true,
-    ) {
-        Ok(HeartbeatResponse {
-            heartbeat_interval_ms: NODE_HEARTBEAT_MS,
-            lease_ms: rules.lease.cast_signed(),
-            term: server.term,
-            ..HeartbeatResponse::default()
-        })
-    } else {
-        Err(Failure::SessionOver)
+    let answer = match request {
+        Message::Join(sent) => Message::Joined(sent, join(world, place)),
+        Message::Heartbeat(sent, heartbeat) => {
+            let leader = server.leader(world.now, world.rules).ok_or(Failure::Refused);
+            Message::Answered(sent, leader.and_then(|leader| leader.answer(heartbeat)))
+        }
+        // A leader that was replaced long ago also sends the pods that it knows.
+        Message::Open(number, id) if server.sessions.is_current(NODE, &id) => {
+            let Some(office) = &server.office else { return };
+            Message::FullSet(number, state::assigned(&office.leader.view.snapshot()))
+        }
+        _ => return,
     };
-    world.send(Who::Server(place), Who::Agent, Message::Answered(sent, result));
+    world.send(Who::Server(place), Who::Agent, answer);
 }
 
 fn elect(world: &mut World, place: usize) {
@@ -352,52 +316,38 @@ fn append(world: &mut World, place: usize) {
     }
 }
 
-/// The leader's look at the node.
-fn look(world: &mut World, place: usize) {
+/// Runs the leader's monitor, and commits those of its proposals that are due.
+fn monitor(world: &mut World, place: usize) {
     let now = world.now;
-    let rules = world.rules;
-    let server = &mut world.servers[place];
-    let here = server.instant(now);
-    let contact = server.contact(now, rules);
-    let Some(office) = &mut server.office else { return };
-    let Some(contact) = contact else { return };
-    let monitor = office.monitor.get_or_insert_with(|| Monitor {
-        liveness: Liveness::default(),
-        first_contact: contact.since,
-        check_at: here,
-    });
-    let Some(stalled_for) = here.checked_duration_since(monitor.check_at) else {
+    let Some(leader) = world.servers[place].leader(now, world.rules) else {
         return;
     };
-    monitor.check_at = here + Duration::from_millis(LOOK);
-    let liveness = &mut monitor.liveness;
-    liveness.set_timeouts(NodeTimeouts::SMALL, here);
-    liveness.watch(NODE, NodeHealth::Reachable, here);
-    if rules.grace_after_a_break {
-        liveness.note_contact(contact.since, stalled_for, here);
-    } else {
-        liveness.note_contact(monitor.first_contact, Duration::ZERO, here);
+    let proposed = leader.run_monitor().into_iter();
+    let proposed: Vec<_> = proposed
+        .map(|proposal| (proposal, now + world.choose(&COMMIT_DELAYS)))
+        .collect();
+    let proposals = &mut world.servers[place].office.as_mut().expect("it leads").proposals;
+    proposals.extend(proposed);
+    let due: Vec<_> = proposals.extract_if(.., |(_, at)| *at <= now).collect();
+    for ((writes, outcome), _) in due {
+        let is_applied = can_commit(world, place) && commit(world, place, writes);
+        outcome.send(is_applied).expect("the monitor waits");
     }
-    for (node, heard_at) in server.sessions.newly_heard() {
-        liveness.heartbeat(&node, heard_at);
-    }
-    let Some((_, health)) = liveness.due(here).pop() else {
-        return;
-    };
-    let is_lost = health == NodeHealth::Lost;
-    if is_lost
-        && !server
-            .sessions
-            .give_up(NODE, NodeTimeouts::SMALL.lost_after, here)
-    {
-        return;
-    }
-    liveness.record(NODE, health);
-    // Where a majority is of a later term it cannot be agreed on any more.
-    let (term, pods) = (server.term, office.pods.clone());
-    let agreeing = world.servers.iter().filter(|server| server.term <= term);
-    if is_lost && agreeing.count() * 2 > world.servers.len() {
-        world.pods.give_up(&pods, now);
-        world.servers[place].sessions.finish_giving_up(NODE);
-    }
+}
+
+/// A leader can commit until a majority is in a later term.
+fn can_commit(world: &World, place: usize) -> bool {
+    let server = &world.servers[place];
+    let agreeing = world.servers.iter().filter(|other| other.term <= server.term);
+    server.leads() && agreeing.count() * 2 > server.count
+}
+
+/// Applies writes of a leader, and notes the pods that they give up. False if a precondition has failed.
+fn commit(world: &mut World, place: usize, writes: Vec<Write>) -> bool {
+    let is_applied = world.state.apply(writes);
+    let snapshot = world.state.snapshot();
+    world.pods.give_up_all_but(&state::assigned(&snapshot), world.now);
+    let office = world.servers[place].office.as_ref().expect("it leads");
+    office.leader.view.0.lock().state = SharedValue::new(snapshot);
+    is_applied
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use bosun_control_plane::TimeoutSettings;
 use bosun_host::Entropy;
 use bosun_host_testing::SeededEntropy;
 use bosun_node_agent::session::heartbeat_protocol::{Failure, Sent};
@@ -11,13 +12,20 @@ use tokio::time::Instant;
 
 use crate::agent::Agent;
 use crate::server::Server;
+use crate::state::State;
 
 /// Milliseconds of true time per step.
 pub(crate) const STEP: u64 = 10;
 /// Servers of a world; three and five in turn.
 const SERVERS: [usize; 2] = [3, 5];
+/// Each kind of fault begins once in so many steps; one of these for each world. With the first, faults overlap, but a pod rarely lives.
+const FAULT_STEPS: [u64; 3] = [900, 2_000, 4_000];
 /// The worlds with this seed and later ones suspend the machines of leaders, too.
 pub(crate) const SUSPENDING: u64 = 1_000_000;
+/// In the worlds with this seed and later ones, each server also has its own times, as while an operator changes them.
+pub(crate) const MIXED_TIMES: u64 = 2_000_000;
+/// `--lease` and `--lost-after` in those worlds, in milliseconds.
+const TIMES: [(u64, u64); 3] = [(4_000, 5_500), (8_000, 10_000), (14_000, 16_000)];
 /// The longest that a message is under way unless something is wrong.
 const DELAY_MAX: u64 = 60;
 /// By when the processes of a pod are dead once its lease has run out.
@@ -34,6 +42,8 @@ pub(crate) struct Rules {
     pub(crate) count_suspended: bool,
     /// An answer in a session that was taken over extends only a valid lease.
     pub(crate) revive_only_by_joining: bool,
+    /// A new leader finds the lease record of the earlier ones.
+    pub(crate) keep_lease_record: bool,
     /// Milliseconds.
     pub(crate) lease: u64,
 }
@@ -47,6 +57,7 @@ impl Default for Rules {
             grace_after_a_break: true,
             count_suspended: true,
             revive_only_by_joining: true,
+            keep_lease_record: true,
             lease: 8_000,
         }
     }
@@ -128,9 +139,13 @@ impl Pods {
         wanted.map(|(pod, _)| *pod).collect()
     }
 
-    pub(crate) fn give_up(&mut self, pods: &[u64], now: u64) {
-        for pod in pods {
-            self.given_up.entry(*pod).and_modify(|at| *at = at.or(Some(now)));
+    pub(crate) fn give_up_all_but(&mut self, assigned: &[u64], now: u64) {
+        for (_, at) in self
+            .given_up
+            .iter_mut()
+            .filter(|(pod, _)| !assigned.contains(pod))
+        {
+            at.get_or_insert(now);
         }
     }
 
@@ -151,6 +166,7 @@ pub(crate) struct World {
     pub(crate) now: u64,
     pub(crate) rules: Rules,
     pub(crate) pods: Pods,
+    pub(crate) state: State,
     pub(crate) agent: Agent,
     pub(crate) servers: Vec<Server>,
     entropy: SeededEntropy,
@@ -164,6 +180,7 @@ pub(crate) struct World {
     /// Whose machines are suspended, and until when.
     suspended: BTreeMap<Who, u64>,
     suspends_leaders: bool,
+    fault_steps: u64,
     /// What came to a process that stands still.
     waiting: BTreeMap<Who, Vec<(Who, Message)>>,
 }
@@ -179,13 +196,26 @@ impl World {
         };
         let count = SERVERS[usize::try_from(seed % 2).expect("0 or 1")];
         let agent = Agent::new(clock(), count, seed);
+        let settings = |place: usize| {
+            let (lease, lost_after) = if seed >= MIXED_TIMES {
+                TIMES[place % TIMES.len()]
+            } else {
+                (rules.lease, 10_000)
+            };
+            TimeoutSettings {
+                lease: Some(Duration::from_millis(lease)),
+                lost_after: Some(Duration::from_millis(lost_after)),
+                ..TimeoutSettings::default()
+            }
+        };
         let servers = (0..count)
-            .map(|place| Server::new(place, count, clock()))
+            .map(|place| Server::new(place, count, clock(), settings(place)))
             .collect();
         Self {
             now: 0,
             rules,
             pods: Pods::default(),
+            state: State::new(),
             agent,
             servers,
             entropy,
@@ -195,6 +225,7 @@ impl World {
             stopped: BTreeMap::new(),
             suspended: BTreeMap::new(),
             suspends_leaders: seed >= SUSPENDING,
+            fault_steps: FAULT_STEPS[usize::try_from(seed % 3).expect("small")],
             waiting: BTreeMap::new(),
         }
     }
@@ -202,6 +233,11 @@ impl World {
     /// A number below `limit`.
     pub(crate) fn draw(&self, limit: u64) -> u64 {
         self.entropy.next_u64() % limit
+    }
+
+    /// One of these by chance.
+    pub(crate) fn choose<T: Copy>(&self, choices: &[T]) -> T {
+        choices[usize::try_from(self.draw(choices.len() as u64)).expect("small")]
     }
 
     pub(crate) fn send(&mut self, from: Who, to: Who, message: Message) {
@@ -301,12 +337,10 @@ impl World {
             .map(Who::Server)
             .chain([Who::Agent])
             .collect();
-        let some =
-            |world: &Self| everybody[usize::try_from(world.draw(everybody.len() as u64)).expect("small")];
-        match self.draw(900) {
+        match self.draw(self.fault_steps) {
             // One way or both between two.
             0 => {
-                let (one, two) = (some(self), some(self));
+                let (one, two) = (self.choose(&everybody), self.choose(&everybody));
                 let until = now + self.draw(15_000);
                 self.cut.insert((one, two), until);
                 if self.draw(2) == 0 {
@@ -315,14 +349,14 @@ impl World {
             }
             // One alone.
             1 => {
-                let (alone, until) = (some(self), now + self.draw(20_000));
+                let (alone, until) = (self.choose(&everybody), now + self.draw(20_000));
                 for other in everybody.iter().copied().filter(|other| *other != alone) {
                     self.cut.insert((alone, other), until);
                     self.cut.insert((other, alone), until);
                 }
             }
             2 => {
-                let (who, until) = (some(self), now + self.draw(20_000));
+                let (who, until) = (self.choose(&everybody), now + self.draw(20_000));
                 self.stopped.insert(who, until);
             }
             // The agent is cut off from the leaders, or the servers from each other.

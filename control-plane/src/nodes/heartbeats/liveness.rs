@@ -16,7 +16,7 @@ const STALL_MAX: Duration = Duration::from_millis(500);
 
 /// The last heartbeat of each node, and the health that its Node object shows.
 #[derive(Clone, Debug, Default)]
-pub struct Liveness {
+pub(super) struct Liveness {
     nodes: BTreeMap<String, Watched>,
     /// Since when the majority had answered without a gap, at the latest grace period.
     contact_since: Option<Instant>,
@@ -25,7 +25,7 @@ pub struct Liveness {
 
 #[derive(Clone, Copy, Debug)]
 struct Watched {
-    /// The last heartbeat, or the beginning of the latest grace period.
+    /// The latest of: the last heartbeat, the beginning of a grace period, and the moment when the node was added.
     since: Instant,
     /// False while there was no heartbeat in this grace period: the node is not called ready before there is one.
     heard: bool,
@@ -50,7 +50,12 @@ impl Watched {
 impl Liveness {
     /// The rule for grace: the timeouts of all nodes begin again if the leader may have missed heartbeats. That is so if it is new, if
     /// its contact with the majority had a gap, or if its process has just stalled. Returns whether a grace period begins.
-    pub fn note_contact(&mut self, unbroken_since: Instant, stalled_for: Duration, now: Instant) -> bool {
+    pub(super) fn note_contact(
+        &mut self,
+        unbroken_since: Instant,
+        stalled_for: Duration,
+        now: Instant,
+    ) -> bool {
         let had_gap = self.contact_since.replace(unbroken_since) != Some(unbroken_since);
         let begins_grace = had_gap || stalled_for > STALL_MAX;
         if begins_grace {
@@ -60,7 +65,7 @@ impl Liveness {
     }
 
     /// Sets the times by which silence is judged. They count from now, because a node that is silent goes by the earlier ones.
-    pub fn set_timeouts(&mut self, timeouts: NodeTimeouts, now: Instant) {
+    pub(super) fn set_timeouts(&mut self, timeouts: NodeTimeouts, now: Instant) {
         if std::mem::replace(&mut self.timeouts, timeouts) != timeouts {
             self.begin_grace(now);
         }
@@ -72,16 +77,16 @@ impl Liveness {
         }
     }
 
-    /// Notes a heartbeat that arrived at `at`. One from before the grace period says nothing: the node may have died since.
-    pub fn heartbeat(&mut self, node: &str, at: Instant) {
-        self.watch(node, NodeHealth::Unreachable, at);
+    /// Notes a heartbeat of a watched node that arrived at `at`. One from before the grace period says nothing: the node may have died
+    /// since, or have extended its lease without a leader.
+    pub(super) fn heartbeat(&mut self, node: &str, at: Instant) {
         if let Some(watched) = self.nodes.get_mut(node).filter(|watched| watched.since <= at) {
             (watched.since, watched.heard) = (at, true);
         }
     }
 
     /// Adds a node with the health that its Node object shows, and full timeouts. Does nothing for a known node.
-    pub fn watch(&mut self, node: &str, recorded: NodeHealth, now: Instant) {
+    pub(super) fn watch(&mut self, node: &str, recorded: NodeHealth, now: Instant) {
         if !self.nodes.contains_key(node) {
             let watched = Watched {
                 since: now,
@@ -92,13 +97,24 @@ impl Liveness {
         }
     }
 
+    /// Notes that a node has got a lease, and the health that its Node object shows: a join makes the node ready.
+    ///
+    /// This holds even for a lease from before the grace period. Otherwise a node that was lost before its join would be given up again
+    /// within that period.
+    pub(super) fn note_lease(&mut self, node: &str, shown: NodeHealth, now: Instant) {
+        match self.nodes.get_mut(node) {
+            Some(watched) => watched.recorded = watched.recorded.min(shown),
+            None => self.watch(node, shown, now),
+        }
+    }
+
     /// Removes a node whose object was deleted.
-    pub fn forget(&mut self, node: &str) {
+    pub(super) fn forget(&mut self, node: &str) {
         self.nodes.remove(node);
     }
 
     /// The nodes whose health differs from what their Node objects show, with that health.
-    pub fn due(&self, now: Instant) -> Vec<(String, NodeHealth)> {
+    pub(super) fn due(&self, now: Instant) -> Vec<(String, NodeHealth)> {
         let changed = self.nodes.iter().filter_map(|(node, watched)| {
             let health = watched.health(&self.timeouts, now);
             (health != watched.recorded).then(|| (node.clone(), health))
@@ -107,7 +123,7 @@ impl Liveness {
     }
 
     /// For how long the node has not been heard, since the beginning of the latest grace period.
-    pub fn silence(&self, node: &str, now: Instant) -> Duration {
+    pub(super) fn silence(&self, node: &str, now: Instant) -> Duration {
         let watched = self.nodes.get(node);
         watched.map_or(Duration::ZERO, |watched| {
             now.saturating_duration_since(watched.since)
@@ -115,7 +131,7 @@ impl Liveness {
     }
 
     /// The nodes whose objects show them as unreachable or lost.
-    pub fn unreachable_or_lost(&self) -> impl Iterator<Item = (&str, NodeHealth)> {
+    pub(super) fn unreachable_or_lost(&self) -> impl Iterator<Item = (&str, NodeHealth)> {
         let nodes = self
             .nodes
             .iter()
@@ -125,7 +141,7 @@ impl Liveness {
 
     /// Corrects what is recorded here of nodes whose objects do not show them as reachable any more: a write of the
     /// previous leader may be applied only now. A node that does send heartbeats is due again.
-    pub fn correct_records(&mut self, is_written_as_heard: impl Fn(&str) -> bool) {
+    pub(super) fn correct_records(&mut self, is_written_as_heard: impl Fn(&str) -> bool) {
         for (node, watched) in &mut self.nodes {
             if watched.recorded == NodeHealth::Reachable && !is_written_as_heard(node) {
                 watched.recorded = NodeHealth::Unreachable;
@@ -134,7 +150,7 @@ impl Liveness {
     }
 
     /// Notes that the Node object now shows this health. Until then, [`Self::due`] returns the node again.
-    pub fn record(&mut self, node: &str, health: NodeHealth) {
+    pub(super) fn record(&mut self, node: &str, health: NodeHealth) {
         if let Some(watched) = self.nodes.get_mut(node) {
             watched.recorded = health;
         }
@@ -219,7 +235,7 @@ mod tests {
 
     #[test]
     fn grace_begins_again_and_a_node_that_is_down_does_not_look_alive_by_it() {
-        let mut liveness = leader(&[("a", Reachable)]);
+        let mut liveness = leader(&[("a", Reachable), ("b", Unreachable)]);
         liveness.heartbeat("a", seconds(101));
         liveness.heartbeat("b", seconds(101));
         assert_eq!(turn(&mut liveness, 101), one("b", Reachable));

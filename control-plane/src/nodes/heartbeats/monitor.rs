@@ -19,13 +19,13 @@ use tokio::time::Instant;
 
 use super::lease_record::{LeaseRecord, wanted_timeouts};
 use super::liveness::Liveness;
+use super::raft_view::RaftView;
 use super::sessions::Sessions;
 use super::timeouts::{NodeTimeouts, TimeoutSettings};
 use crate::raft::CLOCK_DRIFT_PERCENT;
-use crate::replica::Replica;
 
-/// How often the leader checks. Limits how late a silent node is noticed.
-const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// The pause between two checks of the nodes. Limits how late a silent node is noticed.
+pub const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// How often the pods of lost nodes are checked while the state does not change. Limits how late a pod with a delay is replaced.
 const SWEEP_INTERVAL_MAX: Duration = Duration::from_secs(1);
 /// Nodes whose health is being written at once. They share writes to disk, so the last of thousands of nodes is not
@@ -35,38 +35,15 @@ const NODES_IN_FLIGHT_MAX: usize = 64;
 /// Proposes a plan, and returns whether it was applied.
 type Execute<'a> = &'a (dyn Fn(Plan) -> BoxFuture<'a, bool> + Sync);
 
-/// Runs until the caller drops it.
-pub(crate) async fn run<'a>(
-    replica: &'a Replica,
-    sessions: &'a Sessions,
-    clock: &'a dyn Clock,
-    settings: &TimeoutSettings,
-    execute: Execute<'a>,
-) {
-    let mut monitor = NodeMonitor::new(replica, sessions, clock, execute);
-    let mut stalled_for = Duration::ZERO;
-    loop {
-        // A leader that its majority does not answer decides nothing.
-        if let Some(contact) = monitor.unbroken_since() {
-            monitor.note_contact(contact, stalled_for);
-            let timeouts = monitor.update_record(settings).await;
-            monitor.liveness.set_timeouts(timeouts, clock.instant());
-            monitor.read_heartbeats();
-            monitor.write_health(&timeouts, contact).await;
-        }
-        let wake_at = clock.instant() + CHECK_INTERVAL;
-        tokio::time::sleep(CHECK_INTERVAL).await;
-        stalled_for = clock.instant().saturating_duration_since(wake_at);
-    }
-}
-
 /// What the leader knows about the nodes.
-struct NodeMonitor<'a> {
-    replica: &'a Replica,
+pub struct NodeMonitor<'a> {
+    raft: &'a dyn RaftView,
     sessions: &'a Sessions,
     clock: &'a dyn Clock,
     execute: Execute<'a>,
     liveness: Liveness,
+    /// When the next check is due. A late check shows that the process has stalled.
+    check_at: Instant,
     /// The latest record that this leader has seen. It still counts if somebody deletes the object.
     record: LeaseRecord,
     /// When the record last changed, or a grace period began.
@@ -79,8 +56,14 @@ struct NodeMonitor<'a> {
 }
 
 impl<'a> NodeMonitor<'a> {
-    fn new(replica: &'a Replica, sessions: &'a Sessions, clock: &'a dyn Clock, execute: Execute<'a>) -> Self {
-        let (snapshot, now) = (replica.snapshot(), clock.instant());
+    /// The monitor for one term of a leader.
+    pub fn new(
+        raft: &'a dyn RaftView,
+        sessions: &'a Sessions,
+        clock: &'a dyn Clock,
+        execute: Execute<'a>,
+    ) -> Self {
+        let (snapshot, now) = (raft.snapshot(), clock.instant());
         let mut liveness = Liveness::default();
         for node in snapshot.all::<Node>(None) {
             liveness.watch(&node.metadata().name, node_lifecycle::recorded_health(node), now);
@@ -91,11 +74,12 @@ impl<'a> NodeMonitor<'a> {
             record.lost_after = Duration::ZERO;
         }
         Self {
-            replica,
+            raft,
             sessions,
             clock,
             execute,
             liveness,
+            check_at: now,
             record,
             record_since: now,
             swept: 0,
@@ -104,13 +88,35 @@ impl<'a> NodeMonitor<'a> {
         }
     }
 
-    /// Since when a majority has answered this leader without a gap; `None` if it does not answer.
-    fn unbroken_since(&self) -> Option<Instant> {
-        Some(self.replica.raft().certain_contact()?.since)
+    /// Runs until the caller drops it.
+    pub(crate) async fn run(mut self, settings: &TimeoutSettings) {
+        loop {
+            self.check(settings).await;
+            tokio::time::sleep(CHECK_INTERVAL).await;
+        }
     }
 
-    fn note_contact(&mut self, unbroken_since: Instant, stalled_for: Duration) {
+    /// Checks all nodes once. The next check is due [`CHECK_INTERVAL`] after the end of this one.
+    pub async fn check(&mut self, settings: &TimeoutSettings) {
+        // A leader that its majority does not answer decides nothing.
+        if let Some(contact) = self.unbroken_since() {
+            self.note_contact(contact);
+            let timeouts = self.update_record(settings).await;
+            self.liveness.set_timeouts(timeouts, self.clock.instant());
+            self.read_heartbeats();
+            self.write_health(&timeouts, contact).await;
+        }
+        self.check_at = self.clock.instant() + CHECK_INTERVAL;
+    }
+
+    /// Since when a majority has answered this leader without a gap; `None` if it does not answer.
+    fn unbroken_since(&self) -> Option<Instant> {
+        Some(self.raft.certain_contact()?.since)
+    }
+
+    fn note_contact(&mut self, unbroken_since: Instant) {
         let now = self.clock.instant();
+        let stalled_for = now.saturating_duration_since(self.check_at);
         if self.liveness.note_contact(unbroken_since, stalled_for, now) {
             tracing::info!(?stalled_for, "a grace period begins for every node");
             self.sessions.count_grace_period();
@@ -120,7 +126,7 @@ impl<'a> NodeMonitor<'a> {
 
     /// Brings the lease record up to date, and returns the times by which silence is judged.
     async fn update_record(&mut self, settings: &TimeoutSettings) -> NodeTimeouts {
-        let (snapshot, now) = (self.replica.snapshot(), self.clock.instant());
+        let (snapshot, now) = (self.raft.snapshot(), self.clock.instant());
         let (wanted, stored) = (wanted_timeouts(settings, &snapshot), LeaseRecord::read(&snapshot));
         if let Some(changed) = stored.filter(|stored| *stored != self.record) {
             (self.record, self.record_since) = (changed, now);
@@ -148,10 +154,14 @@ impl<'a> NodeMonitor<'a> {
     fn read_heartbeats(&mut self) {
         let newly_heard = self.sessions.newly_heard();
         // Taken later, so that it has the Node of each agent that has just joined.
-        let snapshot = self.replica.snapshot();
+        let (snapshot, now) = (self.raft.snapshot(), self.clock.instant());
         for (node, heard_at) in newly_heard {
             match snapshot.find::<Node>("", &node) {
-                Some(_) => self.liveness.heartbeat(&node, heard_at),
+                Some(stored) => {
+                    self.liveness
+                        .note_lease(&node, node_lifecycle::recorded_health(stored), now);
+                    self.liveness.heartbeat(&node, heard_at);
+                }
                 None => self.liveness.forget(&node),
             }
         }
@@ -191,7 +201,7 @@ impl<'a> NodeMonitor<'a> {
 
     /// Writes the health of nodes where it has changed, and updates lost nodes whose pods have changed since.
     async fn write_health(&mut self, timeouts: &NodeTimeouts, contact: Instant) {
-        let snapshot = self.replica.snapshot();
+        let snapshot = self.raft.snapshot();
         if self.may_have_changed_nodes(&snapshot) {
             self.liveness.correct_records(|node| {
                 !node_lifecycle::is_record_outdated(&snapshot, node, NodeHealth::Reachable, Duration::ZERO)
@@ -246,8 +256,8 @@ impl<'a> NodeMonitor<'a> {
         if is_lost && !self.sessions.give_up(node, silence.max(timeouts.lost_after), now) {
             return false;
         }
-        let (snapshot, lost_for) = (self.replica.snapshot(), lost_for(timeouts, silence));
-        for plan in node_lifecycle::plans(&snapshot, node, health, lost_for, self.replica.now()) {
+        let (snapshot, lost_for) = (self.raft.snapshot(), lost_for(timeouts, silence));
+        for plan in node_lifecycle::plans(&snapshot, node, health, lost_for, self.raft.now()) {
             if !(self.execute)(plan).await {
                 // A lost node stays given up, because the plan may have been applied nevertheless.
                 return false;

@@ -56,8 +56,9 @@ struct WaitingAgent {
 }
 
 /// The leader's answer to one heartbeat.
-pub(crate) struct LeaderAnswer {
-    pub(crate) response: HeartbeatResponse,
+pub struct LeaderAnswer {
+    /// What the agent gets.
+    pub response: HeartbeatResponse,
     /// The version of the leader's state at that time.
     pub(crate) state_version: u64,
 }
@@ -179,7 +180,7 @@ impl HeartbeatRelay {
 }
 
 /// The answer to the agent at this place in the bundle, which has this version of the list of servers. `None` if its session is over.
-pub(super) fn leader_answer(
+pub fn leader_answer(
     answer: &HeartbeatBundleResponse,
     place: u32,
     known_version: u64,

@@ -48,11 +48,11 @@ struct Session {
 }
 
 /// A heartbeat, as the leader gets it.
-pub struct ReceivedHeartbeat {
+pub(super) struct ReceivedHeartbeat {
     /// What the agent has sent.
-    pub request: HeartbeatRequest,
+    pub(super) request: HeartbeatRequest,
     /// The server that has passed it on, and the origin of the session, if that server has the session's stream.
-    pub stream: Option<(ServerId, SessionOrigin)>,
+    pub(super) stream: Option<(ServerId, SessionOrigin)>,
 }
 
 impl Sessions {
@@ -66,7 +66,7 @@ impl Sessions {
     }
 
     /// Begins a session, which ends the node's earlier one. False while the node is being given up.
-    pub fn begin(&self, node: &str, session_id: &str, origin: SessionOrigin, now: Instant) -> bool {
+    pub(crate) fn begin(&self, node: &str, session_id: &str, origin: SessionOrigin, now: Instant) -> bool {
         let mut table = self.lock();
         let may_begin = !table.given_up.contains(node);
         if may_begin {
@@ -92,7 +92,7 @@ impl Sessions {
     ///
     /// Checking the heartbeats and giving up is one atomic step. Otherwise a heartbeat could be answered in between,
     /// and the agent would rely on a lease although its pods are being replaced.
-    pub fn give_up(&self, node: &str, lost_after: Duration, now: Instant) -> bool {
+    pub(super) fn give_up(&self, node: &str, lost_after: Duration, now: Instant) -> bool {
         let mut table = self.lock();
         let heard = table
             .by_node
@@ -107,7 +107,7 @@ impl Sessions {
     }
 
     /// Allows new sessions, after it was recorded that the node is given up.
-    pub fn finish_giving_up(&self, node: &str) {
+    pub(super) fn finish_giving_up(&self, node: &str) {
         let mut table = self.lock();
         table.given_up.remove(node);
         table.lost.insert(node.to_owned());
@@ -154,7 +154,7 @@ impl Sessions {
     /// Records a heartbeat that the leader of `term` is about to answer with this lease. False if its session is over.
     ///
     /// Takes over a session of an earlier leader if its origin is known, the node has no other session, and `may_take_over` agrees.
-    pub fn record_heartbeat(
+    pub(super) fn record_heartbeat(
         &self,
         heartbeat: ReceivedHeartbeat,
         (term, lease): (u64, Duration),
@@ -224,7 +224,7 @@ impl Sessions {
     }
 
     /// The nodes that were heard since the last call, and when. It is called ten times a second, so it does not return all nodes.
-    pub fn newly_heard(&self) -> Vec<(String, Instant)> {
+    pub(super) fn newly_heard(&self) -> Vec<(String, Instant)> {
         let mut table = self.lock();
         let heard = table.by_node.iter_mut().filter_map(|(node, session)| {
             take(&mut session.is_newly_heard).then(|| (node.clone(), session.last_heard))

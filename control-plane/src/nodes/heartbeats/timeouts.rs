@@ -119,7 +119,7 @@ impl NodeTimeouts {
 }
 
 /// A time as messages have it.
-pub(crate) fn milliseconds(duration: Duration) -> i64 {
+pub(super) fn milliseconds(duration: Duration) -> i64 {
     i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
 }
 

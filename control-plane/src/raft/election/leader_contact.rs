@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bosun_proto::node::{LeaderContactResponse, VoterSet, Voters};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -145,6 +146,24 @@ pub struct LeaderContact {
 }
 
 impl LeaderContact {
+    /// The response to an agent whose round of questions lasts `round` at most. It names no replaced pods.
+    pub fn into_response(self, round: Duration) -> LeaderContactResponse {
+        let knows_no_leader = self.knows_no_leader(round);
+        let (term, leader_id, index) = self.voters_made_by;
+        let sets = self.voters.into_iter().map(|server_ids| VoterSet { server_ids });
+        LeaderContactResponse {
+            server_id: self.server_id,
+            knows_no_leader,
+            replaced_uids: Vec::new(),
+            voters: Some(Voters {
+                term,
+                leader_id,
+                index,
+                sets: sets.collect(),
+            }),
+        }
+    }
+
     /// Whether any leader that this server acknowledges has been without contact to it since before a round of questions
     /// began, if the round lasts `round` at most. Clocks may run apart by [`CLOCK_DRIFT_PERCENT`] each.
     pub fn knows_no_leader(&self, round: Duration) -> bool {

@@ -2,6 +2,7 @@
 
 use bosun_core::state::Write;
 use bosun_host::{KeyDigest, WallTime};
+use bosun_proto::node::RelayedHeartbeat;
 use bosun_proto::{Key, Kind};
 
 use super::*;
@@ -27,7 +28,12 @@ async fn only_the_agent_of_a_node_sends_its_heartbeats() {
     let replica = leading(&host).await;
     let sessions = Sessions::default();
     let times = TimeoutSettings::default();
-    let heartbeats = Heartbeats::new(&replica, &sessions, &SessionStreams::default(), &host, times);
+    let leases = Leases::new(
+        Arc::new(replica.clone()),
+        sessions.clone(),
+        Arc::clone(&host.clock),
+        times,
+    );
     let keys = [1, 2, 3].map(|byte| KeyDigest([byte; 32]));
     let callers = keys.map(|key| format!("key/{key}"));
     let [first, second, unknown] = callers.each_ref().map(String::as_str);
@@ -48,7 +54,7 @@ async fn only_the_agent_of_a_node_sends_its_heartbeats() {
             heartbeats: relayed.collect(),
             server_id: 2,
         };
-        heartbeats.record_bundle(bundle).unwrap().refused
+        leases.record_bundle(bundle).unwrap().refused
     };
     let refused = record(&[
         (first, "n1", SESSION),

@@ -11,9 +11,6 @@ use chrono::TimeDelta;
 use super::action::{Action, of_probe};
 use crate::runtime::ContainerId;
 
-/// The times between the runs of a readiness probe that has only failed yet. The longest is longer than any period.
-const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(1 << 32));
-
 /// The kind of a probe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProbeKind {
@@ -141,11 +138,8 @@ impl ProbeState {
         if self.kind != ProbeKind::Readiness || self.has_passed || self.failures == 0 {
             return self.period;
         }
-        let seconds = BACKOFF
-            .after(self.failures.unsigned_abs())
-            .as_secs()
-            .cast_signed();
-        self.period.min(TimeDelta::seconds(seconds))
+        let backoff = Backoff::new(Duration::from_secs(1), self.period.to_std().unwrap_or_default());
+        TimeDelta::from_std(backoff.after(self.failures.unsigned_abs())).unwrap_or(self.period)
     }
 
     /// Handles a result at `now`.

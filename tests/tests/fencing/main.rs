@@ -1,6 +1,6 @@
-//! Attacks fencing: servers that elect leaders and give a node up, and an agent with a lease, all with the code of the
-//! real program, in a world that delays and loses messages, stops processes and runs clocks apart. At no instant may a
-//! fenced pod live that has been replaced. docs/design/fencing.md has the argument that this tests.
+//! Attacks fencing: the real heartbeat code of the leader and of the agent runs on a simplified raft, in a world that delays and loses
+//! messages, stops processes and runs clocks apart. At no instant may a fenced pod live that has been replaced.
+//! docs/design/fencing.md has the argument that this tests.
 
 mod agent;
 mod grace;
@@ -72,6 +72,7 @@ fn no_pod_lives_after_it_was_replaced() {
         .chain(TELLING);
     let violation = seeds.find_map(|seed| play(seed, Rules::default(), &mut seen));
     assert_eq!(violation, None);
+    // A pod lives for at least a third of the time of all three kinds of worlds.
     assert!(seen.lived > worlds * SPAN, "{seen:?}");
     // The worlds are hard enough to mean something.
     assert!(

@@ -99,8 +99,8 @@ impl Liveness {
 
     /// Notes that a node has got a lease, and the health that its Node object shows: a join makes the node ready.
     ///
-    /// This holds even for a lease from before the grace period. Otherwise a node that was lost before its join would be given up again
-    /// within that period.
+    /// A lease from before the grace period counts, too. Otherwise a node that was lost before its join would be given up again within
+    /// the grace period.
     pub(super) fn note_lease(&mut self, node: &str, shown: NodeHealth, now: Instant) {
         match self.nodes.get_mut(node) {
             Some(watched) => watched.recorded = watched.recorded.min(shown),

@@ -88,7 +88,7 @@ class Answer(NamedTuple):
 
 
 class Recorder:
-    """tests/tests/api/kubernetes/recording.rs describes the lines."""
+    """tests/api/src/kubernetes/recording.rs describes the lines."""
 
     def __init__(self, address: str, authority: str, token: str, output: IO[str]) -> None:
         self.connection = http.client.HTTPSConnection(address, context=ssl.create_default_context(cafile=authority))

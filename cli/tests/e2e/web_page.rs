@@ -87,7 +87,7 @@ fn the_page_opens_in_the_namespace_of_the_command() {
 #[test]
 fn a_handler_that_returns_false_does_not_cancel_a_key() {
     let Some(browser) = browser() else { return };
-    let dom = include_str!("../../../control-plane/src/ui/page/dom.js");
+    let dom = include_str!("../../../control-plane/server/src/ui/page/dom.js");
     let script = "
         let calls = 0;
         render(document.body, h('input', {onkeydown: () => ++calls < 0}));

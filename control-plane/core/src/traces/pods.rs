@@ -74,7 +74,7 @@ pub(super) fn pull(snapshot: &Snapshot, event: &Event) -> Option<Span> {
     })
 }
 
-/// The time in `pulled image "busybox" in 3.2 s`, as node-agent/src/pod/images.rs writes it. Released agents report the time in no other form.
+/// The time in `pulled image "busybox" in 3.2 s`, as node-agent/agent/src/pod/images.rs writes it. Released agents report the time in no other form.
 fn pulled_millis(message: &str) -> Option<i64> {
     let (_, time) = message.rsplit_once(" in ")?;
     let (seconds, tenths) = time.strip_suffix(" s")?.split_once('.')?;

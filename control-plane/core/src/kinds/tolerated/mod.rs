@@ -1,5 +1,5 @@
 //! Warnings about objects that Kubernetes refuses. Releases of Bosun have accepted them, so their manifests keep working.
-//! `tests/tests/api/kubernetes/` compares these rules with the answers of Kubernetes.
+//! `tests/api/src/kubernetes/` compares these rules with the answers of Kubernetes.
 //!
 //! [`values`] has the rules for single values, [`pods`] those that need the whole spec of a pod, and [`changes`] those for updates.
 

@@ -1,4 +1,0 @@
-//! Parsers of untrusted input, for `fuzz/`. Only with the feature `testing`.
-
-pub use crate::api::rest::{address, objects};
-pub use crate::raft::recovered;

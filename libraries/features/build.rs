@@ -1,0 +1,5 @@
+//! Does nothing. Cargo counts the build dependencies of a package only if the package has a build script.
+
+fn main() {
+    println!("cargo::rerun-if-changed=build.rs");
+}

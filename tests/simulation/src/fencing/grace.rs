@@ -1,0 +1,85 @@
+//! After a gap in the leader's contact, each node gets the full time, whatever the monitor knew of it before.
+
+use std::time::Duration;
+
+use bosun_control_plane::heartbeats::{CHECK_INTERVAL, Sessions};
+use bosun_control_plane::raft::QuorumContact;
+use bosun_control_plane::{NodeTimeouts, SharedValue, TimeoutSettings};
+use bosun_core::kinds::node;
+use bosun_proto::core_v1::Node;
+use tokio::time::Instant;
+
+use super::leader::Leader;
+use super::state::{self, NODE, State};
+
+/// Lets the monitor check so many times, and commits what it proposes.
+fn check(leader: &mut Leader, state: &mut State, times: u32) {
+    for _ in 0..times {
+        leader.view.0.lock().state = SharedValue::new(state.snapshot());
+        for (writes, outcome) in leader.run_monitor() {
+            outcome.send(state.apply(writes)).expect("the monitor waits");
+        }
+        leader.view.0.lock().instant += CHECK_INTERVAL;
+    }
+}
+
+fn regain_contact(leader: &Leader, gap: Duration) {
+    let mut readings = leader.view.0.lock();
+    readings.instant += gap;
+    readings.certain_term = Some(1);
+    readings.contact = Some(QuorumContact {
+        term: 1,
+        since: readings.instant,
+        until: None,
+    });
+}
+
+fn join(leader: &Leader, state: &mut State, pod: u64) {
+    assert!(state.apply(state::join(&state.snapshot(), &[pod])));
+    leader
+        .leases
+        .begin_session(NODE, "boot", pod.to_string())
+        .expect("the leader is certain");
+}
+
+/// The agent may have extended its lease throughout the gap, because a majority knew no leader.
+#[test]
+fn a_node_that_joins_just_before_a_gap_gets_the_grace_period() {
+    assert_eq!(CHECK_INTERVAL * 30, NodeTimeouts::SMALL.not_ready_after);
+    assert_eq!(CHECK_INTERVAL * 100, NodeTimeouts::SMALL.lost_after);
+    // Before its join, the node is new, lost, unreachable or ready.
+    for silent_checks in [None, Some(110), Some(40), Some(1)] {
+        for checks_after_join in [0, 1, 2] {
+            let mut state = State::new();
+            let mut leader = Leader::new(
+                state.snapshot(),
+                Sessions::default(),
+                TimeoutSettings::default(),
+                Instant::now(),
+            );
+            regain_contact(&leader, Duration::ZERO);
+            check(&mut leader, &mut state, 1);
+            if let Some(times) = silent_checks {
+                join(&leader, &mut state, 0);
+                check(&mut leader, &mut state, times);
+            }
+            join(&leader, &mut state, 1);
+            check(&mut leader, &mut state, checks_after_join);
+
+            regain_contact(&leader, Duration::from_mins(1));
+            let ready_and_assigned = [30, 1, 69, 1].map(|times| {
+                check(&mut leader, &mut state, times);
+                let snapshot = state.snapshot();
+                (
+                    node::is_ready(snapshot.find::<Node>("", NODE).unwrap()),
+                    state::assigned(&snapshot).contains(&1),
+                )
+            });
+            assert_eq!(
+                ready_and_assigned,
+                [(true, true), (false, true), (false, true), (false, false)],
+                "{silent_checks:?}, {checks_after_join}"
+            );
+        }
+    }
+}

@@ -1,0 +1,5 @@
+//! What tests of several crates share.
+
+pub mod generated_page;
+pub mod lab;
+pub mod linearizability;

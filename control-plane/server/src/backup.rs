@@ -1,4 +1,4 @@
-//! What a backup contains, and whether this version can restore it. The bytes of the file belong to [`crate::raft`], making a
+//! What a backup contains, and whether this version can restore it. The bytes of the file belong to [`bosun_raft`], making a
 //! backup to `cluster/backups.rs`, and starting a cluster from one to `cluster/restore.rs`.
 
 use std::io;
@@ -8,8 +8,7 @@ use bosun_core::state::{ENTRY_FORMAT, Snapshot};
 use bosun_host::Host;
 use bosun_identity::{BackupKey, Keyring};
 use bosun_proto::{Kind, Time};
-
-use crate::raft::{StoredState, has_wrong_key, open_backup};
+use bosun_raft::{StoredState, has_wrong_key, open_backup};
 
 /// A backup that was read from its beginning to its end, and that this version can restore.
 #[derive(Debug)]

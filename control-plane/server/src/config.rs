@@ -7,10 +7,10 @@ use std::sync::Arc;
 use bosun_client::endpoint::is_loopback;
 use bosun_core::network::RangeSettings;
 use bosun_host::DataDirectoryError;
+use bosun_raft::{StartError, StorageLimits};
 
 use crate::nodes::heartbeats::TimeoutSettings;
 use crate::notifications::WebhookClient;
-use crate::raft::{StartError, StorageLimits};
 use crate::record_files::Retention;
 use crate::retained_logs::Archive;
 use crate::traces::TraceSettings;

@@ -1,4 +1,4 @@
 //! Parsers of untrusted input, for `tests/fuzz/`. Only with the feature `testing`.
 
 pub use crate::api::rest::{address, objects};
-pub use crate::raft::recovered;
+pub use bosun_raft::recovered;

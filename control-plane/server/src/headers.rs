@@ -17,9 +17,6 @@ pub(crate) const CALLER: &str = "bosun-caller";
 /// is no line about the request if the server that forwards it has a certificate, because that server writes one.
 pub(crate) const CLIENT: &str = "bosun-client";
 
-/// On raft's requests from another server: the id of its cluster.
-pub(crate) const CLUSTER_ID: &str = "bosun-cluster";
-
 /// On a refusal because another server leads: the address of that one.
 pub(crate) const LEADER: &str = "bosun-leader";
 
@@ -29,6 +26,3 @@ pub(crate) const NOT_LED: &str = "bosun-not-led";
 /// On the answer to a write of unknown outcome. A client that repeats the write under the same request id learns the
 /// outcome.
 pub(crate) const UNDECIDED: &str = "bosun-undecided";
-
-/// On the answer to a pre-vote: how many milliseconds an fsync takes on the server that answers.
-pub(crate) const SYNC_MS: &str = "bosun-sync-ms";

@@ -6,12 +6,11 @@ use std::time::Duration;
 use bosun_client::AddressError;
 use bosun_client::endpoint::{Keepalive, Timeouts, channel_with};
 use bosun_host::Network;
+use bosun_raft::{Leader, Leadership, ServerId};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::transport::Channel;
-
-use crate::raft::{Leader, Leadership, ServerId};
 
 /// Raft mostly notices much sooner that a leader has gone.
 const TIMEOUTS: Timeouts = Timeouts {

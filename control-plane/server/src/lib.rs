@@ -20,14 +20,12 @@ mod limited_connection;
 mod metrics;
 mod nodes;
 mod notifications;
-pub mod raft;
 mod record_files;
 mod refusals;
 mod registration;
 mod replica;
 mod retained_logs;
 mod server;
-mod server_channel;
 mod serving;
 mod shared_value;
 #[cfg(test)]
@@ -39,10 +37,10 @@ mod traces;
 mod ui;
 
 pub use backup::Backup;
+pub use bosun_raft::{BackupWriter, StorageLimits};
 pub use config::{Config, Keys, LocalUsers, RestoreFrom, ServerError};
 pub use nodes::heartbeats::{self, NodeTimeouts, TimeoutSettings};
 pub use notifications::{WebhookClient, WebhookError};
-pub use raft::{BackupWriter, StorageLimits};
 pub use record_files::Retention;
 pub use retained_logs::Archive;
 pub use server::Server;

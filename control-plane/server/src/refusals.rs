@@ -1,12 +1,12 @@
 //! Converts errors of raft into refusals of the API, and refusals into gRPC statuses.
 
 use bosun_core::refusal::Refusal;
+use bosun_raft::{ProposeError, ReadError};
 use prost::Message;
 use tonic::metadata::{MetadataMap, MetadataValue};
 use tonic::{Code, Status};
 
 use crate::headers::{NOT_LED, UNDECIDED};
-use crate::raft::{ProposeError, ReadError};
 
 /// A refusal as a gRPC status; its details are the encoded Kubernetes Status.
 pub(crate) fn status_of(refusal: Refusal) -> Status {

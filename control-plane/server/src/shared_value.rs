@@ -7,8 +7,8 @@ use std::sync::Arc;
 /// A value that is shared between threads. Cheap to clone.
 ///
 /// Works like `Arc<T>`, but compiles faster. For each gRPC method, the compiler checks that the future is `Send`. With
-/// an `Arc<T>`, it checks every type inside the state each time. It does not look behind a trait object, which saves
-/// a third of the time that this crate takes to compile.
+/// an `Arc<T>`, it checks every type inside the state each time. It does not look behind a trait object.
+/// One field that leads from a service to a `Snapshot` without this type doubles the time that this crate takes to compile.
 pub struct SharedValue<T>(Arc<dyn Holds<T>>);
 
 trait Holds<T>: Send + Sync {

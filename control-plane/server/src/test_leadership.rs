@@ -1,6 +1,6 @@
 //! For tests that tell a server who leads, without raft.
 
-use crate::raft::{Leader, Leadership, ServerAddress};
+use bosun_raft::{Leader, Leadership, ServerAddress};
 
 pub(crate) fn server(server_id: u64) -> Leader {
     let server = ServerAddress {

@@ -354,7 +354,7 @@ impl Operations {
 fn overloaded(sync_time: std::time::Duration) -> Refusal {
     let mut message =
         "the leader cannot store changes as fast as they come: try again in a second".to_owned();
-    if sync_time >= crate::raft::SLOW_SYNC {
+    if sync_time >= bosun_raft::SLOW_SYNC {
         message = format!(
             "{message}. Its disk is slow: an fsync takes {} ms",
             sync_time.as_millis()

@@ -4,9 +4,9 @@ use bosun_host::Network;
 use bosun_proto::core_v1::Node;
 use bosun_proto::node::node_agents_client::NodeAgentsClient;
 use bosun_proto::node::{HeartbeatRequest, JoinRequest, LastingSessionRequest, SessionOrigin};
+use bosun_raft::server_channel;
 
 use super::*;
-use crate::server_channel;
 
 /// All agents joined again at once, which kept the leader so busy that the next gap followed.
 #[tokio::test(start_paused = true)]

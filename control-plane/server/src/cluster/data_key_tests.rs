@@ -6,10 +6,10 @@ use bosun_host::Network;
 use bosun_proto::api;
 use bosun_proto::api::cluster_client::ClusterClient;
 use bosun_proto::core_v1::Secret;
+use bosun_raft::server_channel;
 use bytes::Bytes;
 
 use super::*;
-use crate::server_channel;
 
 const KEYRING: &str = "/data/keyring";
 

@@ -7,10 +7,10 @@ use std::sync::Arc;
 use bosun_host::{Host, Network};
 use bosun_identity::{DataKey, DataKeys, Keyring};
 use bosun_proto::api;
+use bosun_raft::Members;
 use tokio::sync::{Mutex, watch};
 
 use super::{keys, server_client};
-use crate::raft::Members;
 
 /// The data keys of this server. Cheap to clone.
 #[derive(Clone)]
@@ -157,7 +157,7 @@ fn missing(members: &Members, present: &[u64]) -> Vec<(String, Vec<u64>)> {
 
 #[cfg(test)]
 mod tests {
-    use crate::raft::Member;
+    use bosun_raft::Member;
 
     use super::*;
 

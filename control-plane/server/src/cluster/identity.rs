@@ -11,8 +11,7 @@ use std::{io, iter};
 
 use bosun_core::state::ENTRY_FORMAT;
 use bosun_host::Disk;
-
-use crate::raft::{ServerAddress, ServerId};
+use bosun_raft::{ServerAddress, ServerId};
 
 /// The name of the file inside the data directory.
 const FILE_NAME: &str = "identity";

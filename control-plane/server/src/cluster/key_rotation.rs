@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
+use bosun_raft::Members;
 use tokio::time::Instant;
 
 use super::data_keys::ServerDataKeys;
 use super::membership_changes::{MembershipError, current};
-use crate::raft::Members;
 use crate::replica::Replica;
 
 /// The most data keys in a keyring. Older ones are forgotten some minutes after a rotation.
@@ -94,7 +94,7 @@ fn servers_without(members: &Members, data_key: u64) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use crate::raft::Member;
+    use bosun_raft::Member;
 
     use super::*;
 

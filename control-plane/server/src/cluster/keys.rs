@@ -9,13 +9,13 @@ use bosun_host::{Disk, Host, Network};
 use bosun_identity::{Fallback, Keyring, ServerTls};
 use bosun_proto::access_v1::Invitation;
 use bosun_proto::meta_v1::ObjectMeta;
+use bosun_raft::stored_servers;
 
 use super::identity::ServerIdentity;
 use super::peers;
 use super::startup::{FOUNDER, raft_directory};
 use crate::api::authentication::Authenticator;
 use crate::config::{Config, Keys};
-use crate::raft::stored_servers;
 
 /// The name of the file in the data directory.
 pub(super) const FILE_NAME: &str = "keyring";

@@ -12,13 +12,13 @@ use bosun_proto::node::{
     SessionOrigin,
 };
 use bosun_proto::{Object, Resource};
+use bosun_raft::server_channel;
 use futures::stream;
 use serde_json::json;
 use tonic::transport::Channel;
 use tonic::{Code, Streaming};
 
 use super::*;
-use crate::server_channel;
 
 const NODE: &str = "n1";
 

@@ -3,8 +3,9 @@
 
 use std::time::Duration;
 
+use bosun_raft::{ChangeError, Leader, Members, MembershipChange, ReadError, ServerAddress, ServerId};
+
 use super::membership_rules::{self, JoinDecision, RemovalDecision};
-use crate::raft::{ChangeError, Leader, Members, MembershipChange, ReadError, ServerAddress, ServerId};
 use crate::replica::Replica;
 
 /// How long a change may take to be committed. Without a majority, it would wait for ever.

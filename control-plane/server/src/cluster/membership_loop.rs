@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bosun_host::Host;
 use bosun_proto::api;
+use bosun_raft::{LogFault, ServerAddress};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -22,7 +23,6 @@ use super::silent_servers::SilentServers;
 use super::state_comparison::StateComparison;
 use super::stopped_servers::watch_stopped_servers;
 use super::{membership_rules, peers, quarantine, rejoin, startup, text_file};
-use crate::raft::{LogFault, ServerAddress};
 use crate::replica::Replica;
 
 /// How often the leader checks whether a learner has caught up.

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::raft::{Member, Members, MembershipChange, ServerAddress, ServerId};
+use bosun_raft::{Member, Members, MembershipChange, ServerAddress, ServerId};
 
 /// A server is alive if it has answered the leader within this time. That is several heartbeats, and longer than an
 /// election may take, so that neither a lost packet nor a new leader makes a server look dead.

@@ -2,7 +2,7 @@
 //! and removes servers.
 //!
 //! [`formation`] and [`membership_rules`] decide, and are pure. [`startup`], [`start_raft`], [`membership_changes`] and
-//! [`membership_loop`] carry out what was decided. Raft agrees on every change ([`crate::raft`]). Servers know each other by
+//! [`membership_loop`] carry out what was decided. Raft agrees on every change ([`bosun_raft`]). Servers know each other by
 //! their common keyring ([`keys`]), whose data keys change while they run ([`data_keys`], [`key_rotation`]).
 //!
 //! When too few servers answer, [`outage_watch`] finds out which ones. After a loss, [`recovery`] forms a cluster with what one server

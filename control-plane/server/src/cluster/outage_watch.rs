@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_host::Network;
+use bosun_raft::Member;
 use futures::future::join_all;
 use tokio::time::{Instant, sleep};
 
 use super::server_client;
-use crate::raft::Member;
 use crate::replica::{LATE_TIMER, Outage, Replica, Voter};
 
 /// The pause between two looks whether there is a leader, and between two rounds of questions.

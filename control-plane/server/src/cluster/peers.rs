@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use bosun_host::{Disk, Host};
+use bosun_raft::{Member, stored_members};
 
 use super::data_keys::ServerDataKeys;
 use super::{startup, text_file};
 use crate::config::Config;
-use crate::raft::{Member, stored_members};
 
 const FILE_NAME: &str = "peers";
 

@@ -15,6 +15,7 @@ use bosun_core::kinds::cron_job;
 use bosun_core::state::{Snapshot, encode_snapshot};
 use bosun_host::{Host, Listener};
 use bosun_proto::api;
+use bosun_raft::{LogEnd, Member, RaftSettings, ServerAddress, StateMachine, begin_alone, replay_all};
 use futures::future::join_all;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -27,7 +28,6 @@ use super::replaced_cluster::{replaced_message, replaces};
 use super::{server_client, startup};
 use crate::api::authentication::Authenticator;
 use crate::config::Config;
-use crate::raft::{LogEnd, Member, RaftSettings, ServerAddress, StateMachine, begin_alone, replay_all};
 use crate::replica::{Replica, ReplicatedState};
 
 /// How long the answer has to reach the client before the server cuts all connections.

@@ -2,10 +2,10 @@
 
 use bosun_proto::api;
 use bosun_proto::api::cluster_client::ClusterClient;
+use bosun_raft::server_channel;
 use tonic::{Code, Response, Status};
 
 use super::*;
-use crate::server_channel;
 
 /// Asks a server to go on alone or, without `name`, what that means.
 pub(super) async fn recover(world: &World, server: &str, name: &str) -> Result<api::RecoverResponse, Status> {

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use bosun_core::state::encode_snapshot;
 use bosun_host::{DataDirectory, Disk, Host, OpenMode};
 use bosun_identity::Keyring;
+use bosun_raft::{RaftSettings, create_with_state};
 use tokio::sync::watch;
 
 use super::formation::ServerAnswer;
@@ -18,7 +19,6 @@ use super::{keys, startup};
 use crate::api::authentication::Authenticator;
 use crate::backup::Backup;
 use crate::config::{Config, Keys, RestoreFrom};
-use crate::raft::{RaftSettings, create_with_state};
 
 /// Files of the log that a server makes when it starts: the first one, and one in reserve.
 const SEGMENTS_AT_START: u64 = 2;

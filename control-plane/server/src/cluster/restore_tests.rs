@@ -6,11 +6,11 @@ use bosun_host::Network;
 use bosun_identity::BackupKey;
 use bosun_proto::api;
 use bosun_proto::api::cluster_client::ClusterClient;
+use bosun_raft::BackupWriter;
+use bosun_raft::server_channel;
 
 use super::*;
 use crate::config::RestoreFrom;
-use crate::raft::BackupWriter;
-use crate::server_channel;
 
 const FOLDER: &str = "/backups";
 const BACKUP: &str = "/backups/nightly";

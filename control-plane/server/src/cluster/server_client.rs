@@ -7,11 +7,12 @@ use std::time::Duration;
 use bosun_host::Network;
 use bosun_proto::api;
 use bosun_proto::api::cluster_client::ClusterClient;
+use bosun_raft::server_channel;
+use bosun_raft::server_channel::error_text;
 use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
-use crate::server_channel::error_text;
-use crate::{headers, server_channel};
+use crate::headers;
 
 /// How long another server may take to describe itself.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(1);

@@ -12,11 +12,11 @@ use bosun_host_testing::SimulatedDisk;
 use bosun_proto::core_v1::Namespace;
 use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::{Key, Kind};
+use bosun_raft::{Leadership, ProposeError};
 use tokio::time::{sleep, timeout};
 
 use super::*;
 use crate::config::Keys;
-use crate::raft::{Leadership, ProposeError};
 
 #[path = "contact_gap_tests.rs"]
 mod contact_gap;

@@ -6,6 +6,7 @@ use bosun_core::refusal::Refusal;
 use bosun_host::Host;
 use bosun_proto::api;
 use bosun_proto::api::cluster_server::Cluster;
+use bosun_raft::{Leader, Member, ServerAddress};
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use tonic::{Request, Response, Status};
@@ -18,7 +19,6 @@ use super::recovery::ServerRecovery;
 use super::{key_rotation, membership_changes, server_client};
 use crate::caller::{Requester, check_sent_by_server};
 use crate::headers;
-use crate::raft::{Leader, Member, ServerAddress};
 use crate::replica::{Replica, ServerFault};
 
 /// The service on one server.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::raft::{Members, ServerId};
+use bosun_raft::{Members, ServerId};
 
 /// How long a server may be silent. A restart and a busy machine are no news.
 const SILENT_MAX: Duration = Duration::from_secs(5);
@@ -32,7 +32,7 @@ impl SilentServers {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::{Member, ServerAddress};
+    use bosun_raft::{Member, ServerAddress};
 
     #[test]
     fn a_server_is_silent_if_its_last_answer_is_old_or_it_never_gave_one() {

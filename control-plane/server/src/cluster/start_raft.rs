@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use bosun_host::Host;
+use bosun_raft::{RaftSettings, StartError, damage, holds_log, is_damage};
 use tokio::sync::watch;
 
 use super::data_keys::ServerDataKeys;
@@ -12,7 +13,6 @@ use super::startup::{self, StartingServer};
 use super::{rejoin, text_file};
 use crate::api::authentication::Authenticator;
 use crate::config::{Config, ServerError};
-use crate::raft::{RaftSettings, StartError, damage, holds_log, is_damage};
 use crate::replica::Replica;
 
 /// Determines the identity of a server and starts raft. If its data is damaged, the server joins again first. `secure` gives the host and the

@@ -8,6 +8,7 @@ use std::time::Duration;
 use bosun_core::state::ENTRY_FORMAT;
 use bosun_host::{Host, Listener};
 use bosun_proto::api;
+use bosun_raft::holds_log;
 use futures::future::join_all;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -22,10 +23,9 @@ use super::{left_cluster, peers, quarantine, rejoin};
 use crate::api::authentication::Authenticator;
 use crate::api::joining_server;
 use crate::config::Config;
-use crate::raft::holds_log;
 use crate::serving::serve;
 
-/// The number of the server that forms a cluster. Joining servers get larger numbers: see [`crate::raft::Members`].
+/// The number of the server that forms a cluster. Joining servers get larger numbers: see [`bosun_raft::Members`].
 pub(super) const FOUNDER: u64 = 1;
 /// The default name of a server that forms a cluster of its own.
 const NAME_DEFAULT: &str = "server-1";

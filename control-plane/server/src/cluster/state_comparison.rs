@@ -12,11 +12,11 @@ use bosun_core::state::{DIGEST_FORMAT, ENTRY_FORMAT, Snapshot, write_digested};
 use bosun_host::Host;
 use bosun_proto::api::{DescribeResponse, StateDigest};
 use bosun_proto::{Kind, log};
+use bosun_raft::{Members, ServerId};
 use futures::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::server_client;
-use crate::raft::{Members, ServerId};
 use crate::replica::Replica;
 
 /// The pause between two looks for work, and between two questions to a server that has no digest yet.
@@ -222,7 +222,7 @@ fn checksum(state: &Snapshot) -> io::Result<u32> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::Member;
+    use bosun_raft::Member;
 
     /// `others` has a word for each other voter: its release, the index of its digest, and its checksum. This server says `new:9:1`.
     fn check(others: &str, expected: bool) {

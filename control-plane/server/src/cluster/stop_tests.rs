@@ -2,11 +2,11 @@
 
 use bosun_proto::api;
 use bosun_proto::api::objects_client::ObjectsClient;
+use bosun_raft::server_channel;
 use bytes::Bytes;
 use tokio::time::Instant;
 
 use super::*;
-use crate::server_channel;
 use crate::traces::{CollectorError, TraceCollector, TraceSampler, TraceSettings};
 
 /// A collector that takes requests and never answers.

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_host::Network;
+use bosun_raft::Member;
 use futures::future::join_all;
 use tokio::time::sleep;
 
 use super::membership_rules::is_alive;
 use super::server_client;
-use crate::raft::Member;
 use crate::replica::{Replica, ServerFault};
 
 /// The pause between two rounds of questions.

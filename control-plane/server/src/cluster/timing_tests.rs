@@ -4,11 +4,11 @@ use bosun_host::Clock;
 use bosun_proto::Time;
 use bosun_proto::access_v1::Invitation;
 use bosun_proto::core_v1::Event;
+use bosun_raft::ClockVerdict;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::*;
-use crate::raft::ClockVerdict;
 
 /// The wall clocks of all machines. They run with tokio's clock, also while a server is stopped.
 #[derive(Clone)]

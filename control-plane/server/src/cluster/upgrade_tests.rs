@@ -3,9 +3,9 @@
 use bosun_core::state::ENTRY_FORMAT;
 use bosun_proto::core_v1::ServiceAccount;
 use bosun_proto::rbac_v1::ClusterRole;
+use bosun_raft::{MembershipChange, ServerAddress};
 
 use super::*;
-use crate::raft::{MembershipChange, ServerAddress};
 
 impl World {
     /// The format in which the leader writes entries; 0 while there is no leader.

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use bosun_raft::{ClockVerdict, SLOW_SYNC};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::HealthWarnings;
 use crate::api::rest::ForwardedObjects;
-use crate::raft::{ClockVerdict, SLOW_SYNC};
 use crate::replica::LATE_TIMER;
 
 /// How often a server looks.

@@ -6,9 +6,9 @@ use bosun_core::stamp::Stamp;
 use bosun_core::state::{Outcome, Reason};
 use bosun_host::Host;
 use bosun_proto::Time;
+use bosun_raft::ProposeError;
 
 use super::routine_events::RoutineEvents;
-use crate::raft::ProposeError;
 use crate::replica::Replica;
 
 /// The result of a plan: the version that it created (`None` if it had no writes), or why it failed.

@@ -1,13 +1,13 @@
 //! Hands the lead over while the wall clock of this server disagrees with the majority.
 //!
-//! Nothing depends on its success: the server goes by the time of the majority meanwhile ([`crate::raft::Clocks`]). But it knows that time
+//! Nothing depends on its success: the server goes by the time of the majority meanwhile ([`bosun_raft::Clocks`]). But it knows that time
 //! less exactly than the others do, and forgets it at a restart.
 
 use std::time::Duration;
 
+use bosun_raft::{ClockVerdict, Member, Members, ServerId};
 use tokio::time::sleep;
 
-use crate::raft::{ClockVerdict, Member, Members, ServerId};
 use crate::replica::Replica;
 
 /// The pause between two checks.

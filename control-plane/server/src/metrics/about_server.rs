@@ -6,10 +6,10 @@ use bosun_core::metrics::{MetricType, MetricsPieces, MetricsText};
 use bosun_core::state::Snapshot;
 use bosun_host::Host;
 use bosun_proto::Kind;
+use bosun_raft::ClockVerdict;
 
 use super::process;
 use crate::nodes::Sessions;
-use crate::raft::ClockVerdict;
 use crate::replica::Replica;
 use crate::traces::Traces;
 

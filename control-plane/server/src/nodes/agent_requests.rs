@@ -9,6 +9,8 @@ use bosun_proto::node::relayed_requests_client::RelayedRequestsClient;
 use bosun_proto::node::relayed_requests_server::RelayedRequests;
 use bosun_proto::node::session_event::Event;
 use bosun_proto::node::{RelayedRequest, RelayedRequestResponse, SessionEvent};
+use bosun_raft::ServerId;
+use bosun_raft::server_channel;
 use parking_lot::Mutex;
 use tokio::time::timeout;
 use tonic::transport::Channel;
@@ -16,9 +18,7 @@ use tonic::{Request, Response, Status};
 
 use super::heartbeats::Sessions;
 use super::session_streams::{REQUEST_WAIT_MAX, SessionStreams};
-use crate::raft::ServerId;
 use crate::replica::Replica;
-use crate::server_channel;
 
 /// How long another server may take to answer, apart from waiting for the agent.
 const ANSWER_MAX: Duration = Duration::from_secs(1);

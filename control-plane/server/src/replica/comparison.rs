@@ -2,13 +2,13 @@
 //! it out; the API, metrics and Notifications show it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use bosun_core::state::Snapshot;
 use bosun_proto::api::StateDigest;
+use bosun_raft::ServerId;
 use parking_lot::{Mutex, MutexGuard};
 
-use crate::raft::ServerId;
+use crate::shared_value::SharedValue;
 
 /// What is wrong with the data of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,8 +20,14 @@ pub(crate) enum ServerFault {
 }
 
 /// The findings of one server. Clones share them.
-#[derive(Clone, Default)]
-pub(crate) struct Comparison(Arc<Mutex<Findings>>);
+#[derive(Clone)]
+pub(crate) struct Comparison(SharedValue<Mutex<Findings>>);
+
+impl Default for Comparison {
+    fn default() -> Self {
+        Self(SharedValue::new(Mutex::default()))
+    }
+}
 
 /// See [`Comparison`].
 #[derive(Default)]

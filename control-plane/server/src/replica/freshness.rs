@@ -79,7 +79,7 @@ mod tests {
     use bosun_host_testing::host;
 
     use super::*;
-    use crate::raft::{RaftSettings, ServerAddress};
+    use bosun_raft::{RaftSettings, ServerAddress};
 
     #[tokio::test(start_paused = true)]
     async fn a_version_that_nobody_gave_is_waited_for_and_then_told_in_kubernetes_terms() {

@@ -6,11 +6,11 @@ use std::sync::Arc;
 use bosun_core::cron::TimeZones;
 use bosun_core::state::{Machine, Outcome, Snapshot, encode_snapshot};
 use bosun_proto::log::Entry;
+use bosun_raft::{SnapshotEncoder, StateMachine};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::Comparison;
-use crate::raft::{SnapshotEncoder, StateMachine};
 use crate::shared_value::SharedValue;
 
 /// Core's state machine, driven by raft.

@@ -19,6 +19,7 @@ use std::sync::atomic::AtomicU64;
 use bosun_core::state::{Command, NO_REQUEST, Outcome, RequestId, Snapshot, Write};
 use bosun_host::Host;
 use bosun_proto::Time;
+use bosun_raft::{Leadership, ProposeError, RaftNode, RaftSettings, ReadError, StartError};
 use tokio::sync::watch;
 
 pub(crate) use comparison::{Comparison, ServerFault};
@@ -29,7 +30,6 @@ use proposer::Proposer;
 use reads::Reads;
 
 use crate::duration_counts::DurationCounts;
-use crate::raft::{Leadership, ProposeError, RaftNode, RaftSettings, ReadError, StartError};
 use crate::shared_value::SharedValue;
 use crate::time_zones;
 use crate::traces::timed;

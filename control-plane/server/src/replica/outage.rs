@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use crate::raft::{SLOW_SYNC, ServerId};
+use bosun_raft::{SLOW_SYNC, ServerId};
 
 /// A server whose timer is this late is overloaded, or was stopped.
 pub(crate) const LATE_TIMER: Duration = Duration::from_secs(1);

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use bosun_core::state::{Command, ENTRY_FORMAT, Outcome, Snapshot};
 use bosun_proto::log;
+use bosun_raft::{ENTRY_BYTES_MAX, ProposeError, RaftNode};
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::time::Instant;
 
 use super::ReplicatedState;
 use crate::duration_counts::DurationCounts;
-use crate::raft::{ENTRY_BYTES_MAX, ProposeError, RaftNode};
 use crate::shared_value::SharedValue;
 
 /// The most commands in one entry.

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use bosun_raft::{RaftNode, ReadError, change_before};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
 use super::ReplicatedState;
-use crate::raft::{RaftNode, ReadError, change_before};
 
 /// Readers that may wait. Beyond this, callers wait.
 const READERS_WAITING_MAX: usize = 8_192;

@@ -8,9 +8,9 @@ use bosun_host::{Host, KeyDigest};
 use bosun_proto::Resource;
 use bosun_proto::access_v1::Credential;
 use bosun_proto::meta_v1::ObjectMeta;
+use bosun_raft::{RaftSettings, ServerAddress};
 
 use super::Replica;
-use crate::raft::{RaftSettings, ServerAddress};
 
 /// A replica that leads.
 pub(crate) async fn leading(host: &Host) -> Replica {

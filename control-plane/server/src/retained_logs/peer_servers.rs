@@ -8,6 +8,7 @@ use std::time::Duration;
 use bosun_host::{Host, Network};
 use bosun_proto::api::tails_client::TailsClient;
 use bosun_proto::api::{FindTailsRequest, FindTailsResponse, KeepTailsRequest, Tail as RetainedLog};
+use bosun_raft::server_channel;
 use futures::future::join_all;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
@@ -15,7 +16,6 @@ use tokio::time::timeout;
 use tonic::transport::Channel;
 
 use crate::replica::Replica;
-use crate::server_channel;
 
 /// How long another server may take to store logs.
 const KEEP_TIMEOUT: Duration = Duration::from_secs(5);

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use bosun_core::state::Snapshot;
 use bosun_core::traces;
+use bosun_raft::Leadership;
 use tokio::sync::watch;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
 use super::Traces;
-use crate::raft::Leadership;
 use crate::shared_value::SharedValue;
 
 /// The least time between two looks at the state, so that a busy leader spends little on them.

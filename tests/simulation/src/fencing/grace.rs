@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use bosun_control_plane::heartbeats::{CHECK_INTERVAL, Sessions};
-use bosun_control_plane::raft::QuorumContact;
 use bosun_control_plane::{NodeTimeouts, SharedValue, TimeoutSettings};
 use bosun_core::kinds::node;
 use bosun_proto::core_v1::Node;
+use bosun_raft::QuorumContact;
 use tokio::time::Instant;
 
 use super::leader::Leader;

@@ -10,13 +10,13 @@ use bosun_control_plane::SharedValue;
 use bosun_control_plane::heartbeats::{
     CHECK_INTERVAL, Leases, NodeMonitor, RaftView, Sessions, TimeoutSettings, leader_answer,
 };
-use bosun_control_plane::raft::QuorumContact;
 use bosun_core::plan::Plan;
 use bosun_core::state::{Snapshot, Write};
 use bosun_host::{Clock, WallTime};
 use bosun_node_agent::session::heartbeat_protocol::Failure;
 use bosun_proto::Time;
 use bosun_proto::node::{HeartbeatBundle, HeartbeatRequest, HeartbeatResponse, RelayedHeartbeat};
+use bosun_raft::QuorumContact;
 use futures::FutureExt;
 use futures::channel::oneshot;
 use futures::future::LocalBoxFuture;

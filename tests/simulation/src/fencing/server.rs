@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use bosun_control_plane::SharedValue;
 use bosun_control_plane::heartbeats::{RaftView, Sessions, TimeoutSettings};
-use bosun_control_plane::raft::{ClockReadings, LastContact, LeaderContact, QuorumContact, SeenQuorum};
 use bosun_core::state::Write;
 use bosun_node_agent::session::heartbeat_protocol::Failure;
 use bosun_node_agent::session::leaderless::ROUND_MAX;
 use bosun_proto::node::{JoinResponse, LeaderContactResponse};
+use bosun_raft::{ClockReadings, LastContact, LeaderContact, QuorumContact, SeenQuorum};
 use tokio::time::Instant;
 
 use super::leader::{Leader, Proposal};

@@ -6,12 +6,12 @@ use bosun_core::state::Write;
 use bosun_host::{KeyDigest, WallTime};
 use bosun_proto::access_v1::User;
 use bosun_proto::{Key, Kind};
+use bosun_raft::RaftSettings;
 use http::Version;
 use tokio::time::timeout;
 
 use super::*;
 use crate::headers;
-use crate::raft::RaftSettings;
 use crate::replica::test_replica::{leading, let_in, write};
 
 const KEY: KeyDigest = KeyDigest([7; 32]);

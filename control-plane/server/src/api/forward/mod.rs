@@ -22,6 +22,7 @@ use std::time::Duration;
 
 use bosun_core::refusal::Refusal;
 use bosun_host::{Entropy, Host};
+use bosun_raft::{Leader, Leadership, ServerId, change_before};
 use http::{HeaderValue, Request, Response, StatusCode};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -37,7 +38,6 @@ use super::protocol::Protocol;
 use crate::caller::CallerRequest;
 use crate::headers::{FORWARDED_BY, NOT_LED, REQUEST_ID, UNDECIDED};
 use crate::leader_channel::{Destination, LeaderChannel};
-use crate::raft::{Leader, Leadership, ServerId, change_before};
 use crate::replica::Outage;
 
 /// How long a request waits for a leader that accepts it: several elections on an idle machine.

@@ -2,6 +2,7 @@
 
 use bosun_client::innermost_cause;
 use bosun_core::refusal::Refusal;
+use bosun_raft::Leader;
 use http::{HeaderValue, Response};
 use tonic::Status;
 use tonic::body::Body;
@@ -16,7 +17,6 @@ use crate::api::protocol::Protocol;
 use crate::caller::CallerRequest;
 use crate::headers::{CALLER, CLIENT, FORWARDED_BY};
 use crate::leader_channel::leader_changed;
-use crate::raft::Leader;
 use crate::refusals::status_of;
 use crate::traces::continue_trace;
 

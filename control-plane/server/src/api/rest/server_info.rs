@@ -5,13 +5,13 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::response::Response;
 use bosun_proto::KUBERNETES_RELEASE;
+use bosun_raft::ReadError;
 use http::{StatusCode, Uri};
 use serde_json::json;
 use tokio::time::timeout;
 
 use super::query::Query;
 use super::responses::{json_response, response_of_type};
-use crate::raft::ReadError;
 use crate::replica::Replica;
 
 /// How long the read for `/readyz` may take.

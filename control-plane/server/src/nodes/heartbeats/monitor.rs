@@ -13,6 +13,7 @@ use bosun_core::state::Snapshot;
 use bosun_host::Clock;
 use bosun_proto::core_v1::Node;
 use bosun_proto::{Kind, Resource};
+use bosun_raft::CLOCK_DRIFT_PERCENT;
 use futures::future::BoxFuture;
 use futures::{StreamExt, stream};
 use tokio::time::Instant;
@@ -22,7 +23,6 @@ use super::liveness::Liveness;
 use super::raft_view::RaftView;
 use super::sessions::Sessions;
 use super::timeouts::{NodeTimeouts, TimeoutSettings};
-use crate::raft::CLOCK_DRIFT_PERCENT;
 
 /// The pause between two checks of the nodes. Limits how late a silent node is noticed.
 pub const CHECK_INTERVAL: Duration = Duration::from_millis(100);

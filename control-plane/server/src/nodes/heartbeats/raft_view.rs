@@ -2,8 +2,8 @@
 
 use bosun_core::state::Snapshot;
 use bosun_proto::Time;
+use bosun_raft::QuorumContact;
 
-use crate::raft::QuorumContact;
 use crate::replica::Replica;
 use crate::shared_value::SharedValue;
 

@@ -10,6 +10,8 @@ use std::time::Duration;
 use bosun_host::{Host, Workers};
 use bosun_proto::node::relayed_heartbeats_client::RelayedHeartbeatsClient;
 use bosun_proto::node::{HeartbeatBundle, HeartbeatBundleResponse, HeartbeatResponse, RelayedHeartbeat};
+use bosun_raft::server_channel;
+use bosun_raft::{Leadership, ServerId};
 use futures::FutureExt;
 use parking_lot::{Mutex, MutexGuard};
 use prost::Message as _;
@@ -18,8 +20,6 @@ use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
 
 use crate::leader_channel::{Destination, LeaderChannel, leader_changed};
-use crate::raft::{Leadership, ServerId};
-use crate::server_channel;
 
 /// How long the first heartbeat of a bundle waits for others. Agents allow their servers much more time than that.
 const BUNDLE_PAUSE: Duration = Duration::from_millis(20);

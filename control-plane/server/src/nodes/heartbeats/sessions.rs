@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use bosun_core::metrics::HeardNode;
 use bosun_proto::node::{HeartbeatRequest, NodeUsage, SessionOrigin};
+use bosun_raft::ServerId;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use super::timeouts::milliseconds;
-use crate::raft::ServerId;
 
 /// The sessions by node name. Cheap to clone.
 #[derive(Clone, Default)]

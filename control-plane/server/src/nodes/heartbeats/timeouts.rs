@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::raft::{CLOCK_DRIFT_PERCENT, RaftSettings};
+use bosun_raft::{CLOCK_DRIFT_PERCENT, RaftSettings};
 
 /// How long after the end of the lease the agent or the supervisor may take to stop fenced pods. They check several
 /// times within this, and the rest is for SIGKILL.

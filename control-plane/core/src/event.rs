@@ -7,7 +7,7 @@ use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Object};
 
-use crate::plan::Note;
+use crate::plan::{Note, Plan};
 use crate::stamp::{derived_uid, fingerprint};
 use crate::state::{Snapshot, Write};
 
@@ -18,6 +18,13 @@ const NAME_PART_MAX: usize = 200;
 pub fn is_recorded(snapshot: &Snapshot, note: &Note, component: &str) -> bool {
     let (namespace, name) = place(note, component);
     snapshot.find::<Event>(namespace, &name).is_some()
+}
+
+impl Plan {
+    /// Takes the last note back if an equal Event exists: for notes that every decision would repeat.
+    pub fn drop_last_note_if_recorded(&mut self, snapshot: &Snapshot, component: &str) {
+        self.notes.pop_if(|note| is_recorded(snapshot, note, component));
+    }
 }
 
 /// The write that records a note: a new Event, or a higher count of an equal one.

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use bosun_proto::batch_v1::Job;
 use bosun_proto::{Object, Resource};
 
+use crate::field_error::{FieldError, FieldErrorKind};
 use crate::kinds::job::{self, AFTER_ANNOTATION, Predecessor, is_waiting};
-use crate::refusal::{FieldError, FieldErrorKind};
 use crate::state::Snapshot;
 
 /// The error for a Job that would wait for itself through others; `None` when it would not.

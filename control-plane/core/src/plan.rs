@@ -3,7 +3,6 @@
 use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Object};
 
-use crate::event;
 use crate::state::{Snapshot, Write};
 
 /// The most objects in a plan, which is one transaction. A decision that needs more returns the first part, and is
@@ -65,12 +64,6 @@ impl Plan {
     /// Adds a note that becomes an Event of type Warning.
     pub fn warn(&mut self, about: &Key, uid: &str, reason: &str, message: impl Into<String>) {
         self.push_note(about, uid, reason, message.into(), true);
-    }
-
-    /// Takes the last note back if an equal Event exists: for notes that every decision would repeat.
-    pub fn drop_last_note_if_recorded(&mut self, snapshot: &Snapshot, component: &str) {
-        self.notes
-            .pop_if(|note| event::is_recorded(snapshot, note, component));
     }
 
     fn push_note(&mut self, about: &Key, uid: &str, reason: &str, message: String, warning: bool) {

@@ -9,8 +9,9 @@ use bosun_proto::{Key, Kind, Resource, Time};
 use serde::{Deserialize, Serialize};
 
 use super::rbac::Subject;
+use crate::field_error::FieldError;
 use crate::kinds::pod;
-use crate::refusal::{FieldError, Refusal};
+use crate::refusal::Refusal;
 use crate::stamp::Stamp;
 use crate::state::Snapshot;
 

@@ -12,6 +12,7 @@ use crate::refusal::Refusal;
 use crate::stamp::Stamp;
 use crate::state::Snapshot;
 use crate::testing::Fixture;
+use crate::unknown_fields::UnknownFields;
 
 #[path = "deletion_tests.rs"]
 mod deletion_tests;

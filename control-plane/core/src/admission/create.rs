@@ -7,12 +7,12 @@ use super::{
     Admitted, check_size, claims, job_retry, limit_ranges, limits, missing_image, network, pipeline,
     pipeline_retry, pod_security, priority, warnings,
 };
-use crate::job_dependencies;
+use crate::field_error::FieldError;
 use crate::kinds::{self, metadata};
-use crate::managed_fields;
-use crate::refusal::{FieldError, Refusal};
+use crate::refusal::Refusal;
 use crate::stamp::Stamp;
 use crate::state::{Rejection, Snapshot, Write, namespace_accepts};
+use crate::{job_dependencies, managed_fields};
 
 /// Fills in and checks a new object.
 pub fn create(snapshot: &Snapshot, mut object: Object, stamp: &mut Stamp<'_>) -> Result<Admitted, Refusal> {

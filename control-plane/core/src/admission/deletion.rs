@@ -12,9 +12,10 @@ use bosun_proto::{Key, Kind, Object, Resource};
 
 use super::Admitted;
 use crate::access;
+use crate::field_error::FieldError;
 use crate::kinds::metadata::{FOREGROUND_FINALIZER, ORPHAN_FINALIZER};
 use crate::kinds::{namespace, pod, priority_class};
-use crate::refusal::{FieldError, Refusal};
+use crate::refusal::Refusal;
 use crate::state::{Snapshot, Write};
 
 /// The only value of `dryRun` that Kubernetes knows.

@@ -4,11 +4,11 @@ use bosun_proto::core_v1::{LimitRange, LimitRangeItem, PodSpec};
 use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::{Object, Resource};
 
+use crate::field_error::FieldError;
 use crate::kinds::limit_range::{CLAIM, CONTAINER, POD, add_missing, items};
 use crate::kinds::pod::totals::ResourceList;
 use crate::kinds::resource_names::{nanos, quantity};
 use crate::kinds::{persistent_volume_claim, pod};
-use crate::refusal::FieldError;
 use crate::state::Snapshot;
 
 /// The annotation that lists the defaults which a pod got. Source of its name and form: Kubernetes.

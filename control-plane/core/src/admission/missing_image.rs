@@ -4,8 +4,8 @@ use bosun_proto::Object;
 use bosun_proto::core_v1::PodSpec;
 
 use super::may_run_processes;
+use crate::field_error::FieldError;
 use crate::kinds::{pod, template};
-use crate::refusal::FieldError;
 use crate::state::Snapshot;
 
 /// The missing images of a pod, or of the pod template of another object.

@@ -44,7 +44,7 @@ pub use create::{create, without_stray_namespace};
 pub use deletion::{DeleteRequest, Propagation, delete};
 pub use eviction::evict;
 pub use missing_account::account_may_follow;
-pub use patch::{Patch, PatchType, UnknownFields, apply_operations, invalid_patch, patched};
+pub use patch::{Patch, PatchType, apply_operations, invalid_patch, patched};
 pub use server_side_apply::{ServerSideApply, server_side_apply};
 pub use tracked::{tracked, with_undo_tracked};
 pub use update::{finalize, request_key, update, update_status};

@@ -9,9 +9,10 @@ use bosun_proto::core_v1::{Node, Service, ServiceSpec};
 use bosun_proto::networking_v1::{Ingress, IngressClass, NetworkPolicy};
 use bosun_proto::{Key, Object, Resource};
 
+use crate::field_error::FieldError;
 use crate::kinds::{ingress, ingress_class, node, service};
 use crate::network::FreeNumbers;
-use crate::refusal::{FieldError, Refusal};
+use crate::refusal::Refusal;
 use crate::state::{Allocation, Snapshot};
 
 /// Source: Kubernetes' default.

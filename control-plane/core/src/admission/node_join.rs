@@ -10,9 +10,10 @@ use bosun_proto::{Object, Resource, SharedTexts};
 
 use super::node_labels;
 use crate::event;
+use crate::field_error::FieldError;
 use crate::kinds::{self, metadata, node};
 use crate::plan::Note;
-use crate::refusal::{FieldError, Refusal};
+use crate::refusal::Refusal;
 use crate::stamp::Stamp;
 use crate::state::{Snapshot, Write};
 

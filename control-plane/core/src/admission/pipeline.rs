@@ -5,10 +5,10 @@ use std::sync::Arc;
 use bosun_proto::batch_v1::{CronJob, Job};
 use bosun_proto::{Object, Resource};
 
+use crate::field_error::{FieldError, FieldErrorKind};
 use crate::kinds::cron_job::{self, DUE_TIME_ANNOTATION, triggers};
 use crate::kinds::job::{self, AFTER_ANNOTATION, step};
 use crate::pipelines::{Membership, PIPELINES_FORMAT, impossible_graph};
-use crate::refusal::{FieldError, FieldErrorKind};
 use crate::state::Snapshot;
 
 const AFTER_FIELD: &str = "spec.jobTemplate.metadata.annotations[bosun.dev/after]";

@@ -9,11 +9,11 @@ use super::{
     Admitted, check_size, claims, deletion, limits, missing_image, network, pipeline, pod_security,
     pod_status, priority, warnings,
 };
-use crate::job_dependencies;
+use crate::field_error::FieldError;
 use crate::kinds::{self, metadata};
-use crate::managed_fields;
-use crate::refusal::{FieldError, Refusal};
+use crate::refusal::Refusal;
 use crate::state::Snapshot;
+use crate::{job_dependencies, managed_fields};
 
 /// Replaces an object except for its status and the fields that the system sets.
 pub fn update(snapshot: &Snapshot, mut object: Object, now: Time) -> Result<Admitted, Refusal> {

@@ -7,7 +7,7 @@ use bosun_proto::{Kind, Name, Object};
 
 use super::check::Check;
 use super::{Column, age, names, service_account};
-use crate::refusal::FieldError;
+use crate::field_error::FieldError;
 
 /// The API group of roles and bindings, and of the people and groups that bindings name.
 pub(crate) const GROUP: &str = "rbac.authorization.k8s.io";
@@ -170,12 +170,12 @@ macro_rules! binding_rules {
                 $crate::kinds::bindings::fill_defaults(&mut self.role_ref, &mut self.subjects);
             }
 
-            fn validate(&self) -> Vec<$crate::refusal::FieldError> {
+            fn validate(&self) -> Vec<$crate::field_error::FieldError> {
                 let kind = <Self as ::bosun_proto::Resource>::KIND;
                 $crate::kinds::bindings::validate(kind, self.role_ref.as_ref(), &self.subjects)
             }
 
-            fn validate_update(&self, old: &Self) -> Vec<$crate::refusal::FieldError> {
+            fn validate_update(&self, old: &Self) -> Vec<$crate::field_error::FieldError> {
                 $crate::kinds::bindings::validate_update(old.role_ref.as_ref(), self.role_ref.as_ref())
             }
 

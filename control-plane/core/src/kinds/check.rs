@@ -3,7 +3,7 @@
 
 use bosun_proto::scalars::Quantity;
 
-use crate::refusal::{FieldError, FieldErrorKind};
+use crate::field_error::{FieldError, FieldErrorKind};
 
 /// At most this many errors are reported: more do not help.
 const ERRORS_MAX: usize = 50;

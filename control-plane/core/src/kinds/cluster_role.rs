@@ -7,7 +7,7 @@ use bosun_proto::{Kind, Resource};
 use super::check::Check;
 use super::selector::check_label_selector;
 use super::{Column, Rules, names, policy_rules};
-use crate::refusal::FieldError;
+use crate::field_error::FieldError;
 
 impl Rules for ClusterRole {
     fn name_problem(name: &str) -> Option<String> {

@@ -6,7 +6,7 @@ use bosun_proto::scalars::Time;
 
 use super::check::Check;
 use super::{Column, Rules, age, names};
-use crate::refusal::{FieldError, FieldErrorKind};
+use crate::field_error::{FieldError, FieldErrorKind};
 
 /// The most that the values of a ConfigMap or a Secret may hold together, in bytes. Source: Kubernetes.
 pub const DATA_BYTES_MAX: usize = 1 << 20;

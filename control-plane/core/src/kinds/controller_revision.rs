@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::check::Check;
 use super::{Column, Rules, age, controller_of, or_none, workload};
-use crate::refusal::FieldError;
+use crate::field_error::FieldError;
 
 /// The label that says from which revision a pod is. Source: Kubernetes.
 pub const REVISION_LABEL: &str = "controller-revision-hash";

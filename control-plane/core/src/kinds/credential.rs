@@ -7,7 +7,7 @@ use bosun_proto::{Kind, Resource};
 
 use super::check::Check;
 use super::{Column, Rules, age, names, or_none};
-use crate::refusal::FieldError;
+use crate::field_error::FieldError;
 
 /// The kinds whose objects have keys.
 const OWNERS: [Kind; 2] = [Kind::User, Kind::Node];

@@ -11,7 +11,7 @@ use super::pod::defaults::or_text;
 use super::pod_count::{check_pod_count, rounded_up};
 use super::workload::{self, DEFAULT_REVISIONS, ON_DELETE, ROLLING_UPDATE};
 use super::{Column, Rules, age, or_none, unenforced};
-use crate::refusal::FieldError;
+use crate::field_error::FieldError;
 
 static NO_SPEC: LazyLock<DaemonSetSpec> = LazyLock::new(DaemonSetSpec::default);
 static NO_STATUS: LazyLock<DaemonSetStatus> = LazyLock::new(DaemonSetStatus::default);

@@ -7,7 +7,7 @@ use bosun_proto::{Key, Kind, Resource, Time};
 
 use super::check::Check;
 use super::{Column, Rules, addresses, age, first_few, names};
-use crate::refusal::FieldError;
+use crate::field_error::FieldError;
 
 /// The label that names the Service of a slice.
 pub const SERVICE_LABEL: &str = "kubernetes.io/service-name";

@@ -5,7 +5,7 @@ use bosun_proto::{Resource, Time};
 
 use super::check::Check;
 use super::{Column, Rules, addresses, age, first_few, names};
-use crate::refusal::FieldError;
+use crate::field_error::FieldError;
 
 impl Rules for Endpoints {
     fn fill_defaults(&mut self) {

@@ -6,7 +6,7 @@ use bosun_proto::scalars::Time;
 
 use super::check::Check;
 use super::{Column, Rules, age, names};
-use crate::refusal::FieldError;
+use crate::field_error::FieldError;
 
 /// The namespaces of Events about objects without a namespace.
 const NAMESPACE_OF_CLUSTER_EVENTS: [&str; 2] = ["default", "kube-system"];

@@ -5,7 +5,7 @@ use bosun_proto::scalars::Time;
 use serde_json::Value;
 
 use crate::cron::TimeZones;
-use crate::refusal::FieldError;
+use crate::field_error::FieldError;
 use crate::testing::objects_from_yaml;
 
 /// When everything in these tests is made.

@@ -9,7 +9,7 @@ use bosun_proto::{Resource, Time};
 
 use super::check::Check;
 use super::{Column, Rules, addresses, age, first_few, names, or_none};
-use crate::refusal::FieldError;
+use crate::field_error::FieldError;
 
 /// The older way to name the class of an Ingress.
 pub const CLASS_ANNOTATION: &str = "kubernetes.io/ingress.class";

@@ -7,7 +7,7 @@ use bosun_proto::{Resource, Time};
 
 use super::check::Check;
 use super::{Column, Rules, age, ingress, names, or_none};
-use crate::refusal::FieldError;
+use crate::field_error::FieldError;
 
 const DEFAULT_ANNOTATION: &str = "ingressclass.kubernetes.io/is-default-class";
 /// Source: Kubernetes.

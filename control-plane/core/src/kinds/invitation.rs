@@ -6,7 +6,7 @@ use bosun_proto::scalars::Time;
 
 use super::check::Check;
 use super::{Column, Rules, age, names, wrong_time};
-use crate::refusal::FieldError;
+use crate::field_error::FieldError;
 
 /// How long an invitation is valid by default: one day.
 const EXPIRATION_SECONDS: i64 = 24 * 3_600;

@@ -7,7 +7,7 @@ use bosun_proto::scalars::Time;
 
 use super::check::Check;
 use super::{Column, Rules, age};
-use crate::refusal::FieldError;
+use crate::field_error::FieldError;
 
 impl Rules for Lease {
     fn validate(&self) -> Vec<FieldError> {

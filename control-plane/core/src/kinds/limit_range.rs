@@ -9,7 +9,7 @@ use bosun_proto::scalars::Time;
 use super::check::Check;
 use super::resource_names::{self, ONE, Quantities, nanos};
 use super::{Column, Rules};
-use crate::refusal::FieldError;
+use crate::field_error::FieldError;
 
 /// The type of an item that bounds each container.
 pub(crate) const CONTAINER: &str = "Container";

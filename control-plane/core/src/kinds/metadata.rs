@@ -10,7 +10,7 @@ use bosun_proto::{Kind, Object};
 use super::check::Check;
 use super::names;
 use super::pod::node_loss_times::{DELAY, PAUSE_LIMIT};
-use crate::refusal::{FieldError, FieldErrorKind};
+use crate::field_error::{FieldError, FieldErrorKind};
 
 /// The most that the keys and values of all annotations of an object may hold together, in bytes.
 const ANNOTATIONS_BYTES_MAX: usize = 256 << 10;

@@ -10,7 +10,7 @@ use bosun_proto::scalars::Time;
 use bosun_proto::{Kind, Object, Resource, with_message, with_message_type};
 
 use crate::cron::TimeZones;
-use crate::refusal::FieldError;
+use crate::field_error::FieldError;
 
 mod addresses;
 pub mod age;

@@ -9,7 +9,7 @@ use bosun_proto::scalars::Time;
 
 use super::check::Check;
 use super::{Column, Rules, age, metadata, names, pod_security};
-use crate::refusal::FieldError;
+use crate::field_error::FieldError;
 
 /// The label that carries a namespace's name, so that selectors can name it.
 pub const NAME_LABEL: &str = "kubernetes.io/metadata.name";

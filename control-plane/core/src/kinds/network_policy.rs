@@ -2,15 +2,14 @@
 
 use std::sync::LazyLock;
 
-use bosun_proto::meta_v1;
 use bosun_proto::networking_v1::{NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort, NetworkPolicySpec};
 use bosun_proto::selector::LabelSelector;
-use bosun_proto::{IntOrString, Resource, Time};
+use bosun_proto::{IntOrString, Resource, Time, meta_v1};
 use ipnet::IpNet;
 
 use super::check::Check;
 use super::{Column, Rules, addresses, age, or_none, selector};
-use crate::refusal::FieldError;
+use crate::field_error::FieldError;
 
 const TYPES: [&str; 2] = ["Ingress", "Egress"];
 

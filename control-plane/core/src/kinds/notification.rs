@@ -8,7 +8,7 @@ use bosun_proto::scalars::Time;
 
 use super::check::Check;
 use super::{Column, Rules, age, names, or_none};
-use crate::refusal::FieldError;
+use crate::field_error::FieldError;
 
 /// What `spec.format` may say.
 pub const FORMATS: [&str; 5] = ["Alertmanager", "Slack", "Teams", "Text", "Webhook"];

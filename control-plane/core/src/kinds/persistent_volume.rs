@@ -13,7 +13,7 @@ pub use bosun_proto::volumes::is_provisioned;
 use super::check::Check;
 use super::selector::check_node_selector;
 use super::{Column, Rules, age, names, or_none};
-use crate::refusal::FieldError;
+use crate::field_error::FieldError;
 
 /// The phases.
 pub mod phase {

@@ -13,7 +13,7 @@ use super::persistent_volume::{
 };
 use super::selector::check_label_selector;
 use super::{Column, Rules, age, names, or_none};
-use crate::refusal::FieldError;
+use crate::field_error::FieldError;
 
 /// The phases.
 pub mod phase {

@@ -11,7 +11,7 @@ use super::check::Check;
 use super::pod_count::check_pod_count;
 use super::selector::check_label_selector;
 use super::{Column, Rules, age, names};
-use crate::refusal::FieldError;
+use crate::field_error::FieldError;
 
 static NO_SPEC: LazyLock<PodDisruptionBudgetSpec> = LazyLock::new(PodDisruptionBudgetSpec::default);
 static NO_STATUS: LazyLock<PodDisruptionBudgetStatus> = LazyLock::new(PodDisruptionBudgetStatus::default);

@@ -7,7 +7,7 @@ use bosun_proto::scheduling_v1::PriorityClass;
 
 use super::check::Check;
 use super::{Column, Rules, age, names};
-use crate::refusal::FieldError;
+use crate::field_error::FieldError;
 
 /// The highest priority of classes that are not built in. Source: Kubernetes.
 pub const PRIORITY_MAX: i32 = 1_000_000_000;

@@ -9,7 +9,7 @@ use bosun_proto::{Kind, Resource};
 use super::check::Check;
 use super::workload::{self, StatusCounts};
 use super::{Column, Rules, age, unenforced};
-use crate::refusal::FieldError;
+use crate::field_error::FieldError;
 
 static NO_SPEC: LazyLock<ReplicaSetSpec> = LazyLock::new(ReplicaSetSpec::default);
 static NO_STATUS: LazyLock<ReplicaSetStatus> = LazyLock::new(ReplicaSetStatus::default);

@@ -6,7 +6,7 @@ use bosun_proto::{Kind, Resource};
 
 use super::check::Check;
 use super::{Column, Rules, names, policy_rules};
-use crate::refusal::FieldError;
+use crate::field_error::FieldError;
 
 impl Rules for Role {
     fn name_problem(name: &str) -> Option<String> {

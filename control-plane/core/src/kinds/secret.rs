@@ -8,7 +8,7 @@ use serde::de::IgnoredAny;
 use super::check::Check;
 use super::config_map::{check_entries, check_immutable, check_size};
 use super::{Column, Rules, age};
-use crate::refusal::FieldError;
+use crate::field_error::FieldError;
 
 const DEFAULT_TYPE: &str = "Opaque";
 const ACCOUNT_TOKEN: &str = "kubernetes.io/service-account-token";

@@ -9,7 +9,7 @@ use bosun_proto::volumes::LOCAL_PROVISIONER;
 use super::check::Check;
 use super::persistent_volume::{DELETE, RETAIN};
 use super::{Column, Rules, age, names};
-use crate::refusal::FieldError;
+use crate::field_error::FieldError;
 
 /// The provisioner of classes whose volumes are all created by hand. Source: Kubernetes.
 const NO_PROVISIONER: &str = "kubernetes.io/no-provisioner";

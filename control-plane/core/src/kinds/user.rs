@@ -6,7 +6,7 @@ use bosun_proto::scalars::Time;
 
 use super::check::Check;
 use super::{Column, Rules, age, names, or_none};
-use crate::refusal::FieldError;
+use crate::field_error::FieldError;
 
 /// The most groups of a person. The roles of each one are looked up for every request.
 const GROUPS_MAX: usize = 50;

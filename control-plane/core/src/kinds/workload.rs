@@ -12,7 +12,7 @@ use super::pod::defaults::fill_template;
 use super::pod::validation::check_template;
 use super::selector::{check_label_selector, matches};
 use super::{names, or_none};
-use crate::refusal::{FieldError, FieldErrorKind};
+use crate::field_error::{FieldError, FieldErrorKind};
 
 /// The strategy that replaces pods when the template has changed.
 pub(super) const ROLLING_UPDATE: &str = "RollingUpdate";

@@ -10,9 +10,9 @@ use super::managers::{self, Operation, Share};
 use super::merge::{merge, prune};
 use super::structure::Structure;
 use super::{FieldManager, document, managed_part, share_of, string_data};
-use crate::admission::UnknownFields;
 use crate::kinds;
 use crate::refusal::{ManagedField, Refusal};
+use crate::unknown_fields::UnknownFields;
 
 /// The manager that keeps [`LAST_APPLIED`] up to date, if the object has it. Source: Kubernetes.
 const KUBECTL: &str = "kubectl";

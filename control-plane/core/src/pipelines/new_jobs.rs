@@ -6,10 +6,11 @@ use bosun_proto::batch_v1::{CronJob, Job};
 use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::{Kind, Object, Resource};
 
+use crate::field_error::FieldError;
 use crate::kinds::cron_job::{self, SCHEDULED_ANNOTATION};
+use crate::kinds::job;
 use crate::kinds::job::step::{self, RUN_DEADLINE_ANNOTATION};
-use crate::kinds::{self, controller_reference, job};
-use crate::refusal::FieldError;
+use crate::kinds::{self, controller_reference};
 use crate::state::Snapshot;
 
 /// What the Jobs that are created together for a run have in common.

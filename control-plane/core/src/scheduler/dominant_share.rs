@@ -3,7 +3,8 @@
 use bosun_proto::core_v1::Namespace;
 
 use crate::kinds::namespace;
-use crate::state::{ResourceAmounts, Snapshot};
+use crate::resource_amounts::ResourceAmounts;
+use crate::state::Snapshot;
 
 /// The share of a namespace that holds all of a resource.
 pub(super) const WHOLE: i128 = 1_000_000_000_000;

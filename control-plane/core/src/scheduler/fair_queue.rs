@@ -11,7 +11,8 @@ use bosun_proto::core_v1::Pod;
 use super::candidates::{self, Candidate};
 use super::dominant_share;
 use crate::kinds::pod;
-use crate::state::{BacklogPart, ResourceAmounts, Snapshot};
+use crate::resource_amounts::ResourceAmounts;
+use crate::state::{BacklogPart, Snapshot};
 
 /// A namespace keeps its turn until its share has grown by this much. In a large cluster, neighbouring pods then mostly belong to one
 /// Job, so they share their group, their portion and the branches of the state that they change.

@@ -12,7 +12,8 @@ use super::preassigned;
 use super::preemption::{self, RunningPod};
 use super::priority::Priority;
 use crate::kinds::pod;
-use crate::state::{NO_AMOUNTS, ResourceAmounts, Snapshot};
+use crate::resource_amounts::{NO_AMOUNTS, ResourceAmounts};
+use crate::state::Snapshot;
 
 /// A node during a batch. Small, and mostly references into the snapshot: a batch has one for each node, and reads few of them
 /// further.

@@ -10,7 +10,8 @@ use super::priority::Priority;
 use super::topology_rules::TopologyRules;
 use crate::admission::pod_security;
 use crate::kinds::{node, pod};
-use crate::state::{ResourceAmounts, Snapshot};
+use crate::resource_amounts::ResourceAmounts;
+use crate::state::Snapshot;
 use crate::volumes::{PodVolumes, TakenBytes};
 
 /// Pods with equal requirements are suited to the same nodes, equally well, so a batch computes them once.

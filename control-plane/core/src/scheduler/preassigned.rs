@@ -9,15 +9,15 @@ use bosun_proto::Resource;
 use bosun_proto::core_v1::{NodeLossPolicy, Pod, PodCondition};
 use bosun_proto::scalars::Time;
 
-use super::NAME;
-use super::filters;
 use super::node_info::NodeInfo;
 use super::pod_requirements::{HostPort, PodRequirements, host_ports};
+use super::{NAME, filters};
 use crate::admission::{node_loss_policy, pod_security, pod_status};
 use crate::event;
 use crate::kinds::pod;
 use crate::plan::Plan;
-use crate::state::{ResourceAmounts, Snapshot, Write};
+use crate::resource_amounts::ResourceAmounts;
+use crate::state::{Snapshot, Write};
 use crate::volumes::TakenBytes;
 
 /// Accepts the pod on its node, or fails it with the reason. Source: the checks of Kubernetes' kubelet, and its

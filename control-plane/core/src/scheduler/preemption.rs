@@ -18,7 +18,8 @@ use super::preemption_preview::PreemptionPreview;
 use super::priority::Priority;
 use crate::kinds::pod;
 use crate::plan::PLAN_OBJECTS_MAX;
-use crate::state::{ResourceAmounts, Snapshot};
+use crate::resource_amounts::ResourceAmounts;
+use crate::state::Snapshot;
 
 /// At most this many pods are preempted for one: they have to fit into the transaction that nominates it.
 const VICTIMS_MAX: usize = PLAN_OBJECTS_MAX - 1;

@@ -11,7 +11,8 @@ use serde::{Deserialize, Serialize};
 use super::fair_queue::{FairQueue, Lookahead};
 use super::{dominant_share, preemption};
 use crate::kinds::{self, job, pod};
-use crate::state::{Backlog, BacklogPart, NO_AMOUNTS, ResourceAmounts, Snapshot};
+use crate::resource_amounts::{NO_AMOUNTS, ResourceAmounts};
+use crate::state::{Backlog, BacklogPart, Snapshot};
 
 /// A report lists this many entries, and counts the others.
 const ENTRIES_MAX: usize = 500;

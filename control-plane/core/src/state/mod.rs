@@ -27,7 +27,6 @@ mod quotas;
 mod requests;
 #[cfg(test)]
 mod requests_tests;
-mod resource_amounts;
 mod services;
 mod snapshot;
 mod unassigned_pods;
@@ -46,8 +45,6 @@ pub(crate) use precondition::namespace_accepts;
 pub use protected_pods::ProtectedPods;
 pub(crate) use quotas::QuotaRoom;
 pub use requests::{CompletedRequest, NO_REQUEST, RequestId};
-pub(crate) use resource_amounts::NO_AMOUNTS;
-pub use resource_amounts::ResourceAmounts;
 pub use snapshot::Snapshot;
 pub(crate) use unassigned_pods::{Backlog, BacklogPart};
 pub(crate) use waiting_pods::WaitingPods;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use bosun_proto::core_v1::Node;
 
-use super::resource_amounts::ResourceAmounts;
 use crate::kinds::node;
+use crate::resource_amounts::ResourceAmounts;
 
 /// An entry of the index of nodes.
 ///

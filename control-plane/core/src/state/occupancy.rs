@@ -6,9 +6,9 @@ use bosun_proto::core_v1::Pod;
 use bosun_proto::{Key, Name};
 use imbl::{OrdMap, OrdSet};
 
-use super::resource_amounts::ResourceAmounts;
 use super::snapshot::Snapshot;
 use crate::kinds::pod;
+use crate::resource_amounts::ResourceAmounts;
 
 /// Part of the indexes of the state.
 #[derive(Clone, Debug, Default)]

@@ -6,10 +6,10 @@ use bosun_proto::core_v1::{Namespace, Pod};
 use bosun_proto::{Key, Kind, Object, Resource};
 
 use super::allocations;
-use super::resource_amounts::ResourceAmounts;
 use super::snapshot::Snapshot;
 use super::write::{Reason, Write, version_of};
 use crate::kinds::{node, pod};
+use crate::resource_amounts::ResourceAmounts;
 
 /// Whether `write` may happen on `state`.
 pub(super) fn check(state: &Snapshot, write: &Write) -> Result<(), Reason> {

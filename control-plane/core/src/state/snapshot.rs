@@ -18,12 +18,12 @@ use super::open_pod::OpenPod;
 use super::placement::PlacementIndex;
 use super::protected_pods::ProtectedPodsByBudget;
 use super::requests::{CompletedRequest, RequestId, Requests};
-use super::resource_amounts::ResourceAmounts;
 use super::waiting_pods::WaitingPods;
 use super::write::version_of;
 use crate::cron::TimeZones;
 use crate::kinds;
 use crate::kinds::bindings::RoleHolder;
+use crate::resource_amounts::ResourceAmounts;
 
 /// All objects at one version. Cloning is cheap; a clone never changes.
 #[derive(Clone, Debug)]

@@ -11,7 +11,8 @@ use super::{Fixture, objects_from_yaml};
 use crate::access::rbac::{self, AccessRequest, AccessTarget, Subject};
 use crate::kinds;
 use crate::node_health::NodeHealth;
-use crate::state::{ResourceAmounts, Write};
+use crate::resource_amounts::ResourceAmounts;
+use crate::state::Write;
 
 /// Applies one example and compares what it made with `expected`: kind and name of each object.
 pub(super) fn apply(text: &str, expected: &[(Kind, &str)]) -> Fixture {

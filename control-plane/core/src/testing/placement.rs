@@ -5,7 +5,8 @@ use bosun_proto::core_v1::{Node, Pod};
 
 use crate::kinds::pod;
 use crate::kinds::pod::terms::{self, PodTerm};
-use crate::state::{ResourceAmounts, Snapshot};
+use crate::resource_amounts::ResourceAmounts;
+use crate::state::Snapshot;
 
 /// The node has room for all its pods, and no pod is there against its own rules or those of another pod.
 ///

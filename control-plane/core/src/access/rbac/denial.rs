@@ -1,12 +1,10 @@
 //! What somebody hears who may not do something: the words of Kubernetes, which people search for, and a way out if there is one.
 
-use std::fmt;
-
 use bosun_proto::{Key, Kind};
 
 use super::held_roles::{namespaces_with_roles, rules_of_role};
 use super::{AccessRequest, AccessTarget, Subject, Verdict, decide, rule};
-use crate::refusal::Refusal;
+use crate::refusal::{Denial, Refusal};
 use crate::state::Snapshot;
 
 /// How many other namespaces are tried for a message.
@@ -14,40 +12,6 @@ const NAMESPACES_MAX: usize = 10;
 
 /// The role that allows everything.
 const STRONGEST_ROLE: &str = "cluster-admin";
-
-/// Something that nobody has allowed somebody to do. Kubernetes names it like an object, also if there are no such objects.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Denial {
-    /// The API group; empty for the core group.
-    pub group: String,
-    /// The plural name: `pods`. Empty for a path that names no kind of object.
-    pub resource: String,
-    /// Empty if the request names no object.
-    pub name: String,
-    /// Who may not do what, and what they can do instead.
-    pub message: String,
-}
-
-impl fmt::Display for Denial {
-    /// In the words of Kubernetes, which people search for.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            group,
-            resource,
-            name,
-            message,
-        } = self;
-        if !resource.is_empty() {
-            let dot = if group.is_empty() { "" } else { "." };
-            write!(f, "{resource}{dot}{group} ")?;
-            if !name.is_empty() {
-                write!(f, "{name:?} ")?;
-            }
-            f.write_str("is ")?;
-        }
-        write!(f, "forbidden: {message}")
-    }
-}
 
 /// Refuses what nobody has allowed this subject to do. Returns why everything else is allowed.
 ///

@@ -19,7 +19,7 @@ use bosun_proto::{Key, Kind};
 pub use authorizer::{decide, rules_of};
 pub(crate) use default_roles::default_role_warning;
 pub use default_roles::{bootstrap, is_discovery_call};
-pub use denial::{Denial, require};
+pub use denial::require;
 pub use grant::{check_grant, holds_everything};
 pub(crate) use held_roles::role_key;
 pub use impersonation::{Impersonation, impersonate};

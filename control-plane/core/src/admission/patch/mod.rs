@@ -8,7 +8,9 @@ mod tolerated;
 use bosun_proto::{Key, Object, request_size, schema};
 use serde_json::Value;
 
-use crate::refusal::{FieldError, Refusal};
+use crate::field_error::FieldError;
+use crate::refusal::Refusal;
+use crate::unknown_fields::UnknownFields;
 
 /// The patch formats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,18 +22,6 @@ pub enum PatchType {
     /// Kubernetes' strategic merge patch: as [`PatchType::Merge`], but lists whose elements have keys are merged, and directives
     /// such as `$patch: delete` say more.
     Strategic,
-}
-
-/// What becomes of fields that the kind does not have. Source: Kubernetes' parameter `fieldValidation`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum UnknownFields {
-    /// The request is refused.
-    #[default]
-    Refuse,
-    /// They are left out, and a warning names each.
-    Warn,
-    /// They are left out.
-    Drop,
 }
 
 /// A change to an object, as a client describes it.
@@ -107,22 +97,6 @@ pub fn patched(stored: &Object, patch: &Patch<'_>) -> Result<(Object, Vec<String
         ));
     }
     Ok((object, warnings))
-}
-
-impl UnknownFields {
-    /// The warnings about fields that were left out, by their paths; or why the request cannot be done.
-    pub fn warnings_or_error(self, unknown: &[String]) -> Result<Vec<String>, String> {
-        let named = unknown.iter().map(|path| format!("unknown field \"{path}\""));
-        match self {
-            Self::Refuse if !unknown.is_empty() => {
-                // Kubernetes' words, which clients look for.
-                let all: Vec<_> = named.collect();
-                Err(format!("strict decoding error: {}", all.join(", ")))
-            }
-            Self::Warn => Ok(named.collect()),
-            Self::Refuse | Self::Drop => Ok(Vec::new()),
-        }
-    }
 }
 
 /// Changes the document of an object by a JSON patch, within limits of work, size and depth.

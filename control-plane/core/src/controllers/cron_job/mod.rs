@@ -15,6 +15,7 @@ mod create_job;
 mod due_times;
 mod ended_runs;
 mod old_jobs;
+mod overdue;
 mod queue;
 mod triggered;
 
@@ -30,6 +31,8 @@ use crate::kinds::{cron_job, job};
 use crate::pipelines::{Membership, connected};
 use crate::plan::{Note, Plan};
 use crate::state::{Change, Snapshot, Write};
+
+pub use overdue::overdue;
 
 const NAME: &str = "cronjob-controller";
 

@@ -2,7 +2,6 @@
 
 pub mod last_result;
 mod options;
-mod overdue;
 pub mod since;
 pub mod triggers;
 
@@ -20,14 +19,13 @@ pub use options::{
     CAUGHT_UP_MAX, CatchUp, ON_OVERLAP_ANNOTATION, Options, PING_ANNOTATION, RUN_OPTIONS,
     SCHEDULE_RULES_ANNOTATION, schedule,
 };
-pub use overdue::overdue;
 pub use since::SINCE_ANNOTATION;
 
 use super::check::Check;
 use super::job::{defaults::fill_template_spec, only_indexes, start, validation};
 use super::{Column, Rules, age, metadata, or_none, unenforced, workload};
 use crate::cron::{Schedule, TimeZones};
-use crate::refusal::{FieldError, FieldErrorKind};
+use crate::field_error::{FieldError, FieldErrorKind};
 
 /// The longest name: a Job's name is a DNS label and has 11 letters more. Source: Kubernetes.
 const NAME_MAX: usize = 52;

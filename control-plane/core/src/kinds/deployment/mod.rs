@@ -19,7 +19,7 @@ use super::check::Check;
 use super::pod_count::{check_pod_count, percentage};
 use super::workload::{self, DEFAULT_REVISIONS, ROLLING_UPDATE, StatusCounts};
 use super::{Column, Rules, age, unenforced};
-use crate::refusal::FieldError;
+use crate::field_error::FieldError;
 
 /// The strategy that ends all old pods before it starts a new one.
 pub const RECREATE: &str = "Recreate";

@@ -35,7 +35,7 @@ pub use start::{AFTER_ANNOTATION, Predecessor, predecessors, set_predecessors, s
 
 use super::check::Check;
 use super::{Column, Rules, unenforced, workload};
-use crate::refusal::FieldError;
+use crate::field_error::FieldError;
 
 /// The condition of a Job that waits for others. Its status becomes False once the Job may start.
 pub const WAITING: &str = "bosun.dev/Waiting";

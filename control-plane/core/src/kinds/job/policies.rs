@@ -6,9 +6,9 @@ use bosun_proto::batch_v1::{
 };
 
 use super::{Indexes, is_indexed};
+use crate::field_error::FieldErrorKind;
 use crate::kinds::check::Check;
 use crate::kinds::names;
-use crate::refusal::FieldErrorKind;
 
 /// The most rules of either policy, and the most conditions of one rule.
 const RULES_MAX: usize = 20;

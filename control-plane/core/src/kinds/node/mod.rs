@@ -20,7 +20,7 @@ use bosun_proto::{POD_ISOLATION, Resource};
 use super::check::Check;
 use super::pod::validation::TAINT_EFFECTS;
 use super::{Column, Rules, age, metadata, names, or_none};
-use crate::refusal::FieldError;
+use crate::field_error::FieldError;
 
 static NO_SPEC: LazyLock<NodeSpec> = LazyLock::new(NodeSpec::default);
 static NO_STATUS: LazyLock<NodeStatus> = LazyLock::new(NodeStatus::default);

@@ -28,7 +28,7 @@ use super::check::Check;
 use super::controller_revision::REVISION_LABEL;
 use super::deployment::revision::HASH_LABEL;
 use super::{Column, Rules, unenforced};
-use crate::refusal::FieldError;
+use crate::field_error::FieldError;
 
 /// The default of `terminationGracePeriodSeconds`: the time between the request to stop and the kill. Source:
 /// Kubernetes' pod defaults.

@@ -1,9 +1,9 @@
 //! Pods: what is refused, and by which path.
 
 use crate::cron::TimeZones;
+use crate::field_error::FieldErrorKind;
 use crate::kinds;
 use crate::kinds::fixtures::{changed, check, created, object};
-use crate::refusal::FieldErrorKind;
 
 const GOOD: &str = "
 apiVersion: v1

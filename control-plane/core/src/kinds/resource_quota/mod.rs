@@ -16,7 +16,7 @@ pub(crate) use scopes::covers;
 use super::check::Check;
 use super::resource_names::{self, COUNTS, ONE, Quantities, nanos};
 use super::{Column, Rules, age};
-use crate::refusal::FieldError;
+use crate::field_error::FieldError;
 
 const EXAMPLES: &str = "pods, requests.cpu, limits.memory, requests.nvidia.com/gpu or count/jobs.batch";
 

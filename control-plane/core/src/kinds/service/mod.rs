@@ -12,7 +12,7 @@ use bosun_proto::{Resource, Time};
 
 use super::check::Check;
 use super::{Column, Rules, age, first_few, names, or_none, pod};
-use crate::refusal::FieldError;
+use crate::field_error::FieldError;
 
 /// The type of a Service that only the cluster reaches.
 pub const CLUSTER_IP: &str = "ClusterIP";

@@ -15,7 +15,7 @@ use super::pod::defaults::or_text;
 use super::pod_count::rounded_down;
 use super::workload::{self, DEFAULT_REVISIONS, ON_DELETE, ROLLING_UPDATE};
 use super::{Column, Rules, age, names, unenforced};
-use crate::refusal::FieldError;
+use crate::field_error::FieldError;
 
 /// The policy that creates and deletes pods without waiting for others.
 const PARALLEL: &str = "Parallel";

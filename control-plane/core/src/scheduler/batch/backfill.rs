@@ -12,8 +12,9 @@ use super::Batch;
 use super::loans::Loan;
 use crate::kinds::job::gang;
 use crate::kinds::{job, pod};
+use crate::resource_amounts::ResourceAmounts;
 use crate::scheduler::node_info::NodeInfo;
-use crate::state::{ResourceAmounts, Snapshot};
+use crate::state::Snapshot;
 
 /// The end of a pod without a deadline.
 pub(super) const NEVER: i64 = i64::MAX;

@@ -11,9 +11,14 @@ use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use backfill::Gap;
 use bosun_proto::Resource;
 use bosun_proto::core_v1::Pod;
 use bosun_proto::scalars::Time;
+use decisions::Decision;
+use gangs::GangState;
+use reservations::Blocked;
+use trial::Assignment;
 
 use super::anti_affinity::AntiAffinity;
 use super::budgets::Budgets;
@@ -23,22 +28,17 @@ use super::group::{Fit, Group};
 use super::node_info::{self, NodeInfo};
 use super::pod_requirements::PodRequirements;
 use super::portions::Portion;
-use super::preassigned;
 use super::preemption::{self, Victims};
 use super::preemption_preview::PreemptionPreview;
 use super::siblings::Owners;
-use super::{pod_plans, priority, scores};
+use super::{pod_plans, preassigned, priority, scores};
 use crate::admission::node_loss_policy;
 use crate::kinds::job::gang;
 use crate::kinds::{self, pod};
 use crate::plan::Plan;
-use crate::state::{ResourceAmounts, Snapshot, Write};
+use crate::resource_amounts::ResourceAmounts;
+use crate::state::{Snapshot, Write};
 use crate::volumes::TakenBytes;
-use backfill::Gap;
-use decisions::Decision;
-use gangs::GangState;
-use reservations::Blocked;
-use trial::Assignment;
 
 /// The best of this many suitable nodes is taken. The search starts at a different node for each pod. So a pod costs
 /// no more in a cluster of thousands of nodes; in smaller clusters all nodes are compared.

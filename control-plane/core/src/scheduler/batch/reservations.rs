@@ -13,8 +13,8 @@ use bosun_proto::core_v1::Pod;
 use super::trial::Assignment;
 use super::{Batch, backfill, explain_topology, hash, loans, start};
 use crate::kinds::pod;
+use crate::resource_amounts::{NO_AMOUNTS, ResourceAmounts};
 use crate::scheduler::{dominant_share, filters, node_info, pod_plans, preemption};
-use crate::state::{NO_AMOUNTS, ResourceAmounts};
 
 /// A batch protects this many pods and gangs, the first in the queue.
 const BLOCKED_MAX: usize = 100;

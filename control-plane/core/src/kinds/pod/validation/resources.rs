@@ -7,7 +7,7 @@ use bosun_proto::scalars::Quantity;
 
 use crate::kinds::check::Check;
 use crate::kinds::names;
-use crate::state::ResourceAmounts;
+use crate::resource_amounts::ResourceAmounts;
 
 /// The resources that need no domain in front of their name.
 const BUILT_IN: [&str; 3] = ["cpu", "memory", "ephemeral-storage"];

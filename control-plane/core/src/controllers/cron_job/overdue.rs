@@ -4,7 +4,7 @@ use bosun_proto::batch_v1::CronJob;
 use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Resource};
 
-use super::{spec, status};
+use crate::kinds::cron_job::{spec, status};
 use crate::state::Snapshot;
 
 /// The CronJobs with a run that was due by `now` and that this state does not have. If the state is not the latest one, the run may have

@@ -1,15 +1,14 @@
-//! The pure core of the control plane: the state, what may change it, and what to do next.
+//! The pure core of the control plane: the state, and what may change it.
 //!
 //! Everything here is a function of its arguments, without clock, randomness, network, files and tasks. The [`state`] machine is a
-//! deterministic function of the log. [`admission`], the [`controllers`] and the [`scheduler`] are functions of a snapshot and a time.
-//! The callers (the server's leader driver, tests, the simulator) provide both.
+//! deterministic function of the log. [`admission`] is a function of a snapshot and a time. The callers (the server's leader
+//! driver, tests, the simulator) provide both.
 //!
-//! Modules only use lower ones: [`kinds`] has the rules of each kind, then come [`state`], [`access`], [`volumes`], [`admission`], and on top the [`controllers`],
-//! the [`scheduler`] and the [`notifications`].
+//! Modules only use lower ones: [`kinds`] has the rules of each kind, then come [`state`], [`access`], [`volumes`] and [`admission`].
+//! The crates bosun-scheduler and bosun-controllers build on this one, and decide what to do next.
 
 pub mod access;
 pub mod admission;
-pub mod controllers;
 pub mod cron;
 pub mod disruption_budgets;
 pub mod event;
@@ -21,17 +20,15 @@ pub mod managed_fields;
 pub mod metrics;
 pub mod network;
 pub mod node_health;
-pub mod notifications;
 pub mod pipelines;
 pub mod plan;
 pub mod refusal;
 pub mod resource_amounts;
 pub mod root_ca;
-pub mod scheduler;
 pub mod stamp;
 pub mod state;
 #[cfg(test)]
-mod testing;
+mod test_manifests;
 pub mod traces;
 pub mod unknown_fields;
 pub mod volumes;

@@ -167,7 +167,7 @@ fn api_object(snapshot: &Snapshot, mut wanted: Object) -> Option<Write> {
 }
 
 /// Names the Service that has a port, for the author of another one, who may have no right to read other namespaces.
-pub(crate) fn holder_name(holder: &Key, asking: &Key) -> String {
+pub fn holder_name(holder: &Key, asking: &Key) -> String {
     if holder.namespace == asking.namespace {
         format!("the Service {}", holder.name)
     } else {
@@ -177,7 +177,7 @@ pub(crate) fn holder_name(holder: &Key, asking: &Key) -> String {
 
 /// Picks free numbers for one object, as if at random. So concurrent decisions rarely pick the same, and a number that was just released
 /// is rarely used again at once.
-pub(crate) struct FreeNumbers {
+pub struct FreeNumbers {
     seed: String,
     draws: u64,
 }
@@ -187,7 +187,7 @@ impl FreeNumbers {
     const DRAWS_MAX: usize = 32;
 
     /// The same arguments give the same numbers.
-    pub(crate) fn new(uid: &str, version: u64) -> Self {
+    pub fn new(uid: &str, version: u64) -> Self {
         Self {
             seed: format!("{uid}/{version}"),
             draws: 0,
@@ -195,7 +195,7 @@ impl FreeNumbers {
     }
 
     /// `None` if the range is used up. Until it is nearly full, its start is left to manifests that name their number, as in Kubernetes.
-    pub(crate) fn pick(&mut self, range: Range<u32>, is_free: impl Fn(u32) -> bool) -> Option<u32> {
+    pub fn pick(&mut self, range: Range<u32>, is_free: impl Fn(u32) -> bool) -> Option<u32> {
         let left_out = (range.len() / 32).clamp(16, 256);
         let upper = range.clone().skip(left_out);
         let drawn =
@@ -212,7 +212,3 @@ impl FreeNumbers {
         numbers.nth((bits as usize).checked_rem(numbers.len())?)
     }
 }
-
-#[cfg(test)]
-#[path = "network_tests.rs"]
-mod tests;

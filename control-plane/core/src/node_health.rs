@@ -1,4 +1,4 @@
-//! Whether a node sends heartbeats. The leader finds that out, and [`crate::controllers::node_lifecycle`] decides what follows.
+//! Whether a node sends heartbeats. The leader finds that out, and `bosun_controllers::node_lifecycle` decides what follows.
 
 /// Whether a node sends heartbeats. It gets worse in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -373,6 +373,7 @@ mod tests {
     use bosun_proto::Kind;
 
     use super::*;
+    use crate::field_error::FieldErrorKind;
 
     /// The expected values are those of apimachinery's constructors of errors, by which Go programs tell refusals apart.
     #[test]

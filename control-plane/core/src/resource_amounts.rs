@@ -22,7 +22,7 @@ pub struct ResourceAmounts {
 }
 
 /// Nothing at all.
-pub(crate) static NO_AMOUNTS: ResourceAmounts = ResourceAmounts {
+pub static NO_AMOUNTS: ResourceAmounts = ResourceAmounts {
     cpu: 0,
     memory: 0,
     pods: 0,
@@ -127,13 +127,13 @@ impl ResourceAmounts {
     }
 
     /// Each resource whose amount is not zero.
-    pub(crate) fn amounts(&self) -> impl Iterator<Item = (&str, i128)> {
+    pub fn amounts(&self) -> impl Iterator<Item = (&str, i128)> {
         self.named()
             .chain(self.others.iter().map(|(name, amount)| (name.as_str(), *amount)))
     }
 
     /// The smaller amount of each resource.
-    pub(crate) fn least(mut self, other: &Self) -> Self {
+    pub fn least(mut self, other: &Self) -> Self {
         self.others.retain(|name, _| other.others.contains_key(name));
         self.combine(other, i128::min);
         self

@@ -233,7 +233,3 @@ fn bound_pod(
         uid: metadata.uid.clone(),
     })
 }
-
-#[cfg(test)]
-#[path = "account_token_tests.rs"]
-mod tests;

@@ -283,7 +283,3 @@ impl AgentMessage for WholeOutput {
         tail.iter().flat_map(AgentMessage::topics).collect()
     }
 }
-
-#[cfg(test)]
-#[path = "agent_authorization_tests.rs"]
-mod tests;

@@ -20,6 +20,3 @@ pub(crate) use deletion::{end_access, lasting_bindings};
 pub use founding::{bootstrap, is_founded};
 pub use invitation::{InvitationError, KeyRegistration, admit_node, admit_user};
 pub use key_owner::{KeyOwner, owner_of_key};
-
-#[cfg(test)]
-mod access_tests;

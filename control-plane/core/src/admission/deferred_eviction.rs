@@ -56,13 +56,13 @@ pub(super) fn mark(stored: &Arc<Pod>, grace_seconds: Option<i64>, now: Time) -> 
 }
 
 /// Until when a marked pod serves on; `None` if it no longer does.
-pub(crate) fn serves_until(marked: &Pod, now: Time) -> Option<Time> {
+pub fn serves_until(marked: &Pod, now: Time) -> Option<Time> {
     let deadline = pod::evicted_at(marked)?.plus_seconds(WAIT_SECONDS_MAX);
     (now < deadline && pod::is_ready(marked)).then_some(deadline)
 }
 
 /// The write that begins the deletion of a marked pod.
-pub(crate) fn finish(marked: &Arc<Pod>, now: Time) -> Option<Write> {
+pub fn finish(marked: &Arc<Pod>, now: Time) -> Option<Write> {
     let grace = marked.metadata().annotations.get(GRACE_ANNOTATION);
     let grace_seconds = grace
         .and_then(|seconds| seconds.parse().ok())

@@ -102,7 +102,3 @@ fn may_go_unhealthy(budget: &PodDisruptionBudget) -> bool {
     let is_healthy = status.desired_healthy > 0 && status.current_healthy >= status.desired_healthy;
     rules::spec(budget).unhealthy_pod_eviction_policy.as_deref() == Some("AlwaysAllow") || is_healthy
 }
-
-#[cfg(test)]
-#[path = "eviction_tests.rs"]
-mod tests;

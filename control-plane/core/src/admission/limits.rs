@@ -42,7 +42,7 @@ pub(super) fn check(snapshot: &Snapshot, stored: Option<&Object>, object: &Objec
 
 /// Why a controller cannot carry out these writes: a new claim is out of range, or a quota has no room. The templates of new pods have
 /// been admitted.
-pub(crate) fn obstacle<'a>(
+pub fn obstacle<'a>(
     snapshot: &'a Snapshot,
     writes: impl Iterator<Item = &'a Write> + Clone,
 ) -> Option<String> {

@@ -14,24 +14,3 @@ pub(super) fn warning(snapshot: &Snapshot, object: &Object) -> Option<String> {
         format!("roleRef: there is no {role} yet; until somebody creates it, this binding gives no rights")
     })
 }
-
-#[cfg(test)]
-mod tests {
-    use crate::testing::{Fixture, objects_from_yaml};
-
-    #[test]
-    fn a_missing_role_is_named() {
-        let object = |kind: &str, name: &str, role: &str| {
-            format!(
-                "{{apiVersion: rbac.authorization.k8s.io/v1, kind: {kind}, metadata: {{name: {name}, namespace: default}}{role}}}"
-            )
-        };
-        let binding = object("RoleBinding", "b", ", roleRef: {kind: Role, name: reader}");
-        let binding = objects_from_yaml(&binding).unwrap().remove(0);
-        let mut fixture = Fixture::default();
-        let warning = super::warning(&fixture.snapshot(), &binding).unwrap_or_default();
-        assert!(warning.contains("no Role default/reader"), "{warning}");
-        fixture.apply(&object("Role", "reader", ""));
-        assert_eq!(super::warning(&fixture.snapshot(), &binding), None);
-    }
-}

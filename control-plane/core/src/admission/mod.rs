@@ -7,20 +7,20 @@
 mod binding;
 mod claims;
 mod create;
-pub(crate) mod deferred_eviction;
+pub mod deferred_eviction;
 pub mod deletion;
 pub mod disruption;
 mod eviction;
 mod job_retry;
 mod limit_ranges;
-pub(crate) mod limits;
-pub(crate) mod missing_account;
+pub mod limits;
+pub mod missing_account;
 mod missing_image;
 mod missing_role;
 mod network;
 pub mod node_join;
 mod node_labels;
-pub(crate) mod node_loss_policy;
+pub mod node_loss_policy;
 pub mod node_pressure;
 mod patch;
 mod pipeline;
@@ -57,7 +57,7 @@ use crate::state::{Snapshot, Write};
 /// The largest object that a client may store, in encoded bytes: enough for the largest ConfigMap with the most
 /// annotations. Kubernetes' limit is about the same. Here it also keeps a transaction with the most objects small
 /// enough to be read back, see [`crate::plan::PLAN_OBJECTS_MAX`].
-const OBJECT_BYTES_MAX: usize = 5 << 18;
+pub const OBJECT_BYTES_MAX: usize = 5 << 18;
 
 /// A request that was admitted.
 #[derive(Clone, Debug)]
@@ -75,7 +75,7 @@ const NODES_MAX: usize = 100;
 
 /// Warnings about fields that will not have the effect that the author may expect. Warnings that only concern nodes
 /// with the process runtime are left out if the pods cannot get such a node.
-fn warnings(snapshot: &Snapshot, object: &Object) -> Vec<String> {
+pub fn warnings(snapshot: &Snapshot, object: &Object) -> Vec<String> {
     let mut warnings = kinds::process_warnings(object);
     if !warnings.is_empty()
         && (pod_security::needs_isolation(snapshot, &object.metadata().namespace)
@@ -111,6 +111,3 @@ fn check_size(object: &Object) -> Result<(), Refusal> {
         object.metadata().name
     )))
 }
-
-#[cfg(test)]
-mod admission_tests;

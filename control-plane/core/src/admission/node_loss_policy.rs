@@ -14,12 +14,7 @@ use crate::volumes::{ClaimOnNode, PodVolumes};
 const RECORDING_FORMAT: u32 = 6;
 
 /// The record for a pod that gets this node. `None` while a server or the node's agent would not follow it.
-pub(crate) fn choose(
-    snapshot: &Snapshot,
-    pod: &Pod,
-    volumes: &PodVolumes,
-    node: &Node,
-) -> Option<NodeLossPolicy> {
+pub fn choose(snapshot: &Snapshot, pod: &Pod, volumes: &PodVolumes, node: &Node) -> Option<NodeLossPolicy> {
     if snapshot.entry_format() < RECORDING_FORMAT || !node::follows_node_loss_policies(node) {
         return None;
     }

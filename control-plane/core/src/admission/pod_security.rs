@@ -16,13 +16,13 @@ use crate::state::Snapshot;
 const EXISTING_PODS_MAX: usize = 3_000;
 
 /// Why a pod cannot run on a node that does not isolate pods.
-pub(crate) const NEEDS_ISOLATION: &str = "the namespace's label pod-security.kubernetes.io/enforce needs a node that isolates \
+pub const NEEDS_ISOLATION: &str = "the namespace's label pod-security.kubernetes.io/enforce needs a node that isolates \
                                           pods: one with Docker, or with containerd and CNI";
 
 static NO_ANNOTATIONS: BTreeMap<String, String> = BTreeMap::new();
 
 /// Whether the pods of the namespace with this name may run only on nodes that isolate pods.
-pub(crate) fn needs_isolation(snapshot: &Snapshot, namespace: &str) -> bool {
+pub fn needs_isolation(snapshot: &Snapshot, namespace: &str) -> bool {
     let namespace = snapshot.find::<Namespace>("", namespace);
     namespace.is_some_and(|namespace| kinds::pod_security::needs_isolation(namespace))
 }
@@ -176,7 +176,3 @@ fn existing_pods_warnings(snapshot: &Snapshot, namespace: &str, level: PodSecuri
     }));
     warnings
 }
-
-#[cfg(test)]
-#[path = "pod_security_tests.rs"]
-mod tests;

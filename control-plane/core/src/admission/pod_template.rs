@@ -33,7 +33,7 @@ pub fn admit(
 }
 
 /// How many pods of an admitted template the quotas allow; `None` if no quota limits them.
-pub(crate) fn quota_room<'a>(
+pub fn quota_room<'a>(
     snapshot: &'a Snapshot,
     namespace: &str,
     template: &PodTemplateSpec,
@@ -67,6 +67,6 @@ fn apply_limits(snapshot: &Snapshot, namespace: &str, template: &mut PodTemplate
 }
 
 /// A pod of the template, for measuring it.
-pub(crate) fn sample(namespace: &str, template: &PodTemplateSpec) -> Object {
+pub fn sample(namespace: &str, template: &PodTemplateSpec) -> Object {
     pod::from_template(template, "", namespace, Time::default()).into()
 }

@@ -78,7 +78,7 @@ pub(crate) fn default_class(snapshot: &Snapshot) -> Option<&PriorityClass> {
 }
 
 /// Whether a priority without a class counts only within its namespace.
-pub(crate) fn is_scoped_to_namespaces(snapshot: &Snapshot) -> bool {
+pub fn is_scoped_to_namespaces(snapshot: &Snapshot) -> bool {
     let settings = snapshot.find::<Namespace>("", SETTINGS_NAMESPACE);
     let scope = settings.and_then(|settings| settings.metadata().annotations.get(PRIORITY_SCOPE_ANNOTATION));
     scope.is_some_and(|scope| scope == "namespace")
@@ -148,7 +148,3 @@ pub fn bootstrap(snapshot: &Snapshot) -> Vec<Write> {
     let missing = priority_class::built_in().filter(|class| snapshot.get(&class.key()).is_none());
     missing.map(|class| Write::Create(class.into())).collect()
 }
-
-#[cfg(test)]
-#[path = "priority_tests.rs"]
-mod tests;

@@ -104,7 +104,7 @@ pub fn is_ready(endpoint: &Endpoint) -> bool {
 }
 
 /// The `addressType` for a valid IP address.
-pub(crate) fn address_type(address: &str) -> &'static str {
+pub fn address_type(address: &str) -> &'static str {
     if address.contains(':') { "IPv6" } else { "IPv4" }
 }
 

@@ -114,7 +114,7 @@ impl Rules for Event {
 }
 
 /// When the Event last happened.
-pub(crate) fn last_seen(event: &Event) -> Option<Time> {
+pub fn last_seen(event: &Event) -> Option<Time> {
     let series = event
         .series
         .as_ref()

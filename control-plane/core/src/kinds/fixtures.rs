@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::cron::TimeZones;
 use crate::field_error::FieldError;
-use crate::testing::objects_from_yaml;
+use crate::test_manifests::objects_from_yaml;
 
 /// When everything in these tests is made.
 pub(super) const NOW: Time = Time::from_seconds(1_800_000_000);

@@ -20,7 +20,7 @@ mod difference;
 #[cfg(test)]
 mod fixtures;
 pub mod metadata;
-pub(crate) mod named_node;
+pub mod named_node;
 mod names;
 pub(crate) mod pod_count;
 pub mod pod_security;
@@ -32,7 +32,7 @@ mod tolerated;
 pub mod toleration;
 mod unenforced;
 mod workload;
-pub(crate) mod wrong_time;
+pub mod wrong_time;
 
 // One module for each line of the kind table.
 pub mod cluster_role;

@@ -7,7 +7,7 @@ use bosun_proto::core_v1::{NodeAffinity, NodeSelectorRequirement, NodeSelectorTe
 const NAME_FIELD: &str = "metadata.name";
 
 /// The only node that this affinity allows, if it names one.
-pub(crate) fn of_affinity(affinity: &NodeAffinity) -> Option<&str> {
+pub fn of_affinity(affinity: &NodeAffinity) -> Option<&str> {
     let required = &affinity.required_during_scheduling_ignored_during_execution;
     let [term] = required.as_ref()?.node_selector_terms.as_slice() else {
         return None;
@@ -21,7 +21,7 @@ pub(crate) fn of_affinity(affinity: &NodeAffinity) -> Option<&str> {
 }
 
 /// The node that a pod is for or has, if its spec names one.
-pub(crate) fn of_pod(spec: &PodSpec) -> Option<&str> {
+pub fn of_pod(spec: &PodSpec) -> Option<&str> {
     if !spec.node_name.is_empty() {
         return Some(&spec.node_name);
     }
@@ -29,7 +29,7 @@ pub(crate) fn of_pod(spec: &PodSpec) -> Option<&str> {
 }
 
 /// Allows the pod only this node. Its nodeSelector and its preferences stay.
-pub(crate) fn choose(spec: &mut PodSpec, node: &str) {
+pub fn choose(spec: &mut PodSpec, node: &str) {
     let field = NodeSelectorRequirement {
         key: NAME_FIELD.into(),
         operator: "In".into(),

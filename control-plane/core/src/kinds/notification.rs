@@ -1,4 +1,4 @@
-//! Notifications: checks, columns. What they tell, and when, is decided in [`crate::notifications`].
+//! Notifications: checks, columns. What they tell, and when, is decided in `bosun_controllers::notifications`.
 
 use std::sync::LazyLock;
 

@@ -34,7 +34,7 @@ pub use text::{MetricType, MetricsText, Samples};
 use crate::state::Snapshot;
 
 /// A piece of text ends when it is longer than this. So the metrics of 100,000 pods are never in memory as a whole.
-const PIECE_BYTES: usize = 64 << 10;
+pub const PIECE_BYTES: usize = 64 << 10;
 
 /// Metrics as text, in pieces.
 pub struct MetricsPieces {
@@ -242,6 +242,3 @@ fn add_owners(metadata: &ObjectMeta, samples: &mut Samples<'_>) {
 fn true_or_false(value: bool) -> &'static str {
     if value { "true" } else { "false" }
 }
-
-#[cfg(test)]
-mod metrics_tests;

@@ -19,7 +19,7 @@ type CronJobs<'a> = BTreeMap<&'a str, &'a Arc<CronJob>>;
 
 /// Whether a CronJob is a part of a pipeline.
 #[derive(Debug)]
-pub(crate) enum Membership<'a> {
+pub enum Membership<'a> {
     /// It runs by itself.
     Alone,
     /// It is a step of this pipeline.
@@ -30,7 +30,7 @@ pub(crate) enum Membership<'a> {
 
 impl<'a> Membership<'a> {
     /// `cron_job` may be newer than the snapshot.
-    pub(crate) fn of(snapshot: &'a Snapshot, cron_job: &'a Arc<CronJob>) -> Self {
+    pub fn of(snapshot: &'a Snapshot, cron_job: &'a Arc<CronJob>) -> Self {
         let waits = !predecessors(cron_job).is_empty();
         if !is_linked(snapshot, cron_job) || snapshot.entry_format() < PIPELINES_FORMAT {
             return Self::Alone;
@@ -71,7 +71,7 @@ impl<'a> Membership<'a> {
     }
 
     /// The pipeline, if the CronJob is a step.
-    pub(crate) fn pipeline(&self) -> Option<&Pipeline<'a>> {
+    pub fn pipeline(&self) -> Option<&Pipeline<'a>> {
         match self {
             Self::Step(pipeline) => Some(pipeline),
             Self::Alone | Self::Blocked(_) => None,
@@ -80,7 +80,7 @@ impl<'a> Membership<'a> {
 }
 
 /// Whether a CronJob is written as a step, even if it runs by itself for now.
-pub(crate) fn is_linked(snapshot: &Snapshot, cron_job: &CronJob) -> bool {
+pub fn is_linked(snapshot: &Snapshot, cron_job: &CronJob) -> bool {
     !predecessors(cron_job).is_empty()
         || snapshot
             .successors_of::<CronJob>(&cron_job.key())
@@ -89,7 +89,7 @@ pub(crate) fn is_linked(snapshot: &Snapshot, cron_job: &CronJob) -> bool {
 }
 
 /// A CronJob and those that `bosun.dev/after` links with it in either direction. The search ends above [`STEPS_MAX`].
-pub(crate) fn connected<'a>(
+pub fn connected<'a>(
     snapshot: &'a Snapshot,
     start: &'a Arc<CronJob>,
     includes: impl Fn(&str) -> bool,

@@ -13,31 +13,37 @@ use std::sync::Arc;
 use bosun_proto::Resource;
 use bosun_proto::batch_v1::CronJob;
 
-pub(crate) use graph::{Membership, connected, impossible_graph, is_linked};
-pub(crate) use new_jobs::{RunLayout, job_errors, job_for};
-pub(crate) use run::{RUN_JOBS_MAX, Run};
+pub use graph::Membership;
+pub use graph::connected;
+pub(crate) use graph::impossible_graph;
+pub use graph::is_linked;
+pub use new_jobs::RunLayout;
+pub use new_jobs::job_errors;
+pub use new_jobs::job_for;
+pub(crate) use run::RUN_JOBS_MAX;
+pub use run::Run;
 pub use run::{RunState, StepState};
 
 use crate::kinds::cron_job::{self, FAILED_JOBS_KEPT, RUN_OPTIONS, SUCCESSFUL_JOBS_KEPT};
 
 /// The entry format from which all servers know pipelines and triggers. An older leader would start each step by itself.
-pub(crate) const PIPELINES_FORMAT: u32 = 6;
+pub const PIPELINES_FORMAT: u32 = 6;
 
 /// Two or more CronJobs that run together.
 #[derive(Debug)]
-pub(crate) struct Pipeline<'a> {
+pub struct Pipeline<'a> {
     /// Each step comes after those that it waits for. The first one gives the pipeline its name.
-    pub(crate) steps: Vec<&'a Arc<CronJob>>,
+    pub steps: Vec<&'a Arc<CronJob>>,
 }
 
 impl Pipeline<'_> {
     /// The name of the first step.
-    pub(crate) fn name(&self) -> &str {
+    pub fn name(&self) -> &str {
         &self.steps[0].metadata().name
     }
 
     /// The first step with the settings of the whole run: each comes from the earliest step that does not have the default.
-    pub(crate) fn with_settings(&self, mut first: CronJob) -> CronJob {
+    pub fn with_settings(&self, mut first: CronJob) -> CronJob {
         fn inherit<T: Clone + PartialEq>(setting: &mut T, default: &T, later: &T) {
             if setting == default {
                 setting.clone_from(later);
@@ -78,6 +84,3 @@ impl Pipeline<'_> {
         first
     }
 }
-
-#[cfg(test)]
-pub(crate) mod pipelines_tests;

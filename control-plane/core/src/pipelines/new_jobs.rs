@@ -14,20 +14,20 @@ use crate::kinds::{self, controller_reference};
 use crate::state::Snapshot;
 
 /// What the Jobs that are created together for a run have in common.
-pub(crate) struct RunLayout<'a> {
+pub struct RunLayout<'a> {
     /// The name of the run.
-    pub(crate) name: &'a str,
+    pub name: &'a str,
     /// For [`step::STEPS_ANNOTATION`].
-    pub(crate) steps: Vec<(&'a str, u32)>,
+    pub steps: Vec<(&'a str, u32)>,
     /// The name of the Job of each step. A step without one has succeeded, and its Job is deleted.
-    pub(crate) jobs: BTreeMap<&'a str, String>,
+    pub jobs: BTreeMap<&'a str, String>,
     /// From [`super::Pipeline::with_settings`].
-    pub(crate) settings: &'a CronJob,
+    pub settings: &'a CronJob,
 }
 
 impl RunLayout<'_> {
     /// Makes a new Job of `cron_job` a part of the run: it waits for the Jobs of the steps that the template names.
-    pub(crate) fn link(&self, cron_job: &CronJob, metadata: &mut ObjectMeta) {
+    pub fn link(&self, cron_job: &CronJob, metadata: &mut ObjectMeta) {
         step::mark(metadata, self.name, self.steps.iter().copied());
         let mut predecessors = cron_job::predecessors(cron_job);
         predecessors.retain_mut(|named| {
@@ -53,7 +53,7 @@ impl RunLayout<'_> {
 }
 
 /// The Job of a CronJob for a due time, still without uid and defaults.
-pub(crate) fn job_for(cron_job: &CronJob, name: &str, due: &str) -> Job {
+pub fn job_for(cron_job: &CronJob, name: &str, due: &str) -> Job {
     let owner = cron_job.metadata();
     let template = cron_job::spec(cron_job).job_template.clone().unwrap_or_default();
     let of_template = template.metadata.unwrap_or_default();
@@ -76,7 +76,7 @@ pub(crate) fn job_for(cron_job: &CronJob, name: &str, due: &str) -> Job {
 }
 
 /// What is wrong with a Job from a valid template, for example that the host names of its indexes are too long.
-pub(crate) fn job_errors(snapshot: &Snapshot, job: &Object) -> Vec<FieldError> {
+pub fn job_errors(snapshot: &Snapshot, job: &Object) -> Vec<FieldError> {
     kinds::validate(&without_stop_signals(job), snapshot.time_zones())
 }
 

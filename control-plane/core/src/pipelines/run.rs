@@ -16,25 +16,29 @@ pub(crate) const RUN_JOBS_MAX: usize = PLAN_OBJECTS_MAX - 1;
 
 /// The Jobs that exist of one run.
 #[derive(Debug)]
-pub(crate) struct Run<'a> {
-    pub(crate) name: &'a str,
+pub struct Run<'a> {
+    /// The name of the run.
+    pub name: &'a str,
     /// Includes those that a retry has superseded.
-    pub(crate) jobs: Vec<&'a Arc<Job>>,
-    pub(crate) steps: Vec<RunStep<'a>>,
+    pub jobs: Vec<&'a Arc<Job>>,
+    /// The steps that the Job of the last retry lists.
+    pub steps: Vec<RunStep<'a>>,
 }
 
 /// One step in one run.
 #[derive(Debug)]
-pub(crate) struct RunStep<'a> {
-    pub(crate) name: &'a str,
+pub struct RunStep<'a> {
+    /// The name of the CronJob.
+    pub name: &'a str,
     /// The number of the last retry that ran the step.
-    pub(crate) retry: u32,
+    pub retry: u32,
     /// The Job of that retry, unless it was deleted.
-    pub(crate) job: Option<&'a Arc<Job>>,
+    pub job: Option<&'a Arc<Job>>,
 }
 
 impl<'a> Run<'a> {
-    pub(crate) fn find(snapshot: &'a Snapshot, namespace: &str, name: &'a str) -> Self {
+    /// The run with this name. A run without Jobs has no steps.
+    pub fn find(snapshot: &'a Snapshot, namespace: &str, name: &'a str) -> Self {
         let jobs: Vec<_> = snapshot.jobs_of_run(namespace, name).take(RUN_JOBS_MAX).collect();
         let newest = jobs
             .iter()
@@ -52,7 +56,8 @@ impl<'a> Run<'a> {
         Self { name, jobs, steps }
     }
 
-    pub(crate) fn step(&self, name: &str) -> Option<&RunStep<'a>> {
+    /// The step of the CronJob with this name.
+    pub fn step(&self, name: &str) -> Option<&RunStep<'a>> {
         self.steps.iter().find(|step| step.name == name)
     }
 
@@ -71,7 +76,7 @@ impl<'a> Run<'a> {
     }
 
     /// The state of each step, in order.
-    pub(crate) fn states(&self) -> Vec<(&'a str, StepState)> {
+    pub fn states(&self) -> Vec<(&'a str, StepState)> {
         self.steps
             .iter()
             .map(|step| (step.name, self.state_of(step.name)))

@@ -17,7 +17,7 @@ use crate::kinds::{node, pod, service};
 
 /// Something that only one object may have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Allocation {
+pub enum Allocation {
     ClusterIp(Ipv4Addr),
     /// A port on all nodes, and the number of its IP protocol.
     Port(i32, u32),
@@ -27,14 +27,14 @@ pub(crate) enum Allocation {
 
 impl Allocation {
     /// A node port belongs to its Service for all protocols. Source: Kubernetes.
-    pub(crate) fn node_port(port: i32) -> impl Iterator<Item = Self> {
+    pub fn node_port(port: i32) -> impl Iterator<Item = Self> {
         PROTOCOLS
             .into_iter()
             .map(move |(protocol, _)| Self::Port(port, protocol))
     }
 
     /// All that an object has. `apply` decides by this function, so a change of it needs a new entry format.
-    pub(crate) fn of(object: Option<&Object>) -> BTreeSet<Self> {
+    pub fn of(object: Option<&Object>) -> BTreeSet<Self> {
         let mut all = BTreeSet::new();
         match object {
             Some(Object::Node(node)) => {
@@ -150,7 +150,7 @@ impl Snapshot {
     }
 
     /// An object other than `own` that has the allocation.
-    pub(crate) fn other_holder(&self, wanted: Allocation, own: &Key) -> Option<&Key> {
+    pub fn other_holder(&self, wanted: Allocation, own: &Key) -> Option<&Key> {
         let pairs = self.index.allocations.0.range((wanted, first_key())..);
         pairs
             .take_while(|(held, _)| *held == wanted)

@@ -38,19 +38,20 @@ impl JobsOverQuota {
 }
 
 /// The message that says what a Job waits for; `None` for other objects, and for Jobs that the Job controller would not continue.
-pub(crate) fn quota_wait(object: Option<&Object>) -> Option<&str> {
+pub fn quota_wait(object: Option<&Object>) -> Option<&str> {
     let found = Job::from_object(object?)?;
     let condition = job::condition(job::status(found), job::OVER_QUOTA)?;
     (job::is_managed_here(found) && job::outcome_of(found).is_none()).then_some(condition.message.as_str())
 }
 
 impl Snapshot {
-    pub(crate) fn has_jobs_over_quota(&self, namespace: &str) -> bool {
+    /// Whether a Job of this namespace waits for a quota.
+    pub fn has_jobs_over_quota(&self, namespace: &str) -> bool {
         self.index.over_quota.0.values(Some(namespace)).next().is_some()
     }
 
     /// The Jobs of a namespace that wait for a quota.
-    pub(crate) fn jobs_over_quota(&self, namespace: &str) -> impl Iterator<Item = Key> + use<'_> {
+    pub fn jobs_over_quota(&self, namespace: &str) -> impl Iterator<Item = Key> + use<'_> {
         self.index
             .over_quota
             .0
@@ -60,7 +61,7 @@ impl Snapshot {
     }
 
     /// The Jobs of a namespace with this [`quota_wait`], the oldest first.
-    pub(crate) fn jobs_with_quota_wait(
+    pub fn jobs_with_quota_wait(
         &self,
         namespace: &str,
         message: &str,
@@ -75,7 +76,7 @@ impl Snapshot {
     }
 
     /// Of the Jobs that wait for the same, only the oldest. Sorted by age.
-    pub(crate) fn first_jobs_over_quota(&self, namespace: &str) -> Vec<Key> {
+    pub fn first_jobs_over_quota(&self, namespace: &str) -> Vec<Key> {
         let mut first: Vec<_> = self
             .index
             .over_quota

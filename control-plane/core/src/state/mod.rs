@@ -33,21 +33,22 @@ mod unassigned_pods;
 mod waiting_pods;
 mod write;
 
-pub(crate) use allocations::Allocation;
+pub use allocations::Allocation;
 pub use codec::{ENTRY_FORMAT, UnreadableCommand, UnreadableEntry};
 pub use digest::{DIGEST_FORMAT, write_digested};
 pub use history::{Change, History, TooOld};
-pub(crate) use jobs_over_quota::quota_wait;
+pub use jobs_over_quota::quota_wait;
 pub use machine::{Machine, bound};
-pub(crate) use oldest_first::OldestFirst;
+pub use oldest_first::OldestFirst;
 pub use persist::{DamagedSnapshot, encode_snapshot};
 pub(crate) use precondition::namespace_accepts;
 pub use protected_pods::ProtectedPods;
-pub(crate) use quotas::QuotaRoom;
+pub use quotas::QuotaRoom;
 pub use requests::{CompletedRequest, NO_REQUEST, RequestId};
 pub use snapshot::Snapshot;
-pub(crate) use unassigned_pods::{Backlog, BacklogPart};
-pub(crate) use waiting_pods::WaitingPods;
+pub use unassigned_pods::Backlog;
+pub use unassigned_pods::BacklogPart;
+pub use waiting_pods::WaitingPods;
 pub use write::{Command, Outcome, Reason, Rejection, Write};
 
 #[cfg(test)]

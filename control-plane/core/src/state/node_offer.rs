@@ -12,12 +12,13 @@ use crate::resource_amounts::ResourceAmounts;
 /// Each batch of the scheduler goes through all nodes, even if it has a single pod. With thousands of nodes it must not parse
 /// their resources each time, nor read more of most nodes than this entry.
 #[derive(Clone, Debug)]
-pub(crate) struct NodeOffer {
-    pub(crate) node: Arc<Node>,
+pub struct NodeOffer {
+    /// The stored Node.
+    pub node: Arc<Node>,
     /// What its pods may use together.
-    pub(crate) allocatable: Arc<ResourceAmounts>,
+    pub allocatable: Arc<ResourceAmounts>,
     /// It accepts pods and has no taints, so only a lack of room speaks against a pod that does not choose its nodes.
-    pub(crate) is_open: bool,
+    pub is_open: bool,
 }
 
 impl NodeOffer {

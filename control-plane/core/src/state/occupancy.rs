@@ -31,12 +31,12 @@ struct Occupied {
 
 impl Snapshot {
     /// The requests of the unfinished pods that have a node, by namespace.
-    pub(crate) fn namespace_requests(&self) -> &OrdMap<Name, ResourceAmounts> {
+    pub fn namespace_requests(&self) -> &OrdMap<Name, ResourceAmounts> {
         &self.index.occupancy.namespaces
     }
 
     /// The requests of a node's pods that do not end by themselves.
-    pub(crate) fn lasting_usage(&self, node: &str) -> ResourceAmounts {
+    pub fn lasting_usage(&self, node: &str) -> ResourceAmounts {
         self.index
             .occupancy
             .nodes

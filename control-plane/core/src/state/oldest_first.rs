@@ -6,7 +6,7 @@ use imbl::OrdMap;
 
 /// Part of the indexes of the state.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct OldestFirst {
+pub struct OldestFirst {
     /// The length of each object's encoding.
     sizes: OrdMap<(Time, Key), usize>,
     /// The sum of `sizes`.
@@ -15,7 +15,7 @@ pub(crate) struct OldestFirst {
 
 impl OldestFirst {
     /// The oldest objects, without which the rest is within both limits.
-    pub(crate) fn surplus(&self, count_max: usize, bytes_max: usize) -> impl Iterator<Item = &Key> {
+    pub fn surplus(&self, count_max: usize, bytes_max: usize) -> impl Iterator<Item = &Key> {
         let (mut count, mut bytes) = (self.sizes.len(), self.bytes);
         // Nearly every call finds none, and starting to walk the tree takes an allocation.
         let all = (count > count_max || bytes > bytes_max).then(|| self.sizes.iter());

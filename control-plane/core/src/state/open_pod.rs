@@ -13,16 +13,17 @@ use crate::kinds::pod;
 /// A Job may have thousands of pods at once, and goes through all of them when one has ended. To ask the pods themselves would mean
 /// several reads from memory for each. These answers are in the tree that the decision walks through anyway.
 #[derive(Clone, Debug)]
-pub(crate) struct OpenPod {
-    pub(crate) pod: Arc<Pod>,
+pub struct OpenPod {
+    /// The stored pod.
+    pub pod: Arc<Pod>,
     /// Pods that were created together share them in memory.
-    pub(crate) labels: SharedTexts,
+    pub labels: SharedTexts,
     /// See [`pod::is_active`].
-    pub(crate) is_active: bool,
+    pub is_active: bool,
     /// See [`pod::is_ready`].
-    pub(crate) is_ready: bool,
+    pub is_ready: bool,
     /// See [`retained_pods::is_retained`].
-    pub(crate) is_retained: bool,
+    pub is_retained: bool,
 }
 
 impl OpenPod {

@@ -161,19 +161,19 @@ impl Snapshot {
     }
 
     /// The lowest priority of a pod that has a node and a PriorityClass, and has not finished.
-    pub(crate) fn lowest_priority_with_class(&self) -> Option<i32> {
+    pub fn lowest_priority_with_class(&self) -> Option<i32> {
         let ((_, lowest), _) = self.placement().priorities.range((true, i32::MIN)..).next()?;
         Some(*lowest)
     }
 
     /// The lowest priority of a pod that has a node but no PriorityClass, and has not finished.
-    pub(crate) fn lowest_priority_without_class(&self) -> Option<i32> {
+    pub fn lowest_priority_without_class(&self) -> Option<i32> {
         let ((has_class, lowest), _) = self.placement().priorities.get_min()?;
         (!has_class).then_some(*lowest)
     }
 
     /// Whether an unfinished pod of this namespace has a node, no PriorityClass and a negative priority.
-    pub(crate) fn has_negative_priority(&self, namespace: &str) -> bool {
+    pub fn has_negative_priority(&self, namespace: &str) -> bool {
         let pods = &self.placement().below_zero;
         !pods.is_empty()
             && pods

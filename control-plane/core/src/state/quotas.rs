@@ -91,8 +91,9 @@ impl QuotaUsage {
 
 /// How many more copies of an object the tightest limit allows.
 #[derive(Debug)]
-pub(crate) struct QuotaRoom<'a> {
-    pub(crate) count: usize,
+pub struct QuotaRoom<'a> {
+    /// The number of copies.
+    pub count: usize,
     quota: &'a QuotaUsage,
     place: usize,
     each: i128,
@@ -100,13 +101,13 @@ pub(crate) struct QuotaRoom<'a> {
 
 impl QuotaRoom<'_> {
     /// Whether this other object counts against the same limit, and would fit before so many copies do.
-    pub(crate) fn is_undercut_by(&self, object: &Object, copies: usize) -> bool {
+    pub fn is_undercut_by(&self, object: &Object, copies: usize) -> bool {
         let taken = self.taken_by(object);
         taken > 0 && i128::try_from(copies).is_ok_and(|copies| taken / self.each < copies)
     }
 
     /// Whether so many copies fit once the pods of the namespace have ended that end by themselves.
-    pub(crate) fn will_suffice(&self, snapshot: &Snapshot, namespace: &str, copies: usize) -> bool {
+    pub fn will_suffice(&self, snapshot: &Snapshot, namespace: &str, copies: usize) -> bool {
         let pods = snapshot.list(Kind::Pod, Some(namespace));
         let lasting =
             pods.filter(|object| matches!(object, Object::Pod(found) if !pod::ends_by_itself(found)));
@@ -124,7 +125,7 @@ impl QuotaRoom<'_> {
     }
 
     /// Says that so many copies do not fit. The text does not change with the usage.
-    pub(crate) fn message(&self, copies: usize) -> String {
+    pub fn message(&self, copies: usize) -> String {
         let requested = self
             .each
             .saturating_mul(i128::try_from(copies).unwrap_or(i128::MAX));
@@ -148,10 +149,7 @@ impl Snapshot {
     }
 
     /// Says which quota `apply` would reject a transaction for, if it writes each object once. The text does not change with the usage.
-    pub(crate) fn exceeded_quota<'a>(
-        &'a self,
-        writes: impl IntoIterator<Item = &'a Write>,
-    ) -> Option<String> {
+    pub fn exceeded_quota<'a>(&'a self, writes: impl IntoIterator<Item = &'a Write>) -> Option<String> {
         if self.index.quotas.is_empty() {
             return None;
         }
@@ -182,7 +180,7 @@ impl Snapshot {
     }
 
     /// The room for new objects like this one; `None` if no quota limits them.
-    pub(crate) fn quota_room(&self, object: &Object) -> Option<QuotaRoom<'_>> {
+    pub fn quota_room(&self, object: &Object) -> Option<QuotaRoom<'_>> {
         let rooms = self.quotas(&object.metadata().namespace).flat_map(|quota| {
             quota
                 .differences(None, Some(object))
@@ -201,7 +199,7 @@ impl Snapshot {
     }
 
     /// What `status.used` of a quota has to say.
-    pub(crate) fn quota_used(&self, key: &Key) -> Quantities {
+    pub fn quota_used(&self, key: &Key) -> Quantities {
         let quota = self.index.quotas.get(&key.namespace, &key.name);
         let pairs = quota
             .into_iter()
@@ -212,7 +210,7 @@ impl Snapshot {
     }
 
     /// The quotas whose usage a change has altered.
-    pub(crate) fn quotas_touched_by(&self, change: &Change) -> Vec<Key> {
+    pub fn quotas_touched_by(&self, change: &Change) -> Vec<Key> {
         let namespace = &change.key.namespace;
         let touched = self.quotas(namespace).filter(|quota| {
             !quota
@@ -256,12 +254,12 @@ impl Snapshot {
 
 impl Change {
     /// Whether a ResourceQuota was created or deleted, or has another spec.
-    pub(crate) fn changes_quota(&self) -> bool {
+    pub fn changes_quota(&self) -> bool {
         spec_of(self.old.as_ref()) != spec_of(self.new.as_ref())
     }
 
     /// Whether a pod has finished, is gone, or may have left a scope.
-    pub(crate) fn may_free_pod_quota(&self) -> bool {
+    pub fn may_free_pod_quota(&self) -> bool {
         match (&self.old, &self.new) {
             (Some(Object::Pod(_)), None) => true,
             (Some(Object::Pod(old)), Some(Object::Pod(new))) => {

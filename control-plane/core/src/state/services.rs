@@ -110,12 +110,12 @@ impl Snapshot {
     }
 
     /// Whether any Service selects pods.
-    pub(crate) fn has_service_selectors(&self) -> bool {
+    pub fn has_service_selectors(&self) -> bool {
         !self.index.services.selectors.is_empty()
     }
 
     /// The LoadBalancers on whose ports the nodes listen, or should.
-    pub(crate) fn load_balancers(&self) -> impl Iterator<Item = &Key> {
+    pub fn load_balancers(&self) -> impl Iterator<Item = &Key> {
         self.index.services.load_balancers.iter()
     }
 

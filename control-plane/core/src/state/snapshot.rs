@@ -232,7 +232,7 @@ impl Snapshot {
     }
 
     /// The same pods with what their controller asks of each.
-    pub(crate) fn open_pod_entries(&self, uid: &str) -> impl Iterator<Item = &OpenPod> + use<'_> {
+    pub fn open_pod_entries(&self, uid: &str) -> impl Iterator<Item = &OpenPod> + use<'_> {
         let pods = self.index.open_pods.get(&Uid::new(uid));
         pods.into_iter().flat_map(|pods| pods.values(None))
     }
@@ -308,22 +308,22 @@ impl Snapshot {
     }
 
     /// How many of them the scheduler has not tried yet.
-    pub(crate) fn count_untried_pods(&self) -> usize {
+    pub fn count_untried_pods(&self) -> usize {
         self.index.unassigned.count_untried()
     }
 
     /// The pods that wait for a node.
-    pub(crate) fn waiting_pods(&self) -> &WaitingPods {
+    pub fn waiting_pods(&self) -> &WaitingPods {
         &self.index.waiting
     }
 
     /// The finished pods that are not being deleted.
-    pub(crate) fn finished_pods(&self) -> &OldestFirst {
+    pub fn finished_pods(&self) -> &OldestFirst {
         &self.index.finished
     }
 
     /// The Events that are not being deleted.
-    pub(crate) fn events_by_age(&self) -> &OldestFirst {
+    pub fn events_by_age(&self) -> &OldestFirst {
         &self.index.events
     }
 
@@ -343,7 +343,7 @@ impl Snapshot {
     }
 
     /// The same for all nodes, ordered by name.
-    pub(crate) fn node_offers(&self) -> impl Iterator<Item = (&Name, &NodeOffer)> {
+    pub fn node_offers(&self) -> impl Iterator<Item = (&Name, &NodeOffer)> {
         self.index.node_offers.iter()
     }
 

@@ -28,17 +28,17 @@ pub(super) struct UnassignedPods {
 
 /// The unassigned pods of one namespace.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Backlog {
+pub struct Backlog {
     /// By [`BacklogPart`]. They hold the pods themselves, because a batch on a full cluster reads all of them.
     parts: [OrdMap<(Rank, Name), Arc<Pod>>; 3],
     /// The namespace draws a higher number when it begins to wait, and when one of its pods gets a node or finishes. So namespaces
     /// with equal shares take turns. A restored state numbers them anew, so `apply` must not read this.
-    pub(crate) ticket: u64,
+    pub ticket: u64,
 }
 
 /// Pods whose `spec.priority` can be compared without knowing the settings of the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum BacklogPart {
+pub enum BacklogPart {
     /// They need a node, and have a PriorityClass.
     WithClass,
     /// They need a node, and have no PriorityClass.
@@ -49,24 +49,24 @@ pub(crate) enum BacklogPart {
 
 impl Backlog {
     /// By priority, then age, then name.
-    pub(crate) fn pods(&self, part: BacklogPart) -> impl Iterator<Item = &Arc<Pod>> {
+    pub fn pods(&self, part: BacklogPart) -> impl Iterator<Item = &Arc<Pod>> {
         self.parts[part as usize].values()
     }
 
     /// How many pods it has.
-    pub(crate) fn count(&self) -> usize {
+    pub fn count(&self) -> usize {
         self.parts.iter().map(OrdMap::len).sum()
     }
 
     /// How many of its pods wait for our scheduler.
-    pub(crate) fn count_needing_node(&self) -> usize {
+    pub fn count_needing_node(&self) -> usize {
         self.count() - self.parts[BacklogPart::Held as usize].len()
     }
 }
 
 impl Snapshot {
     /// The namespaces that have unassigned pods.
-    pub(crate) fn backlogs(&self) -> &OrdMap<Name, Backlog> {
+    pub fn backlogs(&self) -> &OrdMap<Name, Backlog> {
         &self.index.unassigned.by_namespace
     }
 }

@@ -10,7 +10,7 @@ use crate::kinds::{self, pod};
 
 /// Part of the indexes of the state.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct WaitingPods {
+pub struct WaitingPods {
     /// Has no zeros.
     by_controller: OrdMap<Uid, usize>,
     bytes: usize,
@@ -18,15 +18,15 @@ pub(crate) struct WaitingPods {
 
 impl WaitingPods {
     /// An object counts with at least this many bytes, so that a limit of bytes also limits the number of small ones.
-    pub(crate) const OBJECT_BYTES_MIN: usize = 4_000;
+    pub const OBJECT_BYTES_MIN: usize = 4_000;
 
     /// How many of them the controller with this uid has.
-    pub(crate) fn count_of(&self, uid: &str) -> usize {
+    pub fn count_of(&self, uid: &str) -> usize {
         self.by_controller.get(&Uid::new(uid)).copied().unwrap_or(0)
     }
 
     /// The encoded size of all of them, each with at least [`Self::OBJECT_BYTES_MIN`].
-    pub(crate) fn bytes(&self) -> usize {
+    pub fn bytes(&self) -> usize {
         self.bytes
     }
 

@@ -18,11 +18,7 @@ use crate::kinds::persistent_volume_claim;
 use crate::state::Write;
 
 /// The writes that give a claim a volume which exists.
-pub(crate) fn bind(
-    claim: &Arc<PersistentVolumeClaim>,
-    volume: &Arc<PersistentVolume>,
-    now: Time,
-) -> [Write; 2] {
+pub fn bind(claim: &Arc<PersistentVolumeClaim>, volume: &Arc<PersistentVolume>, now: Time) -> [Write; 2] {
     let of_claim = Write::replace(&Object::from(claim.clone()), with_volume(claim, volume));
     [take(volume, claim, now), of_claim]
 }
@@ -36,7 +32,7 @@ pub(super) fn take(volume: &Arc<PersistentVolume>, claim: &PersistentVolumeClaim
 }
 
 /// The claim with this volume.
-pub(crate) fn with_volume(claim: &PersistentVolumeClaim, volume: &PersistentVolume) -> PersistentVolumeClaim {
+pub fn with_volume(claim: &PersistentVolumeClaim, volume: &PersistentVolume) -> PersistentVolumeClaim {
     let mut bound = claim.clone();
     let offered = persistent_volume::spec(volume);
     let spec = bound.spec.get_or_insert_default();
@@ -51,7 +47,7 @@ pub(crate) fn with_volume(claim: &PersistentVolumeClaim, volume: &PersistentVolu
 }
 
 /// Sets the phase of a volume, and since when it has it.
-pub(crate) fn set_phase(volume: &mut PersistentVolume, phase: &str, now: Time) {
+pub fn set_phase(volume: &mut PersistentVolume, phase: &str, now: Time) {
     let status = volume.status.get_or_insert_default();
     phase.clone_into(&mut status.phase);
     status.last_phase_transition_time = Some(now);

@@ -10,7 +10,7 @@ use crate::kinds::{persistent_volume_claim, storage_class};
 use crate::state::{Snapshot, Write};
 
 /// Gives a claim the default class, if it names neither a class nor a volume.
-pub(crate) fn choose_class(snapshot: &Snapshot, claim: &mut PersistentVolumeClaim) {
+pub fn choose_class(snapshot: &Snapshot, claim: &mut PersistentVolumeClaim) {
     let spec = claim.spec.get_or_insert_default();
     if spec.storage_class_name.is_none() && spec.volume_name.is_empty() {
         spec.storage_class_name = default_class(snapshot).map(|class| class.metadata().name.clone());

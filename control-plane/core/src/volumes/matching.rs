@@ -27,7 +27,7 @@ pub(super) fn suitable_volumes<'a>(
 
 /// The volume for a claim that does not wait for a pod. Few access modes count before a small size, so that a volume which several
 /// nodes can share stays free for a claim that needs it. The scheduler goes by size alone, as in Kubernetes.
-pub(crate) fn best_volume<'a>(
+pub fn best_volume<'a>(
     snapshot: &'a Snapshot,
     claim: &PersistentVolumeClaim,
 ) -> Option<&'a Arc<PersistentVolume>> {
@@ -81,13 +81,13 @@ fn is_reference_to(reference: &ObjectReference, claim: &PersistentVolumeClaim) -
 }
 
 /// Whether a claim gets its volume together with the node of its first pod. A claim that names a volume gets that at once.
-pub(crate) fn gets_volume_with_pod(snapshot: &Snapshot, claim: &PersistentVolumeClaim) -> bool {
+pub fn gets_volume_with_pod(snapshot: &Snapshot, claim: &PersistentVolumeClaim) -> bool {
     persistent_volume_claim::spec(claim).volume_name.is_empty()
         && class_of(snapshot, claim).is_some_and(|class| storage_class::binds_with_pod(class))
 }
 
 /// Why a claim has no volume yet, and what a user can do.
-pub(crate) fn why_unbound(snapshot: &Snapshot, claim: &PersistentVolumeClaim) -> String {
+pub fn why_unbound(snapshot: &Snapshot, claim: &PersistentVolumeClaim) -> String {
     let spec = persistent_volume_claim::spec(claim);
     let class = spec.storage_class_name.as_deref().unwrap_or_default();
     if gets_volume_with_pod(snapshot, claim) {

@@ -16,11 +16,17 @@ use bosun_proto::scalars::Quantity;
 use crate::kinds::{node, persistent_volume};
 use crate::state::Snapshot;
 
-pub(crate) use binding::{bind, set_phase, with_volume};
+pub use binding::bind;
+pub use binding::set_phase;
+pub use binding::with_volume;
 pub use classes::bootstrap;
-pub(crate) use classes::{choose_class, class_of};
-pub(crate) use matching::{best_volume, gets_volume_with_pod, why_unbound};
-pub(crate) use pod_volumes::{ClaimOnNode, PodVolumes};
+pub use classes::choose_class;
+pub(crate) use classes::class_of;
+pub use matching::best_volume;
+pub use matching::gets_volume_with_pod;
+pub use matching::why_unbound;
+pub use pod_volumes::ClaimOnNode;
+pub use pod_volumes::PodVolumes;
 pub use removal::{removal, removals};
 
 /// The resource by which a node says how much its disk holds.
@@ -29,7 +35,7 @@ const DISK: &str = "ephemeral-storage";
 /// The bytes of the volumes on each node, with those that are about to be created. Few pods need a new volume, so they are counted when
 /// the first one does.
 #[derive(Debug, Default)]
-pub(crate) struct TakenBytes(OnceCell<BTreeMap<String, i64>>);
+pub struct TakenBytes(OnceCell<BTreeMap<String, i64>>);
 
 impl TakenBytes {
     fn get(&self, snapshot: &Snapshot) -> &BTreeMap<String, i64> {
@@ -37,7 +43,7 @@ impl TakenBytes {
     }
 
     /// Adds a volume that is about to be created.
-    pub(crate) fn add(&mut self, snapshot: &Snapshot, node: &str, bytes: i64) {
+    pub fn add(&mut self, snapshot: &Snapshot, node: &str, bytes: i64) {
         self.get(snapshot);
         if let Some(taken) = self.0.get_mut() {
             add_bytes(taken, node, bytes);
@@ -46,7 +52,7 @@ impl TakenBytes {
 }
 
 /// The bytes of the volumes whose directories are on each node. Nothing measures what is in them.
-pub(crate) fn taken_bytes(snapshot: &Snapshot) -> BTreeMap<String, i64> {
+pub fn taken_bytes(snapshot: &Snapshot) -> BTreeMap<String, i64> {
     let mut taken = BTreeMap::new();
     let volumes = snapshot.all::<PersistentVolume>(None);
     for volume in volumes.filter(|volume| persistent_volume::is_provisioned(volume)) {
@@ -64,7 +70,7 @@ fn add_bytes(taken: &mut BTreeMap<String, i64>, node: &str, bytes: i64) {
 }
 
 /// How many bytes the volumes on a node may have together; unlimited if the node does not say how large its disk is.
-pub(crate) fn disk_bytes(node: &Node) -> i64 {
+pub fn disk_bytes(node: &Node) -> i64 {
     let disk = node::status(node).allocatable.get(DISK).map(Quantity::value);
     disk.filter(|bytes| *bytes > 0).unwrap_or(i64::MAX)
 }

@@ -28,7 +28,7 @@ const WITHOUT_NODE: &str = "To go on without the data, make sure that the machin
 
 /// The claims of a pod, and the volumes that they have or can get.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(crate) struct PodVolumes {
+pub struct PodVolumes {
     /// Why no node will do for now.
     problem: Option<String>,
     bound: Vec<(Arc<PersistentVolumeClaim>, Arc<PersistentVolume>)>,
@@ -48,10 +48,11 @@ struct OpenClaim {
 }
 
 /// A claim of a pod, and the volume that it has if the pod gets a certain node.
-pub(crate) struct ClaimOnNode<'a> {
-    pub(crate) name: &'a str,
+pub struct ClaimOnNode<'a> {
+    /// The name of the claim.
+    pub name: &'a str,
     /// `None` for a directory that is created on the node.
-    pub(crate) volume: Option<&'a PersistentVolume>,
+    pub volume: Option<&'a PersistentVolume>,
 }
 
 /// How an open claim gets its volume on a certain node.
@@ -62,7 +63,7 @@ enum Supply<'a> {
 
 impl PodVolumes {
     /// The claims of a pod.
-    pub(crate) fn of(snapshot: &Snapshot, pod: &Pod, taken: &TakenBytes) -> Self {
+    pub fn of(snapshot: &Snapshot, pod: &Pod, taken: &TakenBytes) -> Self {
         let mut volumes = Self::default();
         for key in pod::claims_named_by(pod) {
             if let Err(problem) = volumes.add(snapshot, pod, &key) {
@@ -131,17 +132,17 @@ impl PodVolumes {
     }
 
     /// Whether the pod has no claims.
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.problem.is_none() && self.bound.is_empty() && self.open.is_empty()
     }
 
     /// Why the pod can run on no node for now.
-    pub(crate) fn problem(&self) -> Option<&str> {
+    pub fn problem(&self) -> Option<&str> {
         self.problem.as_deref()
     }
 
     /// Why this node will not do, in Kubernetes' words. Follows a number, as in "2 node(s) ...".
-    pub(crate) fn objection(&self, node: &Node) -> Option<Cow<'static, str>> {
+    pub fn objection(&self, node: &Node) -> Option<Cow<'static, str>> {
         if self.problem.is_some() {
             return Some("node(s) could not take the pod without its volumes".into());
         }
@@ -182,7 +183,7 @@ impl PodVolumes {
     }
 
     /// The claims with their volumes, if the pod runs on this node.
-    pub(crate) fn on(&self, node: &Node) -> Vec<ClaimOnNode<'_>> {
+    pub fn on(&self, node: &Node) -> Vec<ClaimOnNode<'_>> {
         let bound = self.bound.iter().map(|(claim, volume)| (claim, Some(volume)));
         let supplies = self.supplies(node).unwrap_or_default();
         let open = self.open.iter().zip(supplies).map(|(open, supply)| match supply {
@@ -197,7 +198,7 @@ impl PodVolumes {
     }
 
     /// The bytes of the volumes that are created if the pod runs on this node.
-    pub(crate) fn new_bytes(&self, node: &Node) -> i64 {
+    pub fn new_bytes(&self, node: &Node) -> i64 {
         let supplies = self.supplies(node).unwrap_or_default();
         let claims = self.open.iter().map(|open| &open.claim).zip(supplies);
         let new = claims.filter(|(_, supply)| matches!(supply, Supply::New(_)));
@@ -208,7 +209,7 @@ impl PodVolumes {
 
     /// The writes that go into one transaction with the pod's assignment to this node. Each open claim gets its volume. The others
     /// must be as they were: so no pod is assigned with a claim that is being deleted.
-    pub(crate) fn writes(&self, pod: &Pod, node: &Node, now: Time) -> Vec<Write> {
+    pub fn writes(&self, pod: &Pod, node: &Node, now: Time) -> Vec<Write> {
         let mut writes = Vec::new();
         for (claim, _) in &self.bound {
             let stored = Object::from(claim.clone());
@@ -240,7 +241,7 @@ impl PodVolumes {
     }
 
     /// Which node the pod waits for, if the only one with its data is gone, does not answer or is cordoned, and what a user can do.
-    pub(crate) fn awaited_node(&self, snapshot: &Snapshot) -> Option<String> {
+    pub fn awaited_node(&self, snapshot: &Snapshot) -> Option<String> {
         self.bound.iter().find_map(|(claim, volume)| {
             let name = persistent_volume::only_node(volume)?;
             let (state, advice) = match snapshot.find::<Node>("", name) {

@@ -150,7 +150,7 @@ pub fn bootstrap(snapshot: &Snapshot) -> Vec<Write> {
 }
 
 /// Warns somebody who takes rules out of a default role that they will come back.
-pub(crate) fn default_role_warning(object: &Object) -> Option<String> {
+pub fn default_role_warning(object: &Object) -> Option<String> {
     let role = ClusterRole::from_object(object)?;
     let name = &role.metadata().name;
     let defaults = cluster_roles();

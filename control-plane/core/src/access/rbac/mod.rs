@@ -17,7 +17,7 @@ use bosun_proto::rbac_v1::PolicyRule;
 use bosun_proto::{Key, Kind};
 
 pub use authorizer::{decide, rules_of};
-pub(crate) use default_roles::default_role_warning;
+pub use default_roles::default_role_warning;
 pub use default_roles::{bootstrap, is_discovery_call};
 pub use denial::require;
 pub use grant::{check_grant, holds_everything};
@@ -190,10 +190,3 @@ pub enum Verdict {
     /// Nothing allows it.
     Denied,
 }
-
-#[cfg(test)]
-mod default_roles_tests;
-#[cfg(test)]
-mod identity_tests;
-#[cfg(test)]
-mod rbac_tests;

@@ -29,9 +29,10 @@ use crate::field_error::{FieldError, FieldErrorKind};
 
 /// The longest name: a Job's name is a DNS label and has 11 letters more. Source: Kubernetes.
 const NAME_MAX: usize = 52;
-/// How many finished Jobs are kept. Source: Kubernetes.
-pub(crate) const SUCCESSFUL_JOBS_KEPT: i32 = 3;
-pub(crate) const FAILED_JOBS_KEPT: i32 = 1;
+/// How many successful Jobs are kept by default. Source: Kubernetes.
+pub const SUCCESSFUL_JOBS_KEPT: i32 = 3;
+/// How many failed Jobs are kept by default. Source: Kubernetes.
+pub const FAILED_JOBS_KEPT: i32 = 1;
 
 /// Annotation of a Job: its due time, in the CronJob's time zone. Source: Kubernetes.
 pub const SCHEDULED_ANNOTATION: &str = "batch.kubernetes.io/cronjob-scheduled-timestamp";

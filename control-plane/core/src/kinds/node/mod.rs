@@ -2,7 +2,7 @@
 
 pub mod conditions;
 pub(crate) mod extended_resources;
-pub(crate) mod selector_terms;
+pub mod selector_terms;
 pub mod taints;
 pub mod unknown_pods;
 

@@ -4,7 +4,7 @@ use bosun_proto::Resource;
 use bosun_proto::core_v1::{Node, NodeSelectorRequirement, NodeSelectorTerm};
 
 /// True when all requirements of the term hold. A term without any matches nothing. Source: Kubernetes' node selector terms.
-pub(crate) fn term_matches(term: &NodeSelectorTerm, node: &Node) -> bool {
+pub fn term_matches(term: &NodeSelectorTerm, node: &Node) -> bool {
     let metadata = node.metadata();
     let labels =
         |requirement: &NodeSelectorRequirement| metadata.labels.get(&requirement.key).map(String::as_str);

@@ -1,0 +1,66 @@
+//! What a controller is, and the few steps that many controllers share.
+
+use bosun_core::admission::limits;
+use bosun_core::admission::pod_template::REFUSED_SECONDS;
+use bosun_core::plan::Plan;
+use bosun_core::state::{Change, Snapshot};
+use bosun_proto::core_v1::Namespace;
+use bosun_proto::scalars::Time;
+use bosun_proto::{Key, Object, Resource};
+
+/// Brings the objects that it is responsible for closer to their spec.
+pub trait Controller: Sync {
+    /// Its name in logs and as the source of Events.
+    fn name(&self) -> &'static str;
+
+    /// All keys that need a decision when a leader starts.
+    fn keys(&self, snapshot: &Snapshot) -> Vec<Key>;
+
+    /// The keys that need a decision because of `change`.
+    fn touched_by(&self, change: &Change, snapshot: &Snapshot) -> Vec<Key>;
+
+    /// The writes that bring the object closer to its spec. Empty when nothing is missing, and when the object does
+    /// not exist.
+    fn reconcile(&self, snapshot: &Snapshot, key: &Key, now: Time) -> Plan;
+
+    /// The plan to carry out: that of [`Controller::reconcile`], or a Warning and a later attempt if the limits of the namespace forbid
+    /// it. A controller that can do a part of its work within the limits checks them itself.
+    fn decide(&self, snapshot: &Snapshot, key: &Key, now: Time) -> Plan {
+        let wanted = self.reconcile(snapshot, key, now);
+        let Some(why) = limits::obstacle(snapshot, wanted.writes.iter()) else {
+            return wanted;
+        };
+        let mut plan = Plan::default();
+        if let Some(object) = snapshot.get(key) {
+            hold_back(&mut plan, snapshot, object, self.name(), why, now);
+        }
+        plan
+    }
+}
+
+/// Says once why an owner cannot create an object, and asks for another attempt.
+pub(crate) fn hold_back(
+    plan: &mut Plan,
+    snapshot: &Snapshot,
+    owner: &Object,
+    component: &str,
+    why: String,
+    now: Time,
+) {
+    if !plan.notes.iter().any(|note| note.message == why) {
+        plan.warn(&owner.key(), &owner.metadata().uid, "FailedCreate", why);
+        plan.drop_last_note_if_recorded(snapshot, component);
+    }
+    plan.requeue_at(now.plus_seconds(REFUSED_SECONDS));
+}
+
+/// A number of pods in the type that status fields have.
+pub(crate) fn as_field(count: usize) -> i32 {
+    i32::try_from(count).unwrap_or(i32::MAX)
+}
+
+/// False once a namespace is being deleted: nothing can be created there, and everything in it will be deleted.
+pub(crate) fn namespace_lives(snapshot: &Snapshot, name: &str) -> bool {
+    let namespace = snapshot.find::<Namespace>("", name);
+    namespace.is_some_and(|namespace| namespace.metadata().deletion_timestamp.is_none())
+}

@@ -1,0 +1,123 @@
+//! Records the end of a pipeline's run in its Jobs, and deletes old runs as a whole: a retry needs the steps that have succeeded.
+
+use std::collections::BTreeSet;
+
+use bosun_core::admission::{Propagation, deletion};
+use bosun_core::kinds::cron_job::{FAILED_JOBS_KEPT, SUCCESSFUL_JOBS_KEPT};
+use bosun_core::kinds::job::{self, step};
+use bosun_core::pipelines::{Membership, Run, RunState, StepState};
+use bosun_core::state::Write;
+use bosun_proto::batch_v1::{CronJob, Job, JobCondition};
+use bosun_proto::{Object, Resource};
+
+use super::CronJobContext;
+
+/// Handles at most one run, because that may fill the plan. A CronJob that is no step any more may still have runs.
+pub(super) fn update(context: &mut CronJobContext<'_>) {
+    let (snapshot, namespace) = (context.snapshot, &context.cron_job.metadata().namespace);
+    let jobs = context
+        .steps
+        .iter()
+        .flat_map(|step| snapshot.controlled_by::<Job>(&step.metadata().uid));
+    let names: BTreeSet<&str> = jobs.filter_map(|job| step::run_of(job.metadata())).collect();
+    let has_ended = |name: &&str| {
+        snapshot
+            .jobs_of_run(namespace, name)
+            .all(|job| job::outcome_of(job).is_some())
+    };
+    let mut runs: Vec<Run<'_>> = names
+        .into_iter()
+        .filter(has_ended)
+        .map(|name| Run::find(snapshot, namespace, name))
+        .collect();
+    if let Some(run) = runs
+        .iter()
+        .find(|run| run.jobs.iter().any(|job| step::run_end(job).is_none()))
+    {
+        return record_end(context, run);
+    }
+    runs.retain(|run| {
+        run.jobs
+            .iter()
+            .any(|job| job.metadata().deletion_timestamp.is_none())
+    });
+    // While a mistake or an edit blocks a step, the limits that it sets for its runs do not reach the first step.
+    let owners = runs.iter().flat_map(|run| &run.steps).map(|step| step.name);
+    let mut blocked: BTreeSet<&str> = owners.collect();
+    blocked.retain(|name| {
+        let is_own =
+            context.steps.len() > 1 && context.steps.iter().any(|step| step.metadata().name == *name);
+        let other = snapshot.find::<CronJob>(namespace, name).filter(|_| !is_own);
+        other.is_some_and(|other| matches!(Membership::of(snapshot, other), Membership::Blocked(_)))
+    });
+    runs.retain(|run| !run.steps.iter().any(|step| blocked.contains(step.name)));
+    runs.sort_by_key(|run| step::run_end(run.jobs[0]).map(|end| end.last_transition_time));
+    let (complete, others): (Vec<_>, Vec<_>) = runs
+        .iter()
+        .partition(|run| RunState::recorded_in(run.jobs[0]) == RunState::Complete);
+    let spec = context.spec();
+    for (runs, kept) in [
+        (
+            complete,
+            spec.successful_jobs_history_limit.unwrap_or(SUCCESSFUL_JOBS_KEPT),
+        ),
+        (others, spec.failed_jobs_history_limit.unwrap_or(FAILED_JOBS_KEPT)),
+    ] {
+        if runs.len() > usize::try_from(kept).unwrap_or(0) {
+            return delete(context, runs[0]);
+        }
+    }
+}
+
+fn record_end(context: &mut CronJobContext<'_>, run: &Run<'_>) {
+    let states = run.states();
+    let (state, summary) = (RunState::of(&states), StepState::summary(&states));
+    let message = format!("The run {} has ended: {summary}", run.name);
+    let note = context.new_note(
+        &format!("Run{}", state.word()),
+        message,
+        state != RunState::Complete,
+    );
+    context.plan.notes.push(note);
+    let end = JobCondition {
+        r#type: step::RUN_ENDED.to_owned(),
+        status: "True".to_owned(),
+        last_probe_time: Some(context.now),
+        last_transition_time: Some(context.now),
+        reason: state.word().to_owned(),
+        message: summary,
+    };
+    for &stored in &run.jobs {
+        let mut job = stored.as_ref().clone();
+        if StepState::of_job(stored) == StepState::Failed {
+            // A retry must not repeat another branch just because somebody has deleted its complete Jobs.
+            let current = run.steps.iter().filter_map(|step| step.job);
+            for (_, result) in current.flat_map(|other| step::results(job::status(other))) {
+                job::set_condition(job.status.get_or_insert_default(), result.clone());
+            }
+        }
+        let conditions = &mut job.status.get_or_insert_default().conditions;
+        conditions.retain(|condition| condition.r#type != step::RUN_ENDED);
+        conditions.push(end.clone());
+        context
+            .plan
+            .writes
+            .push(Write::replace(&Object::from(stored.clone()), job));
+    }
+}
+
+fn delete(context: &mut CronJobContext<'_>, run: &Run<'_>) {
+    for &job in &run.jobs {
+        let write = deletion::begin(
+            &Object::from(job.clone()),
+            Propagation::Background,
+            None,
+            context.now,
+        );
+        context.plan.writes.extend(write);
+    }
+    context.note(
+        "SuccessfulDelete",
+        format!("Deleted the jobs of the run {}", run.name),
+    );
+}

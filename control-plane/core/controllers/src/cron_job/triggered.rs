@@ -1,0 +1,80 @@
+//! Starts the runs that people have asked for with `bosun trigger`, also while the schedule is suspended.
+
+use bosun_core::kinds::cron_job::triggers::{self, Trigger};
+use bosun_core::kinds::cron_job::{CatchUp, Options};
+use bosun_core::pipelines::PIPELINES_FORMAT;
+use bosun_proto::Resource;
+use bosun_proto::batch_v1::Job;
+use chrono::{DateTime, Utc};
+
+use super::create_job::{self, Origin};
+use super::{CronJobContext, due_times};
+
+/// Starts the first triggered run of any step. Unless runs may overlap, it waits for the active one: it never replaces a run.
+pub(super) fn start_next(context: &mut CronJobContext<'_>) {
+    let mut of_steps = context.steps.iter().map(|step| triggers::of(step)).enumerate();
+    let Some((position, waiting)) = of_steps.find(|(_, waiting)| !waiting.is_empty()) else {
+        return;
+    };
+    let must_wait = context.snapshot.entry_format() < PIPELINES_FORMAT
+        || (context.spec().concurrency_policy != "Allow" && context.has_active_jobs())
+        || create_job::has_too_many_waiting_jobs(context);
+    if !must_wait
+        && start(context, &waiting[0])
+        && let Some(step) = context.wanted_steps().nth(position)
+    {
+        triggers::store(step, &waiting[1..]);
+    }
+}
+
+/// False if the trigger has to stay, because its Jobs cannot be created now.
+fn start(context: &mut CronJobContext<'_>, trigger: &Trigger) -> bool {
+    let Some((schedule, zone)) = due_times::readable(context) else {
+        return false;
+    };
+    let due = DateTime::<Utc>::from(trigger.due);
+    let time = zone.render(due);
+    let suffix = trigger
+        .suffix
+        .clone()
+        .unwrap_or_else(|| create_job::name_suffix(context.cron_job, &schedule, &zone, due));
+    let exists = context.steps.iter().map(|step| step.metadata()).any(|step| {
+        let name = format!("{}-{suffix}", step.name);
+        context.snapshot.find::<Job>(&step.namespace, &name).is_some()
+    });
+    let last = context
+        .status()
+        .last_schedule_time
+        .or(context.cron_job.metadata().creation_timestamp);
+    let next = last.and_then(|last| schedule.next_after(last.into(), &zone));
+    // A schedule that is resumed must not catch up on this run, but it remembers only its latest one.
+    let is_owed = trigger.suffix.is_none() && next.is_some_and(|next| next <= due);
+    let leaves_gap = is_owed && next != Some(due) && Options::of(context.settings).catch_up == CatchUp::All;
+    let obstacles = [
+        (exists, "it has a Job already"),
+        (
+            trigger.suffix.is_none() && trigger.due > context.now,
+            "it is not due yet",
+        ),
+        (
+            leaves_gap,
+            "the schedule has to catch up on earlier due times first; trigger those too, or resume it",
+        ),
+    ];
+    if let Some((_, why)) = obstacles.into_iter().find(|(holds, _)| *holds) {
+        context.note_state(
+            "SkippedTrigger",
+            format!("the triggered run of {time} is skipped: {why}"),
+            true,
+        );
+        return true;
+    }
+    let Some(jobs) = create_job::new_jobs(context, &suffix, &time, Origin::Trigger) else {
+        return false;
+    };
+    create_job::write_jobs(context, jobs);
+    if is_owed {
+        create_job::record_start(context, due);
+    }
+    true
+}

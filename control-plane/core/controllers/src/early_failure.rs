@@ -1,0 +1,22 @@
+//! Pods that fail soon after their creation are not replaced at once. Otherwise pods that cannot start at all would be
+//! replaced as fast as the disk can write.
+
+use bosun_core::kinds::pod;
+use bosun_proto::Resource;
+use bosun_proto::core_v1::Pod;
+use bosun_proto::scalars::Time;
+
+/// A pod that fails within this many seconds of its creation is not replaced before that time.
+const EARLY_FAILURE_SECONDS: i64 = 10;
+
+/// Until when a pod that failed early is not replaced. `None` if it may be replaced now, as for pods that were lost
+/// with their node.
+pub(crate) fn delays_replacement_until(pod: &Pod, now: Time) -> Option<Time> {
+    let created = pod.metadata().creation_timestamp?;
+    let until = created.plus_seconds(EARLY_FAILURE_SECONDS);
+    let failed = pod::status(pod).phase == pod::phase::FAILED && !pod::is_terminating(pod);
+    let is_early = failed && !pod::is_disrupted(pod) && pod::finished_at(pod)? < until;
+    // A leader whose clock was ahead has created a pod in the future. Its owner would wait until then.
+    let is_plausible = created <= now.plus_seconds(EARLY_FAILURE_SECONDS);
+    (is_early && is_plausible && until > now).then_some(until)
+}

@@ -1,0 +1,161 @@
+//! Fails the pods of a node that sends no heartbeats, so that their controllers replace them: a Job or ReplicaSet
+//! makes a new pod for each one that has failed.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bosun_core::admission::disruption::reason;
+use bosun_core::admission::pod_status;
+use bosun_core::kinds::{node, pod};
+use bosun_core::state::{Snapshot, Write};
+use bosun_proto::core_v1::{Node, Pod, PodCondition};
+use bosun_proto::node_loss::{NODE_LOST, OnNodeLoss, delay, waits_for_its_node};
+use bosun_proto::scalars::Time;
+use bosun_proto::{Object, Resource};
+
+/// Why a pod is not ready while its node sends no heartbeats. Its agent never gives this reason.
+const NODE_NOT_READY: &str = "NodeNotReady";
+
+/// True for a pod that is not ready because its node sent no heartbeats. Its agent has to report it again: only the agent
+/// knows whether the pod is ready.
+pub fn awaits_report(pod: &Pod) -> bool {
+    pod::condition(pod, "Ready").is_some_and(|ready| ready.reason == NODE_NOT_READY)
+}
+
+/// When the node is unreachable: pods that may run twice for a while fail, the others are not ready any more. One
+/// element per pod.
+pub(super) fn writes_for_unreachable_node(snapshot: &Snapshot, node: &str, now: Time) -> Vec<Vec<Write>> {
+    unfinished(snapshot, node)
+        .map(|pod| match OnNodeLoss::of(pod) {
+            OnNodeLoss::Keep if delay(pod).is_zero() => fail_for_replacement(snapshot, pod, now),
+            OnNodeLoss::Wait
+            | OnNodeLoss::Pause
+            | OnNodeLoss::Stop
+            | OnNodeLoss::Keep
+            | OnNodeLoss::KeepOnNode => not_ready(pod, now).into_iter().collect(),
+        })
+        .filter(|writes| !writes.is_empty())
+        .collect()
+}
+
+/// When the node has been lost for this long: its pods fail, except for those that stay. One element per pod.
+pub(super) fn writes_for_lost_node(
+    snapshot: &Snapshot,
+    node: &Node,
+    lost_for: Duration,
+    now: Time,
+) -> Vec<Vec<Write>> {
+    given_up(snapshot, node, lost_for)
+        .map(|pod| {
+            if stays(pod, node, lost_for) {
+                not_ready(pod, now).into_iter().collect()
+            } else {
+                fail_for_replacement(snapshot, pod, now)
+            }
+        })
+        .collect()
+}
+
+/// The pods of a lost node that the state still shows as if the node were alive.
+pub(super) fn given_up<'a>(
+    snapshot: &'a Snapshot,
+    node: &'a Node,
+    lost_for: Duration,
+) -> impl Iterator<Item = &'a Arc<Pod>> {
+    unfinished(snapshot, &node.metadata().name)
+        .filter(move |pod| !stays(pod, node, lost_for) || pod::is_ready(pod))
+}
+
+/// True for a pod that is not replaced yet, although its node is lost.
+fn stays(pod: &Pod, node: &Node, lost_for: Duration) -> bool {
+    match OnNodeLoss::of(pod) {
+        // It may run twice, so its deletion need not wait for the agent.
+        OnNodeLoss::KeepOnNode => !pod::is_terminating(pod),
+        OnNodeLoss::Wait if node::is_signed_off(node) && pod::is_terminating(pod) => false,
+        OnNodeLoss::Wait => !node::is_declared_off(node),
+        OnNodeLoss::Pause | OnNodeLoss::Stop | OnNodeLoss::Keep => {
+            lost_for < delay(pod) && !node::is_declared_off(node)
+        }
+    }
+}
+
+/// The pods of the node that have not finished.
+fn unfinished<'a>(snapshot: &'a Snapshot, node: &'a str) -> impl Iterator<Item = &'a Arc<Pod>> {
+    snapshot.pods_on(node).filter(|pod| !pod::is_finished(pod))
+}
+
+/// The pod fails, and its Job counts it in the same transaction. A pod that was being deleted is removed: no agent is
+/// left to confirm that it has stopped.
+fn fail_for_replacement(snapshot: &Snapshot, pod: &Arc<Pod>, now: Time) -> Vec<Write> {
+    let message = format!("node {} stopped sending heartbeats", pod::spec(pod).node_name);
+    let failed = failed_by_disruption(pod, NODE_LOST, &message, reason::TAINT, now);
+    pod_status::transition(snapshot, pod, failed, now)
+}
+
+fn not_ready(pod: &Arc<Pod>, now: Time) -> Option<Write> {
+    if !pod::is_ready(pod) {
+        return None;
+    }
+    let message = if waits_for_its_node(pod) {
+        format!(
+            "its node stopped sending heartbeats, but may still run it; the pod is not replaced until the node is back, or \
+             `bosun declare-off {}` says that the machine is off",
+            pod::spec(pod).node_name
+        )
+    } else {
+        "its node stopped sending heartbeats".to_owned()
+    };
+    let mut changed = pod.as_ref().clone();
+    set_condition(&mut changed, "Ready", "False", (NODE_NOT_READY, &message), now);
+    Some(Write::replace(&Object::from(pod.clone()), changed))
+}
+
+/// The pod as failed by a disruption, which failure policies of Jobs can tell from a failure of its own.
+pub(crate) fn failed_by_disruption(
+    pod: &Pod,
+    reason: &str,
+    message: &str,
+    disruption_reason: &str,
+    now: Time,
+) -> Pod {
+    let mut failed = pod.clone();
+    let status = failed.status.get_or_insert_default();
+    status.phase = pod::phase::FAILED.into();
+    status.reason = reason.into();
+    status.message = message.into();
+    for container in &mut status.container_statuses {
+        container.ready = false;
+    }
+    set_condition(
+        &mut failed,
+        "DisruptionTarget",
+        "True",
+        (disruption_reason, message),
+        now,
+    );
+    for condition_type in ["ContainersReady", "Ready"] {
+        if pod::condition(pod, condition_type).is_some_and(|condition| condition.status == "True") {
+            set_condition(&mut failed, condition_type, "False", ("PodFailed", message), now);
+        }
+    }
+    failed
+}
+
+fn set_condition(
+    pod: &mut Pod,
+    condition_type: &str,
+    status: &str,
+    (reason, message): (&str, &str),
+    now: Time,
+) {
+    let condition = PodCondition {
+        r#type: condition_type.into(),
+        status: status.into(),
+        reason: reason.into(),
+        message: message.into(),
+        last_transition_time: Some(now),
+        observed_generation: pod.metadata().generation,
+        ..PodCondition::default()
+    };
+    pod::set_condition(pod.status.get_or_insert_default(), condition);
+}

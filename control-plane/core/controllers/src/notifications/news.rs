@@ -1,0 +1,209 @@
+//! Finds in the recent changes which Jobs have ended, which runs of CronJobs were missed, and which rollouts hang.
+
+use std::sync::Arc;
+
+use bosun_core::job_records;
+use bosun_core::kinds::cron_job;
+use bosun_core::kinds::deployment::conditions::{COMPLETE, PROGRESSING, TIMED_OUT};
+use bosun_core::kinds::deployment::{condition, status};
+use bosun_core::kinds::job::{self, JobOutcome};
+use bosun_core::state::Snapshot;
+use bosun_proto::apps_v1::{Deployment, DeploymentCondition};
+use bosun_proto::batch_v1::{CronJob, Job};
+use bosun_proto::core_v1::Event;
+use bosun_proto::notifications_v1::NotificationStatus;
+use bosun_proto::scalars::Time;
+use bosun_proto::{Kind, Object, Resource};
+
+use super::pipeline_news;
+use super::subject::ProblemSubject;
+
+/// Annotation of a Job that sends a message of this Notification. Its failure is no news, because the next message would probably fail as
+/// well, and so on.
+pub(super) const NOTIFICATION_ANNOTATION: &str = "bosun.dev/notification";
+
+/// The reasons of warnings by which the CronJob controller says that a run does not take place, or not to its end. Events with these reasons that are no
+/// warnings are about runs that the author of the CronJob did not want, for example because it was suspended. `TooManyMissedTimes` is
+/// about runs that `SkippedSchedule` counts already.
+const MISSED: [&str; 6] = [
+    cron_job::REPLACED_REASON,
+    "FailedCreate",
+    "MissSchedule",
+    "SkippedSchedule",
+    "UnknownTimeZone",
+    "UnparseableSchedule",
+];
+
+/// How much the clocks of two leaders may differ.
+const CLOCKS_DIFFER_SECONDS: i64 = 60;
+
+/// Something that has happened to a Job, a CronJob or a Deployment.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct News {
+    pub(super) subject: ProblemSubject,
+    pub(super) time: Time,
+    pub(super) kind: NewsKind,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(super) enum NewsKind {
+    /// A Job has failed. Or a run was missed or replaced, or a rollout hangs; then `job` is empty.
+    Problem {
+        reason: String,
+        message: String,
+        job: String,
+    },
+    /// A Job or a rollout is complete.
+    Success,
+}
+
+/// The news in one change, if there is any.
+pub(super) fn of_change(snapshot: &Snapshot, old: Option<&Object>, new: &Object) -> Option<News> {
+    let (time, kind) = match new {
+        Object::Job(job) if job::step::run_of(job.metadata()).is_some() => {
+            pipeline_news::of_change(snapshot, old.and_then(Job::from_object).map(AsRef::as_ref), job)?
+        }
+        Object::Job(job) => {
+            let had_ended = old
+                .and_then(Job::from_object)
+                .is_some_and(|old| job::outcome_of(old).is_some());
+            if had_ended || job.metadata().annotations.contains_key(NOTIFICATION_ANNOTATION) {
+                return None;
+            }
+            end_of(snapshot, job)?
+        }
+        Object::Event(event) => missed_run(event)?,
+        Object::Deployment(deployment) => rollout(old.and_then(Deployment::from_object), deployment)?,
+        _ => return None,
+    };
+    Some(News {
+        subject: ProblemSubject::of(snapshot, new)?,
+        time,
+        kind,
+    })
+}
+
+fn end_of(snapshot: &Snapshot, job: &Job) -> Option<(Time, NewsKind)> {
+    let kind = match job::outcome_of(job)? {
+        JobOutcome::Complete => NewsKind::Success,
+        JobOutcome::Failed => NewsKind::Problem {
+            reason: String::new(),
+            message: failure_of(snapshot, job)?,
+            job: job.metadata().name.clone(),
+        },
+    };
+    Some((job::finished_at(job::status(job)).unwrap_or_default(), kind))
+}
+
+/// Why a Job has failed; `None` if it has not.
+pub(super) fn failure_of(snapshot: &Snapshot, job: &Job) -> Option<String> {
+    let failed = job::condition(job::status(job), "Failed").filter(|failed| failed.status == "True")?;
+    let exit = match job_records::failed_container(snapshot, job) {
+        Some(end) if ["", "Error"].contains(&end.reason.as_str()) => {
+            format!(" (exit code {})", end.exit_code)
+        }
+        Some(end) => format!(" (exit code {}, {})", end.exit_code, end.reason),
+        None => String::new(),
+    };
+    Some(format!("{}: {}{exit}", failed.reason, failed.message))
+}
+
+fn missed_run(event: &Event) -> Option<(Time, NewsKind)> {
+    let is_missed = event.r#type == "Warning" && MISSED.contains(&event.reason.as_str());
+    is_missed.then(|| {
+        let kind = NewsKind::Problem {
+            reason: event.reason.clone(),
+            message: event.message.clone(),
+            job: String::new(),
+        };
+        (event.last_timestamp.unwrap_or_default(), kind)
+    })
+}
+
+/// That a rollout has begun to hang, or has come to its end.
+fn rollout(old: Option<&Arc<Deployment>>, new: &Deployment) -> Option<(Time, NewsKind)> {
+    let present = progressing(new)?;
+    let before = old.and_then(|old| progressing(old));
+    if before.is_some_and(|before| before.reason == present.reason) {
+        return None;
+    }
+    let kind = match present.reason.as_str() {
+        TIMED_OUT => NewsKind::Problem {
+            reason: String::new(),
+            message: present.message.clone(),
+            job: String::new(),
+        },
+        COMPLETE => NewsKind::Success,
+        _ => return None,
+    };
+    Some((present.last_update_time.unwrap_or_default(), kind))
+}
+
+fn progressing(deployment: &Deployment) -> Option<&DeploymentCondition> {
+    condition(status(deployment), PROGRESSING)
+}
+
+/// The news in a namespace, or in all, since the version that a Notification has observed.
+pub fn since(snapshot: &Snapshot, namespace: Option<&str>, status: &NotificationStatus) -> Vec<News> {
+    let observed = u64::try_from(status.observed_version).unwrap_or(0);
+    let history = snapshot.history();
+    let (mut news, changes) = match history.since(observed) {
+        Ok(changes) => (Vec::new(), Some(changes)),
+        // A busy cluster changes so often that the history is shorter than the time between two problems.
+        Err(too_old) => (
+            before_history(snapshot, namespace, status, too_old.oldest),
+            history.since(too_old.oldest).ok(),
+        ),
+    };
+    let changes = changes.into_iter().flatten();
+    let changes = changes.filter(|change| namespace.is_none_or(|name| change.key.namespace == *name));
+    news.extend(changes.filter_map(|change| of_change(snapshot, change.old.as_ref(), change.new.as_ref()?)));
+    news
+}
+
+/// The news that the history no longer has, which begins after the version `until`. Objects show them as long as they exist, and only the
+/// last change of each. Mostly there are none, because the leader has observed them when they came.
+fn before_history(
+    snapshot: &Snapshot,
+    namespace: Option<&str>,
+    status: &NotificationStatus,
+    until: u64,
+) -> Vec<News> {
+    let observed = u64::try_from(status.observed_version).unwrap_or(0);
+    let is_missing = |object: &&Object| {
+        let version = object.metadata().resource_version.parse::<u64>();
+        version.is_ok_and(|version| observed < version && version <= until)
+    };
+    let objects = [Kind::Deployment, Kind::Job, Kind::Event]
+        .into_iter()
+        .flat_map(|kind| snapshot.list(kind, namespace));
+    let mut news: Vec<News> = objects
+        .filter(is_missing)
+        .filter_map(|object| of_change(snapshot, None, object))
+        .filter(|news| !is_old(snapshot, status, news))
+        .collect();
+    news.sort_by_key(|news| news.time);
+    news
+}
+
+/// Whether a problem is known already, or was over before now because a later run has succeeded. A Job that had failed long before may
+/// have changed since, for example by a new label.
+fn is_old(snapshot: &Snapshot, status: &NotificationStatus, news: &News) -> bool {
+    let ProblemSubject { namespace, name, .. } = &news.subject;
+    let known = status.problems.iter().find(|problem| news.subject.has(problem));
+    let known = known.and_then(|problem| problem.latest_time);
+    let cron_job = snapshot.find::<CronJob>(namespace, name);
+    let succeeded = cron_job.and_then(|cron_job| cron_job::status(cron_job).last_successful_time);
+    let succeeded = succeeded.filter(|_| news.subject.kind == Kind::CronJob.info().kind);
+    let observed = status
+        .observed_time
+        .map(|time| time.plus_seconds(-CLOCKS_DIFFER_SECONDS));
+    match &news.kind {
+        // The success of the first step says nothing about the run.
+        NewsKind::Problem { reason, .. } if reason == pipeline_news::PIPELINE_RUN => {
+            known.max(observed) >= Some(news.time)
+        }
+        NewsKind::Problem { .. } => known.max(succeeded).max(observed) >= Some(news.time),
+        NewsKind::Success => false,
+    }
+}

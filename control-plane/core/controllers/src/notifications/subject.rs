@@ -1,0 +1,102 @@
+//! What a problem is about.
+
+use bosun_core::kinds;
+use bosun_core::kinds::job::retry::{RETRY_OF_ANNOTATION, first_name};
+use bosun_core::state::Snapshot;
+use bosun_proto::apps_v1::Deployment;
+use bosun_proto::batch_v1::{CronJob, Job};
+use bosun_proto::core_v1::{Event, Node};
+use bosun_proto::meta_v1::ObjectMeta;
+use bosun_proto::notifications_v1::Problem;
+use bosun_proto::{Kind, Object};
+
+/// The kind of servers in problems. They are no objects.
+pub(super) const SERVER: &str = "Server";
+/// How many retries are followed back to the first Job. Anybody can write annotations that lead in a circle.
+const RETRIES_MAX: usize = 1_000;
+
+/// The object or server that has a problem. A Job that a CronJob controls is a run of it, so its problem is that of the CronJob: a later
+/// run can end it. In the same way, the problem of a retry is that of the first Job.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct ProblemSubject {
+    pub(super) kind: &'static str,
+    pub(super) namespace: String,
+    pub(super) name: String,
+}
+
+impl ProblemSubject {
+    /// Whose problem a change of this object may be; `None` for kinds that have none.
+    pub(super) fn of(snapshot: &Snapshot, object: &Object) -> Option<Self> {
+        let metadata = object.metadata();
+        let (kind, name) = match object {
+            Object::Job(job) => {
+                match super::pipeline_news::pipeline_of(job).or_else(|| kinds::cron_job::owner_name(metadata))
+                {
+                    Some(cron_job) => (Kind::CronJob, cron_job),
+                    None => (Kind::Job, first_name(first_job(snapshot, metadata))),
+                }
+            }
+            Object::CronJob(_) => (Kind::CronJob, metadata.name.as_str()),
+            Object::Deployment(_) => (Kind::Deployment, metadata.name.as_str()),
+            Object::Node(_) => (Kind::Node, metadata.name.as_str()),
+            Object::Event(event) => (Kind::CronJob, cron_job_of(event)?),
+            _ => return None,
+        };
+        Some(Self {
+            kind: kind.info().kind,
+            namespace: metadata.namespace.clone(),
+            name: name.to_owned(),
+        })
+    }
+
+    /// The node of this name.
+    pub(super) fn node(name: &str) -> Self {
+        Self {
+            kind: Kind::Node.info().kind,
+            namespace: String::new(),
+            name: name.to_owned(),
+        }
+    }
+
+    /// The server of this name.
+    pub(super) fn server(name: &str) -> Self {
+        Self {
+            kind: SERVER,
+            namespace: String::new(),
+            name: name.to_owned(),
+        }
+    }
+
+    /// Whether it has this problem.
+    pub(super) fn has(&self, problem: &Problem) -> bool {
+        problem.kind == self.kind && problem.name == self.name && problem.namespace == self.namespace
+    }
+}
+
+/// The earliest Job of a series of retries that still exists. The name of a retry does not tell, because it may be shortened.
+fn first_job<'a>(snapshot: &'a Snapshot, job: &'a ObjectMeta) -> &'a ObjectMeta {
+    let retried = |retry: &&'a ObjectMeta| {
+        let uid = retry.annotations.get(RETRY_OF_ANNOTATION)?;
+        let failed = snapshot.by_uid(uid).filter(|found| found.kind() == Kind::Job)?;
+        Some(failed.metadata()).filter(|failed| failed.namespace == job.namespace)
+    };
+    let series = std::iter::successors(Some(job), retried);
+    series.take(RETRIES_MAX).last().unwrap_or(job)
+}
+
+fn cron_job_of(event: &Event) -> Option<&str> {
+    let object = event.involved_object.as_ref()?;
+    (object.kind == Kind::CronJob.info().kind).then_some(object.name.as_str())
+}
+
+/// Whether the subject of a problem still exists. Of servers, only the leader knows.
+pub(super) fn exists(snapshot: &Snapshot, problem: &Problem) -> bool {
+    let (namespace, name) = (problem.namespace.as_str(), problem.name.as_str());
+    match problem.kind.as_str() {
+        "Job" => snapshot.find::<Job>(namespace, name).is_some(),
+        "CronJob" => snapshot.find::<CronJob>(namespace, name).is_some(),
+        "Deployment" => snapshot.find::<Deployment>(namespace, name).is_some(),
+        "Node" => snapshot.find::<Node>("", name).is_some(),
+        _ => true,
+    }
+}

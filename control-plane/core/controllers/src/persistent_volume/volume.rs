@@ -1,0 +1,124 @@
+//! The next step for a volume. This is where it is decided that data is deleted.
+
+use std::sync::Arc;
+
+use bosun_core::admission::deletion::{self, Propagation};
+use bosun_core::kinds::persistent_volume::{self, DELETE, DIRECTORY_FINALIZER, PROTECTION, RETAIN, phase};
+use bosun_core::kinds::{node, persistent_volume_claim};
+use bosun_core::plan::Plan;
+use bosun_core::state::{Snapshot, Write};
+use bosun_core::volumes::set_phase;
+use bosun_proto::core_v1::{Node, PersistentVolume, PersistentVolumeClaim};
+use bosun_proto::scalars::Time;
+use bosun_proto::{Object, Resource};
+
+pub(super) fn reconcile(snapshot: &Snapshot, volume: &Arc<PersistentVolume>, now: Time) -> Plan {
+    let mut plan = Plan::default();
+    let (key, uid) = (volume.key(), &volume.metadata().uid);
+    let mut next = volume.as_ref().clone();
+    let new_phase = phase_of(snapshot, volume);
+    if new_phase == phase::RELEASED
+        && deletes_directory(volume)
+        && let Some(reason) = why_data_stays(snapshot, volume)
+    {
+        retain(&mut next, &reason, &mut plan);
+    }
+    if new_phase != persistent_volume::status(volume).phase {
+        set_phase(&mut next, new_phase, now);
+    }
+    let is_ending = volume.metadata().deletion_timestamp.is_some();
+    let wants_removal = new_phase == phase::RELEASED && deletes_directory(&next);
+    let next = Object::from(next);
+    if wants_removal && !is_ending {
+        // From now on, nothing can stop the removal, so that agents may hear of it at any time.
+        plan.writes
+            .extend(deletion::begin(&next, Propagation::Background, None, now));
+    } else if is_ending && new_phase != phase::BOUND && !(wants_removal && has_node(snapshot, volume)) {
+        if wants_removal {
+            let message =
+                "its node does not exist any more; if the machine does, the directory is still there";
+            plan.warn(&key, uid, "VolumeDirectoryKept", message);
+        }
+        let finalizers = [PROTECTION, DIRECTORY_FINALIZER];
+        plan.writes.push(deletion::without_finalizers(&next, &finalizers));
+    } else if next != Object::from(volume.clone()) {
+        plan.writes.push(Write::replace(&volume.clone().into(), next));
+    }
+    plan
+}
+
+/// Keeps the data of a claim that goes now, if its node is lost. The node may be back when the volume's own turn comes.
+pub(super) fn retain_if_lost(snapshot: &Snapshot, claim: &PersistentVolumeClaim, plan: &mut Plan) {
+    let name = &persistent_volume_claim::spec(claim).volume_name;
+    let Some(volume) = snapshot.find::<PersistentVolume>("", name) else {
+        return;
+    };
+    let owner = persistent_volume::spec(volume).claim_ref.as_ref();
+    if owner.is_some_and(|owner| owner.uid == claim.metadata().uid)
+        && deletes_directory(volume)
+        && let Some(reason) = why_lost(snapshot, volume)
+    {
+        let mut retained = volume.as_ref().clone();
+        retain(&mut retained, &reason, plan);
+        plan.writes.push(Write::replace(&volume.clone().into(), retained));
+    }
+}
+
+/// Changes the policy, so that the data stays.
+fn retain(volume: &mut PersistentVolume, reason: &str, plan: &mut Plan) {
+    let message = format!("the data stays, because {reason}; to delete it, set the policy to {DELETE}");
+    plan.warn(&volume.key(), &volume.metadata().uid, "VolumeRetained", message);
+    let spec = volume.spec.get_or_insert_default();
+    spec.persistent_volume_reclaim_policy = RETAIN.into();
+}
+
+/// The phase that follows from the claim. Uids are never used again, so a claim that is gone does not come back.
+fn phase_of(snapshot: &Snapshot, volume: &PersistentVolume) -> &'static str {
+    let claim = persistent_volume::spec(volume).claim_ref.as_ref();
+    match claim.map(|claim| claim.uid.as_str()) {
+        // Without a uid, it is reserved for a claim that has not got it yet.
+        None | Some("") => phase::AVAILABLE,
+        Some(uid) if snapshot.by_uid(uid).is_some() => phase::BOUND,
+        Some(_) => phase::RELEASED,
+    }
+}
+
+/// Whether the volume has a directory of ours that goes with its claim.
+fn deletes_directory(volume: &PersistentVolume) -> bool {
+    persistent_volume::is_provisioned(volume)
+        && persistent_volume::spec(volume).persistent_volume_reclaim_policy == DELETE
+}
+
+/// Why the data of a volume whose claim is gone is kept, although its policy says otherwise.
+fn why_data_stays(snapshot: &Snapshot, volume: &PersistentVolume) -> Option<String> {
+    if persistent_volume::is_being_removed(volume) {
+        return None;
+    }
+    let name = &volume.metadata().name;
+    let mut claims = snapshot.all::<PersistentVolumeClaim>(None);
+    // Such as the same claim, created again from a saved manifest.
+    if let Some(claim) = claims.find(|claim| persistent_volume_claim::spec(claim).volume_name == *name) {
+        return Some(format!("{} wants it", claim.key()));
+    }
+    match persistent_volume::status(volume).phase.as_str() {
+        phase::BOUND => why_lost(snapshot, volume),
+        // Somebody has set the policy since.
+        phase::RELEASED => None,
+        // It was copied from another cluster, or created again from a saved manifest.
+        _ => Some("no claim of this cluster had it".into()),
+    }
+}
+
+/// Says so if the node with the data is lost.
+fn why_lost(snapshot: &Snapshot, volume: &PersistentVolume) -> Option<String> {
+    let name = persistent_volume::only_node(volume).unwrap_or_default();
+    let node = snapshot.find::<Node>("", name);
+    // Perhaps the claim was deleted so that its pod can run elsewhere, and the machine comes back with data that somebody misses.
+    let is_lost = node.is_none_or(|node| !node::is_ready(node));
+    is_lost.then(|| format!("node {name} was lost when the claim was deleted"))
+}
+
+fn has_node(snapshot: &Snapshot, volume: &PersistentVolume) -> bool {
+    let name = persistent_volume::only_node(volume).unwrap_or_default();
+    snapshot.find::<Node>("", name).is_some()
+}

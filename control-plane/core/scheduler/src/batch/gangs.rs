@@ -1,0 +1,206 @@
+//! Binds the pods of a gang in one transaction, or none of them. The gang has the turn of its first pod.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bosun_core::kinds::job::gang;
+use bosun_core::kinds::job::pods::completion_index;
+use bosun_core::kinds::pod;
+use bosun_core::plan::Plan;
+use bosun_core::state::Write;
+use bosun_proto::batch_v1::Job;
+use bosun_proto::core_v1::Pod;
+use bosun_proto::scalars::Time;
+use bosun_proto::{Kind, Resource};
+
+use super::Batch;
+use super::trial::Assignment;
+use crate::group::GangMiss;
+use crate::preemption;
+
+/// What a batch has decided about a gang.
+#[derive(Clone, Copy)]
+pub(super) enum GangState {
+    /// Enough of its pods have a node, so the others are tried one by one.
+    Running,
+    /// The batch binds as many pods as the gang needs. Others have to wait until that transaction is applied.
+    Starting,
+    /// None of its pods gets a node.
+    Waiting,
+}
+
+/// The pods that have to end for a gang, by the uid of the pod that gets their room, with the index of their node.
+type VictimsByPod<'a> = BTreeMap<&'a str, (usize, Vec<&'a Arc<Pod>>)>;
+
+impl<'a> Batch<'a> {
+    /// Decides about all waiting pods of the Job with this uid.
+    pub(super) fn place_gang(&mut self, asked_by: usize, job_uid: &str) -> GangState {
+        let snapshot = self.snapshot;
+        // Garbage collection deletes the pods of a Job that is gone.
+        let Some(job) = snapshot.by_uid(job_uid).and_then(Job::from_object) else {
+            return GangState::Waiting;
+        };
+        let pods = || snapshot.open_pods_of(job_uid).filter(|pod| pod::is_active(pod));
+        let bound = pods().filter(|pod| !pod::spec(pod).node_name.is_empty()).count();
+        let needed = gang::size(job).saturating_sub(bound);
+        if needed <= 1 {
+            return GangState::Running;
+        }
+        let mut waiting: Vec<_> = pods().filter(|pod| pod::needs_node(pod)).collect();
+        waiting.sort_by_cached_key(|pod| (preemption::nominated(pod).is_none(), completion_index(pod)));
+        waiting.truncate(gang::PODS_MAX);
+        for pod in &waiting {
+            self.release(pod);
+        }
+        let Some((pods, others)) = waiting.split_at_checked(needed) else {
+            let message = format!(
+                "The gang needs {needed} pods at once, and some of them are not created yet or have scheduling gates."
+            );
+            self.leave_waiting(asked_by, &waiting, &message);
+            return GangState::Waiting;
+        };
+        let state = self.place_together(asked_by, pods);
+        if matches!(state, GangState::Waiting) {
+            self.leave_waiting(asked_by, others, "The first pods of the gang have no nodes yet.");
+        }
+        state
+    }
+
+    fn place_together(&mut self, asked_by: usize, pods: &[&'a Arc<Pod>]) -> GangState {
+        let group = self.group_of(pods[0]);
+        let is_nominated = self.nominated(pods[0]).is_some();
+        if is_nominated {
+            // These findings counted the gang's own reservation as taken.
+            for group in &mut self.groups {
+                group.forget_findings();
+                group.gang_miss = None;
+            }
+        }
+        let (namespace, end) = (&pods[0].metadata().namespace, self.end_in_gap(pods[0]));
+        let known = self.groups[group]
+            .gang_miss
+            .as_ref()
+            .filter(|miss| miss.namespace == *namespace && miss.pods <= pods.len() && miss.end <= end);
+        let mut lack = known.map(|miss| miss.lack.clone());
+        let is_news = lack.is_none() && !is_nominated;
+        let told = |lack: &str| {
+            format!(
+                "The gang needs room for {} pods at once. For one of them, {lack}",
+                pods.len()
+            )
+        };
+        while lack.is_none() {
+            let mut victims = VictimsByPod::new();
+            let Some(assignments) = self.try_gang(pods, &mut lack, &mut victims) else {
+                break;
+            };
+            if let Some(lack) = &lack {
+                self.take_back(&assignments);
+                for &Assignment { pod, node_index, .. } in &assignments {
+                    let (_, victims) = victims.remove(pod.metadata().uid.as_str()).unwrap_or_default();
+                    let plan = self.preempt(pod, node_index, &victims, &told(lack));
+                    self.record(asked_by, pod, plan);
+                }
+                return GangState::Waiting;
+            }
+            let mut overtaking = assignments.iter().filter(|_| !is_nominated);
+            let Some(blocked) = overtaking.find_map(|it| self.take_overtaken(it.group, it.node_index)) else {
+                return self.bind_gang(asked_by, pods, &assignments);
+            };
+            self.take_back(&assignments);
+            self.reserve(&blocked, pods[0]);
+        }
+        let lack = lack.unwrap_or_default();
+        let message = told(&lack);
+        if !(is_nominated && self.keep_reservation(asked_by, pods, &message)) {
+            self.leave_waiting(asked_by, pods, &message);
+            self.note_blocked(asked_by, pods, group, &message);
+        }
+        if let Some(at) = self.next_gang_preemption_at(pods) {
+            self.requeue(asked_by, at);
+        } else if is_news && self.groups[group].topology_counts.is_none() {
+            self.groups[group].gang_miss = Some(GangMiss {
+                namespace: namespace.clone(),
+                pods: pods.len(),
+                end,
+                lack,
+            });
+        }
+        GangState::Waiting
+    }
+
+    /// Assigns all pods, also to the room of `victims`. If there is not enough room without victims, `lack` says why.
+    fn try_gang(
+        &mut self,
+        pods: &[&'a Arc<Pod>],
+        lack: &mut Option<String>,
+        victims: &mut VictimsByPod<'a>,
+    ) -> Option<Vec<Assignment<'a>>> {
+        let may_end_others = self.next_gang_preemption_at(pods).is_none();
+        let assignments = self.assign_all(pods, |batch, group, pod| {
+            if let Some(node_index) = batch.node_now(group, pod) {
+                return Some(node_index);
+            }
+            lack.get_or_insert_with(|| batch.why_not(group));
+            let (node_index, found) = batch.victims(group, pod, batch.nominated(pod), may_end_others)?;
+            batch.node_infos[node_index].toggle_ending(&found.pods);
+            victims.insert(&pod.metadata().uid, (node_index, found.pods));
+            Some(node_index)
+        });
+        for (node_index, pods) in victims.values() {
+            self.node_infos[*node_index].toggle_ending(pods);
+        }
+        assignments
+    }
+
+    fn next_gang_preemption_at(&self, pods: &[&Arc<Pod>]) -> Option<Time> {
+        pods.iter()
+            .filter_map(|pod| preemption::next_preemption_at(pod, self.now))
+            .max()
+    }
+
+    fn bind_gang(
+        &mut self,
+        asked_by: usize,
+        pods: &[&'a Arc<Pod>],
+        assignments: &[Assignment<'a>],
+    ) -> GangState {
+        // The pods have one template, so they have the same claims.
+        let Assignment {
+            pod,
+            group,
+            node_index,
+        } = assignments[0];
+        let mut plan = Plan {
+            writes: self.volumes_on(group, pod, node_index),
+            ..Plan::default()
+        };
+        if plan
+            .writes
+            .iter()
+            .all(|write| matches!(write, Write::Expect { .. }))
+        {
+            for assignment in assignments {
+                let of_pod = self.bind(*assignment);
+                plan.writes.extend(of_pod.writes);
+                plan.notes.extend(of_pod.notes);
+            }
+            self.record(asked_by, pod, plan);
+            return GangState::Starting;
+        }
+        self.take_back(assignments);
+        if plan
+            .writes
+            .iter()
+            .any(|write| write.kind() == Kind::PersistentVolume)
+        {
+            // The claims get their volumes first, because these decide which nodes the other pods can have.
+            self.record(asked_by, pod, plan);
+        } else {
+            let message =
+                "The pods of a gang cannot share a claim that is for one pod at a time (ReadWriteOncePod).";
+            self.leave_waiting(asked_by, pods, message);
+        }
+        GangState::Waiting
+    }
+}

@@ -1,0 +1,35 @@
+//! Are the pod's host ports free on the node?
+
+use super::super::node_info::NodeInfo;
+use super::super::pod_requirements::{HostPort, PodRequirements};
+use super::Objection;
+
+/// One reason, however many ports collide.
+pub(super) fn explain(requirements: &PodRequirements<'_>, node_info: &NodeInfo<'_>) -> Option<Objection> {
+    let port = taken_port(requirements, node_info)?;
+    Some(Objection::Borrowed(if port.is_of_process() {
+        "node(s) ran pods as processes, and another pod had one of the containerPorts"
+    } else {
+        "node(s) didn't have free ports for the requested pod ports"
+    }))
+}
+
+/// The first of the pod's ports that another pod has on the node.
+pub(crate) fn taken_port<'a>(
+    requirements: &PodRequirements<'a>,
+    node_info: &NodeInfo<'_>,
+) -> Option<HostPort<'a>> {
+    // Collecting the ports in use costs time, so it is left out for pods without host ports.
+    let mut wanted = requirements
+        .host_ports
+        .iter()
+        .filter(|port| port.is_on(node_info.node));
+    wanted
+        .find(|port| {
+            node_info
+                .host_ports()
+                .iter()
+                .any(|taken| taken.collides_with(port))
+        })
+        .copied()
+}

@@ -1,0 +1,126 @@
+//! Pods that were created with `spec.nodeName`, without the scheduler: they are accepted on that node or fail at
+//! once.
+//!
+//! Pods that this scheduler has assigned are not checked again, so they are never refused.
+
+use std::sync::Arc;
+
+use bosun_core::admission::{node_loss_policy, pod_security, pod_status};
+use bosun_core::event;
+use bosun_core::kinds::pod;
+use bosun_core::plan::Plan;
+use bosun_core::resource_amounts::ResourceAmounts;
+use bosun_core::state::{Snapshot, Write};
+use bosun_core::volumes::TakenBytes;
+use bosun_proto::Resource;
+use bosun_proto::core_v1::{NodeLossPolicy, Pod, PodCondition};
+use bosun_proto::scalars::Time;
+
+use super::filters;
+use super::node_info::NodeInfo;
+use super::pod_requirements::{HostPort, PodRequirements, host_ports};
+
+/// Accepts the pod on its node, or fails it with the reason. Source: the checks of Kubernetes' kubelet, and its
+/// reasons.
+pub(crate) fn admit(snapshot: &Snapshot, node_info: &mut NodeInfo<'_>, pod: &Arc<Pod>, now: Time) -> Plan {
+    let requirements = PodRequirements::of(snapshot, pod, Vec::new(), &TakenBytes::default());
+    if let Some(problem) = requirements.volumes.problem() {
+        // It may get its volumes later. Until then, each decision finds the same problem.
+        let mut plan = Plan::default();
+        plan.warn(&pod.key(), &pod.metadata().uid, "FailedScheduling", problem);
+        plan.notes
+            .retain(|note| !event::is_recorded(snapshot, note, pod::DEFAULT_SCHEDULER));
+        return plan;
+    }
+    let refusal = objection(node_info, &requirements, pod);
+    node_info.decide(&requirements.requests, refusal.is_none());
+    let Some((reason, message)) = refusal else {
+        let on_node_loss = node_loss_policy::choose(snapshot, pod, &requirements.volumes, node_info.node);
+        let mut plan = taken(pod, on_node_loss, now);
+        let of_volumes = requirements.volumes.writes(pod, node_info.node, now);
+        plan.writes.extend(of_volumes);
+        return plan;
+    };
+    let mut failed = pod.as_ref().clone();
+    let status = failed.status.get_or_insert_default();
+    status.phase = pod::phase::FAILED.into();
+    status.reason.clone_from(&reason);
+    status.message = format!("node {} refuses the pod: {message}", node_info.name());
+    let mut plan = Plan::default();
+    plan.warn(&pod.key(), &pod.metadata().uid, &reason, status.message.clone());
+    plan.writes = pod_status::transition(snapshot, pod, failed, now);
+    plan
+}
+
+fn objection(
+    node_info: &NodeInfo<'_>,
+    requirements: &PodRequirements<'_>,
+    pod: &Pod,
+) -> Option<(String, String)> {
+    if !filters::matches_node_affinity(requirements, node_info.node) {
+        let message = "it is not of the sort that spec.nodeSelector and spec.affinity ask for";
+        return Some(("NodeAffinity".into(), message.into()));
+    }
+    if !filters::meets_isolation(requirements, node_info.node) {
+        return Some(("PodSecurity".into(), pod_security::NEEDS_ISOLATION.into()));
+    }
+    if let Some(reason) = requirements.volumes.objection(node_info.node) {
+        let message = format!("the volumes of its claims are not there: {reason}");
+        return Some(("VolumeBinding".into(), message));
+    }
+    let held = node_info.decided();
+    if let Some(resource) = held.lacking(node_info.allocatable, &requirements.requests).next() {
+        let (asked, used, offered) = (
+            requirements.requests.get(resource),
+            held.get(resource),
+            node_info.allocatable.get(resource),
+        );
+        let unit = if resource == "cpu" { "m" } else { "" };
+        let message = format!(
+            "it has not enough {resource}: asked for are {asked}{unit}, {used}{unit} of {offered}{unit} are taken"
+        );
+        return Some((format!("OutOf{resource}"), message));
+    }
+    let others = node_info.running_pods().iter().filter(|held| {
+        held.pod.metadata().uid != pod.metadata().uid && !pod::awaits_node_admission(held.pod)
+    });
+    let is_on_node = |port: &HostPort<'_>| port.is_on(node_info.node);
+    let mut taken = others.flat_map(|held| host_ports(held.pod)).filter(is_on_node);
+    taken
+        .any(|taken| {
+            requirements
+                .host_ports
+                .iter()
+                .any(|port| is_on_node(port) && port.collides_with(&taken))
+        })
+        .then(|| {
+            let message = "another pod has one of its host ports";
+            ("NodePorts".into(), message.into())
+        })
+}
+
+fn taken(pod: &Arc<Pod>, on_node_loss: Option<NodeLossPolicy>, now: Time) -> Plan {
+    let mut taken = pod.as_ref().clone();
+    let condition = PodCondition {
+        r#type: "PodScheduled".into(),
+        status: "True".into(),
+        last_transition_time: Some(now),
+        observed_generation: pod.metadata().generation,
+        ..PodCondition::default()
+    };
+    let status = taken.status.get_or_insert_default();
+    status.on_node_loss = on_node_loss;
+    pod::set_condition(status, condition);
+    Plan {
+        writes: vec![Write::replace(&pod.clone().into(), taken)],
+        ..Plan::default()
+    }
+}
+
+/// The requests of the pods that are not accepted yet, with the names of their nodes.
+pub(crate) fn unaccepted_requests(snapshot: &Snapshot) -> impl Iterator<Item = (&str, ResourceAmounts)> {
+    snapshot.pods_awaiting_their_node().map(|pod| {
+        let spec = pod::spec(pod);
+        (spec.node_name.as_str(), ResourceAmounts::of_pod(spec))
+    })
+}

@@ -1,0 +1,80 @@
+//! Which tokens are issued, and what they say. The tests of the guard in bosun-control-plane check which ones are valid.
+
+use bosun_core::access::{TokenClaims, issue_token};
+use bosun_core::kinds::pod;
+use bosun_core::refusal::Refusal;
+use bosun_proto::core_v1::{Pod, ServiceAccount};
+use bosun_proto::{Key, Kind, Resource};
+use serde_json::json;
+
+use crate::Fixture;
+
+/// The ServiceAccounts robot and idle, and a pod that runs under robot.
+fn fixture() -> Fixture {
+    let mut fixture = Fixture::default();
+    for name in ["robot", "idle"] {
+        fixture.apply(&format!(
+            "{{apiVersion: v1, kind: ServiceAccount, metadata: {{name: {name}}}}}"
+        ));
+    }
+    fixture.apply(
+        "{apiVersion: v1, kind: Pod, metadata: {name: p}, spec: {serviceAccountName: robot, containers: [{name: c, image: i}]}}",
+    );
+    fixture
+}
+
+fn issue(fixture: &mut Fixture, account: &str, request: serde_json::Value) -> Result<TokenClaims, Refusal> {
+    let request = serde_json::from_value(request).expect("the spec of a TokenRequest");
+    let snapshot = fixture.snapshot();
+    let account = Key::new(Kind::ServiceAccount, "default", account);
+    fixture.stamp(|stamp| issue_token(&snapshot, &account, request, stamp))
+}
+
+#[test]
+fn a_token_says_what_those_of_kubernetes_say() {
+    let mut fixture = fixture();
+    let request =
+        json!({"boundObjectRef": {"apiVersion": "v1", "kind": "Pod", "name": "p"}, "expirationSeconds": 600});
+    let claims = issue(&mut fixture, "robot", request).unwrap();
+    let now = fixture.now().seconds;
+    let account = fixture.get::<ServiceAccount>("robot").metadata().uid.clone();
+    let pod = fixture.get::<Pod>("p").metadata().uid.clone();
+    assert_eq!(
+        serde_json::to_value(&claims).unwrap(),
+        json!({
+            "aud": ["https://bosun.internal"], "exp": now + 600, "iat": now, "iss": "https://bosun.internal", "jti": claims.id,
+            "kubernetes.io": {
+                "namespace": "default",
+                "serviceaccount": {"name": "robot", "uid": account},
+                "pod": {"name": "p", "uid": pod},
+            },
+            "nbf": now, "sub": "system:serviceaccount:default:robot",
+        })
+    );
+}
+
+#[test]
+fn requests_that_cannot_be_met_are_refused() {
+    let mut fixture = fixture();
+    let pod =
+        |kind: &str, name: &str| json!({"boundObjectRef": {"apiVersion": "v1", "kind": kind, "name": name}});
+    for (account, request, expected) in [
+        ("robot", json!({"expirationSeconds": 1_i64 << 32}), "fine"),
+        ("robot", json!({"expirationSeconds": 599}), "from 600"),
+        (
+            "robot",
+            json!({"expirationSeconds": (1_i64 << 32) + 1}),
+            "to 4294967296",
+        ),
+        ("missing", json!({}), "not found"),
+        ("robot", pod("Pod", "missing"), "not found"),
+        ("robot", pod("Secret", "p"), "only with a Pod"),
+        ("idle", pod("Pod", "p"), "runs under the ServiceAccount \"robot\""),
+    ] {
+        let answer = match issue(&mut fixture, account, request.clone()) {
+            Ok(_) => "fine".to_owned(),
+            Err(refusal) => refusal.to_string(),
+        };
+        assert!(answer.contains(expected), "{account} {request}: {answer}");
+    }
+}

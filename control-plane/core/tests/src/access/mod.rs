@@ -1,0 +1,6 @@
+//! Tests of keys, tokens and Invitations.
+
+mod access_tests;
+mod account_token_tests;
+mod agent_authorization_tests;
+mod rbac;

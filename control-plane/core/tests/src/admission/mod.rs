@@ -1,0 +1,13 @@
+//! Tests of admission.
+
+mod admission_tests;
+mod binding_tests;
+mod eviction_tests;
+mod job_retry_tests;
+mod missing_account_tests;
+mod missing_image_tests;
+mod missing_role_tests;
+mod node_join_tests;
+mod node_pressure_tests;
+mod pod_security_tests;
+mod priority_tests;

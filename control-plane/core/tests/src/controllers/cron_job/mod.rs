@@ -1,0 +1,4 @@
+//! Tests of the CronJob controller.
+
+mod cron_job_tests;
+mod handover_tests;

@@ -1,0 +1,3 @@
+//! Tests of the Deployment controller.
+
+mod deployment_tests;

@@ -1,0 +1,4 @@
+//! Tests of the garbage collection controller.
+
+mod garbage_collection_tests;
+mod new_kinds_tests;

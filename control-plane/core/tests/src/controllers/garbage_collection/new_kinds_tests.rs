@@ -1,0 +1,37 @@
+//! Garbage collection and kinds that older servers do not know.
+
+use bosun_controllers::garbage_collection::releases_after_upgrade;
+use bosun_core::kinds::storage_class;
+use bosun_proto::Resource;
+
+use crate::Fixture;
+
+const EXPORTED: &str = "
+apiVersion: apps/v1
+kind: ReplicaSet
+metadata:
+  name: web
+  ownerReferences:
+  - {apiVersion: apps/v1, kind: Deployment, name: shop, uid: 9d9c9b2e-0000-4000-8000-000000000001, controller: true}
+spec:
+  selector: {matchLabels: {app: web}}
+  template:
+    metadata: {labels: {app: web}}
+    spec: {containers: [{name: main, image: web, command: [serve]}]}
+";
+
+#[test]
+fn an_upgrade_deletes_nothing_because_of_the_kinds_that_it_brings() {
+    let mut fixture = Fixture::with_node();
+    fixture.apply(EXPORTED);
+    let writes = releases_after_upgrade(&fixture.snapshot());
+    fixture.execute(writes).expect("nothing came in between");
+    fixture.settle();
+    let kept = fixture.replica_set("web");
+    assert!(kept.metadata().owner_references.is_empty());
+
+    // From now on, an owner that is missing was deleted.
+    fixture.create(storage_class::built_in());
+    fixture.apply(&EXPORTED.replace("name: web", "name: late"));
+    assert!(releases_after_upgrade(&fixture.snapshot()).is_empty());
+}

@@ -1,0 +1,16 @@
+//! Tests of the controllers.
+
+mod controllers_tests;
+mod cron_job;
+mod deployment;
+mod garbage_collection;
+mod job;
+mod namespace;
+mod node_lifecycle;
+mod object_limit_tests;
+mod persistent_volume;
+mod replica_set;
+mod stateful_set;
+mod taint_eviction_tests;
+mod ttl_tests;
+mod waiting_limit_tests;

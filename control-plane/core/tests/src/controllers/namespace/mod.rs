@@ -1,0 +1,3 @@
+//! Tests of the namespace controller.
+
+mod namespace_tests;

@@ -1,0 +1,372 @@
+//! Which policy a pod gets, and when it is replaced by that.
+
+use std::time::Duration;
+
+use bosun_controllers::node_lifecycle;
+use bosun_core::admission::node_join::{AllowedLabels, join};
+use bosun_core::admission::node_loss_policy::choose;
+use bosun_core::admission::{self, DeleteRequest, node_pressure};
+use bosun_core::kinds::{node, pod, storage_class};
+use bosun_core::node_health::NodeHealth;
+use bosun_core::state::{Machine, Snapshot, Write, encode_snapshot};
+use bosun_core::volumes::PodVolumes;
+use bosun_proto::core_v1::{Node, NodeCondition, Pod};
+use bosun_proto::node_loss::{DATA_DIRECTORY_ANNOTATION, SHUTTING_DOWN, SIGNED_OFF, STOPPING_PODS};
+use bosun_proto::{Key, Kind, Object, Resource};
+
+use crate::Fixture;
+
+/// One node, a local claim, and a claim of an NFS export.
+fn cluster() -> Fixture {
+    let mut fixture = Fixture::with_node();
+    fixture.create(storage_class::built_in());
+    let size = "accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}";
+    fixture.apply(
+        "{apiVersion: v1, kind: PersistentVolume, metadata: {name: export}, spec: {accessModes: [ReadWriteOnce], capacity: \
+         {storage: 1Mi}, nfs: {server: s, path: /}}}",
+    );
+    for (name, class) in [("local", ""), ("nfs", ", storageClassName: ''")] {
+        fixture.apply(&format!(
+            "{{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {{name: {name}}}, spec: {{{size}{class}}}}}"
+        ));
+    }
+    fixture.settle();
+    fixture
+}
+
+/// A pod with these annotations and the sources of these volumes.
+fn template(annotations: &str, sources: &[&str], more_spec: &str) -> String {
+    let list = |item: &dyn Fn(usize, &str) -> String| {
+        let items = sources
+            .iter()
+            .enumerate()
+            .map(|(number, source)| item(number, source));
+        items.collect::<Vec<_>>().join(", ")
+    };
+    let mounts = list(&|number, _| format!("{{name: v{number}, mountPath: /v{number}}}"));
+    let volumes = list(&|number, source| format!("{{name: v{number}, {source}}}"));
+    format!(
+        "metadata: {{name: p, labels: {{app: a}}, annotations: {{{annotations}}}}}, spec: {{{more_spec} containers: [{{name: a, \
+         image: x, volumeMounts: [{mounts}]}}], volumes: [{volumes}]}}"
+    )
+}
+
+fn bare(template: &str) -> String {
+    format!("{{apiVersion: v1, kind: Pod, {template}}}")
+}
+
+fn replica_set(template: &str) -> String {
+    format!(
+        "{{apiVersion: apps/v1, kind: ReplicaSet, metadata: {{name: w}}, spec: {{selector: {{matchLabels: {{app: a}}}}, template: \
+         {{{template}}}}}}}"
+    )
+}
+
+fn job(template: &str) -> String {
+    format!("{{apiVersion: batch/v1, kind: Job, metadata: {{name: w}}, spec: {{template: {{{template}}}}}}}")
+}
+
+/// A cluster in which the one pod of this manifest runs.
+fn running(manifest: &str) -> (Fixture, String) {
+    let mut fixture = cluster();
+    fixture.apply(manifest);
+    fixture.settle();
+    let name = fixture.pod_names().remove(0);
+    fixture.run(&name);
+    (fixture, name)
+}
+
+fn policy(fixture: &Fixture, name: &str) -> String {
+    let policy = pod::status(&fixture.get::<Pod>(name)).on_node_loss.clone();
+    policy.map_or("none".into(), |policy| {
+        format!(
+            "{} {} {}",
+            policy.action, policy.delay_seconds, policy.pause_limit_seconds
+        )
+    })
+}
+
+fn lose(fixture: &mut Fixture, seconds: u64) {
+    let lost_for = Duration::from_secs(seconds);
+    for plan in node_lifecycle::plans(
+        &fixture.snapshot(),
+        "n1",
+        NodeHealth::Lost,
+        lost_for,
+        fixture.now(),
+    ) {
+        fixture.execute(plan.writes).unwrap();
+    }
+    assert!(!node_lifecycle::is_record_outdated(
+        &fixture.snapshot(),
+        "n1",
+        NodeHealth::Lost,
+        lost_for
+    ));
+    fixture.settle();
+}
+
+fn change_node(fixture: &mut Fixture, change: impl FnOnce(&mut Node)) {
+    let stored = fixture.get::<Node>("n1");
+    let mut changed = stored.clone();
+    change(&mut changed);
+    fixture
+        .execute(vec![Write::replace(&stored.into(), changed)])
+        .unwrap();
+}
+
+fn has_ended(fixture: &Fixture, name: &str) -> bool {
+    fixture
+        .snapshot()
+        .find::<Pod>("default", name)
+        .is_none_or(|pod| pod::is_finished(pod))
+}
+
+const LOCAL: &str = "persistentVolumeClaim: {claimName: local}";
+const NFS: &str = "persistentVolumeClaim: {claimName: nfs}";
+const WAITS: &str = "bosun.dev/on-node-loss: wait";
+
+#[test]
+fn annotations_decide_and_without_them_the_owner_and_the_volumes() {
+    let plain = |sources: &[&str]| template("", sources, "");
+    for (manifest, expected) in [
+        (bare(&plain(&[])), "pause 0 3600"),
+        (bare(&template("", &[], "nodeName: n1,")), "pause 0 3600"),
+        (replica_set(&plain(&[])), "keep 0 0"),
+        (bare(&plain(&[LOCAL])), "wait 0 0"),
+        (replica_set(&plain(&[LOCAL])), "wait 0 0"),
+        (bare(&plain(&[NFS])), "stop 0 0"),
+        (bare(&plain(&[LOCAL, NFS])), "stop 0 0"),
+        (bare(&plain(&["nfs: {server: s, path: /}"])), "stop 0 0"),
+        (
+            bare(&plain(&["nfs: {server: s, path: /, readOnly: true}"])),
+            "pause 0 3600",
+        ),
+        (
+            bare(&plain(&[
+                LOCAL,
+                "persistentVolumeClaim: {claimName: nfs, readOnly: true}",
+            ])),
+            "pause 0 3600",
+        ),
+        (
+            bare(&template("bosun.dev/on-node-loss: stop", &[LOCAL], "")),
+            "stop 0 0",
+        ),
+        (
+            bare(&template(
+                "bosun.dev/node-loss-delay: 5m, bosun.dev/pause-limit: 10h",
+                &[],
+                "",
+            )),
+            "pause 300 36000",
+        ),
+    ] {
+        let (fixture, name) = running(&manifest);
+        assert_eq!(policy(&fixture, &name), expected, "{manifest}");
+    }
+}
+
+#[test]
+fn nothing_is_recorded_that_an_older_agent_or_server_would_ignore() {
+    let (fixture, _) = running(&bare(&template("", &[], "")));
+    let (pod, mut node) = (fixture.get::<Pod>("p"), fixture.get::<Node>("n1"));
+    let choice = |snapshot: &Snapshot, node: &Node| choose(snapshot, &pod, &PodVolumes::default(), node);
+    assert!(choice(&fixture.snapshot(), &node).is_some());
+    let mut mixed = Machine::new(fixture.snapshot());
+    mixed
+        .apply(bosun_proto::log::Entry {
+            commands: Vec::new(),
+            format: 5,
+        })
+        .unwrap();
+    assert_eq!(choice(&mixed.snapshot(), &node), None);
+    node.status.get_or_insert_default().declared_features.clear();
+    assert_eq!(choice(&fixture.snapshot(), &node), None);
+}
+
+#[test]
+fn no_client_changes_the_record_or_asks_for_times_beyond_the_limits() {
+    let (mut fixture, _) = running(&bare(&template("", &[], "")));
+    let mut changed = fixture.get::<Pod>("p");
+    changed.status.get_or_insert_default().on_node_loss = None;
+    let admitted = admission::update_status(&fixture.snapshot(), changed.into(), fixture.now()).unwrap();
+    assert_eq!(admitted.writes, []);
+    for (annotations, problem) in [
+        ("bosun.dev/node-loss-delay: 61m", "between 0s and 1h"),
+        ("bosun.dev/pause-limit: long", "pause-limit"),
+        ("bosun.dev/node-loss-delay: 1m", "may not be changed"),
+    ] {
+        let refusal = fixture
+            .try_apply(&bare(&template(annotations, &[], "")))
+            .unwrap_err();
+        assert!(refusal.contains(problem), "{refusal}");
+    }
+}
+
+#[test]
+fn a_pod_with_a_delay_is_replaced_that_much_later() {
+    for action in ["pause", "stop", "keep"] {
+        let annotations = format!("bosun.dev/on-node-loss: {action}, bosun.dev/node-loss-delay: 1m");
+        let (mut fixture, name) = running(&bare(&template(&annotations, &[], "")));
+        fixture.set_node_health("n1", NodeHealth::Unreachable);
+        lose(&mut fixture, 59);
+        assert!(!has_ended(&fixture, &name), "{action}");
+        lose(&mut fixture, 60);
+        assert!(has_ended(&fixture, &name), "{action}");
+    }
+}
+
+#[test]
+fn no_deletion_frees_the_place_of_a_wait_pod_before_its_machine_is_declared_off() {
+    let never = "restartPolicy: Never,";
+    for manifest in [
+        replica_set(&template(WAITS, &[], "")),
+        job(&template(WAITS, &[], never)),
+    ] {
+        let (mut fixture, name) = running(&manifest);
+        lose(&mut fixture, 1_000_000);
+        let mut request = DeleteRequest {
+            key: Key::new(Kind::Pod, "default", &name),
+            options: Default::default(),
+        };
+        request.options.grace_period_seconds = Some(0);
+        let admitted = admission::delete(&fixture.snapshot(), &request, fixture.now()).unwrap();
+        assert!(admitted.warnings[0].contains("bosun declare-off n1"));
+        fixture.execute(admitted.writes).unwrap();
+        fixture.advance(1_000);
+        lose(&mut fixture, 1_000_000);
+        assert_eq!(fixture.pod_names(), [name.as_str()], "{manifest}");
+
+        fixture.declare_off("n1");
+        lose(&mut fixture, 0);
+        fixture.advance(1_000);
+        assert!(has_ended(&fixture, &name));
+        assert!(
+            fixture.pod_names().iter().any(|other| *other != name),
+            "{manifest}"
+        );
+        // The declaration does not apply to the node's next silence.
+        fixture.set_node_health("n1", NodeHealth::Reachable);
+        assert_eq!(node::spec(&fixture.get::<Node>("n1")).taints, []);
+    }
+}
+
+#[test]
+fn a_wait_pod_keeps_its_claim_until_its_agent_confirms_the_end() {
+    let (mut fixture, name) = running(&replica_set(&template("", &[LOCAL], "")));
+    fixture.delete(&Key::new(Kind::ReplicaSet, "default", "w"), None);
+    fixture.settle();
+    fixture.apply(&bare(&template("", &[LOCAL], "")));
+    fixture.settle();
+    assert_eq!(pod::spec(&fixture.get::<Pod>("p")).node_name, "");
+    fixture.stop(&name);
+    fixture.settle();
+    assert_eq!(pod::spec(&fixture.get::<Pod>("p")).node_name, "n1");
+}
+
+#[test]
+fn a_restored_state_distrusts_each_node_until_it_reports_or_is_declared_off() {
+    let mut bytes = Vec::new();
+    encode_snapshot(&cluster().snapshot(), &mut bytes).unwrap();
+    assert!(
+        !Snapshot::decode(&mut bytes.as_slice())
+            .unwrap()
+            .has_nodes_with_unknown_pods()
+    );
+    let restored = Snapshot::decode_backup(&mut bytes.as_slice()).unwrap();
+    assert!(restored.has_nodes_with_unknown_pods());
+    let Some(Write::Replace {
+        object: Object::Node(reported),
+        ..
+    }) = node_pressure::surplus_stopped(&restored, "n1")
+    else {
+        panic!("the report changes the node");
+    };
+    assert!(!node::unknown_pods::is_set(&reported));
+
+    let mut fixture = cluster();
+    change_node(&mut fixture, node::unknown_pods::set);
+    lose(&mut fixture, 1_000_000);
+    assert!(fixture.snapshot().has_nodes_with_unknown_pods());
+    fixture.declare_off("n1");
+    assert!(node_lifecycle::is_record_outdated(
+        &fixture.snapshot(),
+        "n1",
+        NodeHealth::Lost,
+        Duration::ZERO
+    ));
+    lose(&mut fixture, 0);
+    assert!(!fixture.snapshot().has_nodes_with_unknown_pods());
+}
+
+#[test]
+fn an_agent_on_a_copy_of_the_data_directory_joins_only_when_no_fenced_pod_is_left() {
+    let (mut fixture, _) = running(&bare(&template(WAITS, &[], "")));
+    let join_with = |fixture: &mut Fixture, directory: &str| {
+        let (snapshot, mut reported) = (fixture.snapshot(), fixture.get::<Node>("n1"));
+        reported
+            .metadata_mut()
+            .annotations
+            .insert(DATA_DIRECTORY_ANNOTATION.into(), directory.into());
+        let joined = fixture.stamp(|stamp| join(&snapshot, &reported, AllowedLabels::OfAgents, stamp));
+        joined
+            .map(|(writes, _)| drop(fixture.execute(writes).unwrap()))
+            .map_err(|refusal| refusal.to_string())
+    };
+    assert_eq!(join_with(&mut fixture, "first"), Ok(()));
+    assert_eq!(join_with(&mut fixture, "first"), Ok(()));
+    lose(&mut fixture, 1_000_000);
+    assert!(
+        join_with(&mut fixture, "copy")
+            .unwrap_err()
+            .contains("bosun declare-off n1")
+    );
+    fixture.declare_off("n1");
+    lose(&mut fixture, 0);
+    assert_eq!(join_with(&mut fixture, "copy"), Ok(()));
+    assert!(
+        join_with(&mut fixture, "first")
+            .unwrap_err()
+            .contains("until the node is lost")
+    );
+}
+
+#[test]
+fn a_node_that_shuts_down_gets_no_pods_and_its_sign_off_confirms_the_end_of_all() {
+    let (mut fixture, name) = running(&bare(&template(WAITS, &[], "")));
+    let report = |fixture: &mut Fixture, reason: &str| {
+        let said = NodeCondition {
+            r#type: SHUTTING_DOWN.into(),
+            status: "True".into(),
+            reason: reason.into(),
+            ..NodeCondition::default()
+        };
+        let write = node_pressure::report(&fixture.snapshot(), "n1", &[said], fixture.now());
+        fixture.execute(Vec::from_iter(write)).unwrap();
+        node::is_ready(&fixture.get::<Node>("n1"))
+    };
+    assert!(report(&mut fixture, STOPPING_PODS));
+    fixture.apply(&replica_set(&template("", &[], "")));
+    fixture.settle();
+    assert_eq!(fixture.snapshot().pods_on("n1").count(), 1);
+    assert!(!report(&mut fixture, SIGNED_OFF));
+    // The last heartbeats of the agent do not undo that.
+    assert!(!node_lifecycle::is_record_outdated(
+        &fixture.snapshot(),
+        "n1",
+        NodeHealth::Reachable,
+        Duration::ZERO
+    ));
+    fixture.set_node_health("n1", NodeHealth::Reachable);
+    lose(&mut fixture, 1_000);
+    assert!(!has_ended(&fixture, &name), "the next agent restarts it");
+    fixture.delete(&Key::new(Kind::Pod, "default", &name), None);
+    lose(&mut fixture, 1_000);
+    assert!(has_ended(&fixture, &name));
+
+    let (snapshot, reported) = (fixture.snapshot(), fixture.get::<Node>("n1"));
+    let joined = fixture.stamp(|stamp| join(&snapshot, &reported, AllowedLabels::All, stamp));
+    fixture.execute(joined.unwrap().0).unwrap();
+    assert_eq!(node::spec(&fixture.get::<Node>("n1")).taints, []);
+}

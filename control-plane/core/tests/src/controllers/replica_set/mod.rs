@@ -1,0 +1,3 @@
+//! Tests of the ReplicaSet controller.
+
+mod replica_set_tests;

@@ -1,0 +1,3 @@
+//! Tests of the StatefulSet controller.
+
+mod claims_tests;

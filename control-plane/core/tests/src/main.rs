@@ -1,0 +1,40 @@
+//! The tests of the pure crates that need a whole control plane: a state machine with a simulated clock, controllers
+//! that run as on a server, agents that the test controls, and scripts that an operator can read.
+//!
+//! [`Fixture`] is that control plane. A folder with the name of a crate or module has the tests of that part.
+
+mod access;
+mod admission;
+mod agents;
+mod clients;
+mod controllers;
+mod examples_tests;
+mod fields;
+mod fixture;
+mod invariants;
+mod job_examples_tests;
+mod job_records_tests;
+mod leader;
+mod limits_tests;
+#[path = "../../src/test_manifests.rs"]
+mod manifests;
+mod metrics;
+mod network_tests;
+mod notifications;
+mod pipelines;
+mod placement;
+mod properties;
+mod queries;
+mod scenarios;
+mod scheduler;
+mod script;
+mod script_tests;
+mod select;
+mod simulation;
+mod state;
+mod steps;
+mod traces_tests;
+mod workload;
+
+use fixture::Fixture;
+use manifests::objects_from_yaml;

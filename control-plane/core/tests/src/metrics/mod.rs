@@ -1,0 +1,3 @@
+//! Tests of the metrics of objects.
+
+mod metrics_tests;

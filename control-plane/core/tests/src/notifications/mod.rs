@@ -1,0 +1,3 @@
+//! Tests of notifications.
+
+mod notifications_tests;

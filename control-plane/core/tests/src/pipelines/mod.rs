@@ -1,0 +1,3 @@
+//! Tests of pipelines.
+
+pub(crate) mod pipelines_tests;

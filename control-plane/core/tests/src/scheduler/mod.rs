@@ -1,0 +1,10 @@
+//! Tests of the scheduler.
+
+mod gang_tests;
+mod portions_tests;
+mod preassigned_tests;
+mod preemption_tests;
+mod priority_tests;
+mod queue_tests;
+mod scheduler_tests;
+mod topology_tests;

@@ -1,0 +1,3 @@
+//! Tests of the indexes of the state.
+
+mod protected_pods_tests;

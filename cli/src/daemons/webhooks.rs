@@ -6,7 +6,7 @@
 use crate::daemons::http_client::{self, cause};
 use crate::environment::Environment;
 use bosun_control_plane::{WebhookClient, WebhookError};
-use bosun_core::notifications::WebhookRequest;
+use bosun_controllers::notifications::WebhookRequest;
 use clap::Args as ClapArgs;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;

@@ -8,8 +8,8 @@ use crate::output::terminal::{print_line, print_lines};
 use anyhow::{Result, bail};
 use bosun_client::ApiError;
 use bosun_core::kinds::age;
-use bosun_core::scheduler::QueueReport;
 use bosun_proto::{Key, Kind, Time};
+use bosun_scheduler::QueueReport;
 use clap::Args as ClapArgs;
 use std::collections::BTreeMap;
 

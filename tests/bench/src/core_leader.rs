@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
-use bosun_core::controllers::CONTROLLERS;
-use bosun_core::controllers::queue::{Item, WorkQueue};
+use bosun_controllers::CONTROLLERS;
+use bosun_controllers::queue::{Item, WorkQueue};
 use bosun_core::event;
 use bosun_core::plan::{Note, Plan};
-use bosun_core::scheduler;
 use bosun_core::stamp::Stamp;
 use bosun_core::state::{Command, Machine, NO_REQUEST, Outcome, Snapshot, Write};
 use bosun_proto::{Key, Time};
@@ -101,7 +100,7 @@ impl Leader {
         let begin = busy();
         let changes = self.snapshot.history().since(self.observed);
         for change in changes.expect("the leader looks more often than changes are forgotten") {
-            for key in scheduler::touched_by(change, &self.snapshot) {
+            for key in bosun_scheduler::touched_by(change, &self.snapshot) {
                 self.to_schedule.enqueue(0, key);
             }
             for (place, controller) in CONTROLLERS.iter().enumerate() {
@@ -151,7 +150,7 @@ impl Leader {
             return false;
         }
         let keys: Vec<Key> = items.iter().map(|item| item.key.clone()).collect();
-        let plans = scheduler::schedule(&self.snapshot, &keys, self.now);
+        let plans = bosun_scheduler::schedule(&self.snapshot, &keys, self.now);
         self.spent.schedule += busy_since(begin);
         let (silent, written): (Vec<_>, Vec<_>) = plans.into_iter().partition(|(_, plan)| plan.is_empty());
         let item = |key| Item { controller: 0, key };
@@ -167,7 +166,7 @@ impl Leader {
         };
         let bound: Vec<_> = written.iter().map(|(_, plan)| binds(plan)).collect();
         let written = written.into_iter().map(|(key, plan)| (item(key), plan)).collect();
-        let ends = self.carry_out(written, |_| scheduler::NAME);
+        let ends = self.carry_out(written, |_| bosun_scheduler::NAME);
         for ((item, requeue_at, outcome), pods) in ends.into_iter().zip(bound) {
             finish(&mut self.to_schedule, &item, requeue_at, &outcome, self.now);
             if matches!(outcome, Outcome::Applied(_)) {

@@ -1,9 +1,10 @@
 //! Container output for clients. The node's agent sends it through a relay. When the pod or the agent is gone, the
 //! servers' retained logs have the last lines.
 
+use bosun_core::field_error::FieldError;
 use bosun_core::kinds;
 use bosun_core::kinds::pod::RunState;
-use bosun_core::refusal::{FieldError, Refusal};
+use bosun_core::refusal::Refusal;
 use bosun_core::state::Snapshot;
 use bosun_proto::core_v1::Pod;
 use bosun_proto::node::session_event::Event;

@@ -2,10 +2,10 @@
 //! whom the caller acts.
 
 use bosun_core::access::rbac::{
-    ANONYMOUS, AUTHENTICATED, AccessRequest, Denial, Impersonation, MASTERS, Subject, UNAUTHENTICATED,
-    impersonate,
+    ANONYMOUS, AUTHENTICATED, AccessRequest, Impersonation, MASTERS, Subject, UNAUTHENTICATED, impersonate,
 };
 use bosun_core::access::{KeyOwner, owner_of_key};
+use bosun_core::refusal::Denial;
 use bosun_core::refusal::Refusal;
 use bosun_core::state::{NO_REQUEST, RequestId, Snapshot};
 use bosun_host::KeyDigest;

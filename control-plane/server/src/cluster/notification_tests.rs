@@ -1,7 +1,7 @@
 //! A leader whose receivers refuse requests, ask for pauses, or forget alerts.
 
+use bosun_controllers::notifications::WebhookRequest;
 use bosun_core::admission;
-use bosun_core::notifications::WebhookRequest;
 use bosun_core::stamp::Stamp;
 use bosun_proto::Object;
 use futures::FutureExt;

@@ -10,8 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, io};
 
+use bosun_controllers::cron_job;
 use bosun_core::cron::TimeZones;
-use bosun_core::kinds::cron_job;
 use bosun_core::state::{Snapshot, encode_snapshot};
 use bosun_host::{Host, Listener};
 use bosun_proto::api;

@@ -9,14 +9,13 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use bosun_core::access;
-use bosun_core::admission::priority;
-use bosun_core::controllers::queue::{Item, WorkQueue};
-use bosun_core::controllers::{
+use bosun_controllers::queue::{Item, WorkQueue};
+use bosun_controllers::{
     CONTROLLERS, Controller, cron_job, garbage_collection, job, namespace, taint_eviction, ttl,
 };
+use bosun_core::access;
+use bosun_core::admission::priority;
 use bosun_core::plan::Plan;
-use bosun_core::scheduler;
 use bosun_core::state::{Outcome, Reason, Snapshot};
 use bosun_host::Host;
 use bosun_proto::access_v1::Invitation;
@@ -189,7 +188,7 @@ impl Driver {
     fn observe(&mut self, snapshot: &Snapshot) {
         let observed = self.observed.replace(snapshot.version());
         let Some(changes) = observed.and_then(|version| snapshot.history().since(version).ok()) else {
-            for key in scheduler::keys(snapshot) {
+            for key in bosun_scheduler::keys(snapshot) {
                 self.to_schedule.enqueue(0, key);
             }
             for (place, controller) in CONTROLLERS.iter().enumerate() {
@@ -200,7 +199,7 @@ impl Driver {
             return;
         };
         for change in changes {
-            for key in scheduler::touched_by(change, snapshot) {
+            for key in bosun_scheduler::touched_by(change, snapshot) {
                 self.to_schedule.enqueue(0, key);
             }
             for (place, controller) in CONTROLLERS.iter().enumerate() {
@@ -258,7 +257,7 @@ impl Driver {
             return;
         }
         let keys: Vec<Key> = items.iter().map(|item| item.key.clone()).collect();
-        let plans = scheduler::schedule(snapshot, &keys, now);
+        let plans = bosun_scheduler::schedule(snapshot, &keys, now);
         let (replica, host) = (self.replica.clone(), self.host.clone());
         let routine_events = self.routine_events.clone();
         self.scheduling = true;
@@ -270,7 +269,7 @@ impl Driver {
                 (
                     key,
                     requeue_at,
-                    execute(&replica, &host, &routine_events, scheduler::NAME, plan).await,
+                    execute(&replica, &host, &routine_events, bosun_scheduler::NAME, plan).await,
                 )
             });
             FinishedWork::Scheduled {
@@ -321,7 +320,7 @@ impl Driver {
                 for item in &items {
                     let (requeue_at, end) = by_key.remove(&item.key).unwrap_or((None, Ok(None)));
                     let stuck = settle(&mut self.to_schedule, item, requeue_at, end, now);
-                    self.report_stuck(scheduler::NAME, &item.key, stuck);
+                    self.report_stuck(bosun_scheduler::NAME, &item.key, stuck);
                 }
             }
         }

@@ -11,7 +11,7 @@ mod wrong_clock;
 
 use std::sync::Arc;
 
-use bosun_core::controllers::node_lifecycle;
+use bosun_controllers::node_lifecycle;
 use bosun_core::network::RangeSettings;
 use bosun_host::Host;
 use bosun_proto::access_v1::Invitation;

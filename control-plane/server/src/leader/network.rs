@@ -3,7 +3,7 @@
 use std::net::SocketAddrV4;
 use std::time::Duration;
 
-use bosun_core::controllers::garbage_collection;
+use bosun_controllers::garbage_collection;
 use bosun_core::network::{self, RangeSettings};
 use bosun_core::state::{Snapshot, Write};
 use bosun_host::Host;

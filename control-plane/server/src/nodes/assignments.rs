@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use bosun_controllers::node_lifecycle::fail_pods_of_dead_nodes::awaits_report;
 use bosun_core::admission::priority;
-use bosun_core::controllers::node_lifecycle::fail_pods_of_dead_nodes::awaits_report;
 use bosun_core::kinds::node::unknown_pods;
 use bosun_core::kinds::pod;
 use bosun_core::state::{Change, Snapshot};

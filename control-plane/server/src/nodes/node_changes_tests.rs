@@ -1,6 +1,6 @@
 //! Which sessions a change wakes, and what they send.
 
-use bosun_core::controllers::node_lifecycle;
+use bosun_controllers::node_lifecycle;
 use bosun_core::node_health::NodeHealth;
 use bosun_core::state::{Command, Machine, NO_REQUEST, Outcome, Write, encode_snapshot};
 use bosun_host::WallTime;

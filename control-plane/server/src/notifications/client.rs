@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use bosun_core::notifications::WebhookRequest;
+use bosun_controllers::notifications::WebhookRequest;
 use futures::future::BoxFuture;
 
 /// Posts messages and pings to addresses that users have chosen. It decides which addresses are allowed.

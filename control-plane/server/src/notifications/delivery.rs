@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bosun_controllers::notifications::post::{self, Post};
+use bosun_controllers::notifications::{NAME, WebhookRequest};
 use bosun_core::event;
-use bosun_core::notifications::post::{self, Post};
-use bosun_core::notifications::{NAME, WebhookRequest};
 use bosun_core::plan::Note;
 use bosun_proto::batch_v1::CronJob;
 use bosun_proto::{Key, Resource};

@@ -1,6 +1,6 @@
 //! Sends the messages of Notifications and the pings of CronJobs, while this server leads.
 //!
-//! The core decides what is due and what it says (`bosun_core::notifications`). This module only waits, sends and records. A message that
+//! The core decides what is due and what it says (`bosun_controllers::notifications`). This module only waits, sends and records. A message that
 //! was sent but not recorded, because the leader has changed, is sent again.
 
 mod client;
@@ -12,7 +12,7 @@ use std::future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bosun_core::notifications::{CENTRAL_NAMESPACE, servers};
+use bosun_controllers::notifications::{CENTRAL_NAMESPACE, servers};
 use bosun_core::state::{Outcome, Snapshot, Write};
 use bosun_host::Host;
 use bosun_proto::notifications_v1::Notification;

@@ -5,8 +5,8 @@ use std::future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bosun_core::notifications::pings::{self, Ping};
-use bosun_core::notifications::post;
+use bosun_controllers::notifications::pings::{self, Ping};
+use bosun_controllers::notifications::post;
 use bosun_core::state::Snapshot;
 use bosun_host::Host;
 use bosun_proto::notifications_v1::Notification;

@@ -2,8 +2,8 @@
 
 use axum::response::Response;
 use bosun_core::access::rbac::AccessRequest;
-use bosun_core::scheduler::QueueReport;
 use bosun_proto::Kind;
+use bosun_scheduler::QueueReport;
 use http::{Method, StatusCode};
 use serde_json::json;
 

@@ -1,6 +1,7 @@
 //! Random input: every request gets a response, and the server goes on.
 
-use bosun_core::admission::{Patch, PatchType, UnknownFields, patched};
+use bosun_core::admission::{Patch, PatchType, patched};
+use bosun_core::unknown_fields::UnknownFields;
 use bosun_proto::meta_v1::DeleteOptions;
 use bosun_proto::{Kind, Object};
 use bytes::Bytes;

@@ -2,7 +2,8 @@
 //! a second one, events.k8s.io/v1, in which some fields have other names.
 
 use bosun_core::admission::PatchType;
-use bosun_core::refusal::{FieldError, FieldErrorKind, Refusal};
+use bosun_core::field_error::{FieldError, FieldErrorKind};
+use bosun_core::refusal::Refusal;
 use bosun_proto::core_v1::{self, EventSource};
 use bosun_proto::schema::{self, Described};
 use bosun_proto::selector::FieldSelector;

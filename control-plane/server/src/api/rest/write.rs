@@ -2,11 +2,10 @@
 
 use axum::response::Response;
 use bosun_core::access::rbac::AccessRequest;
-use bosun_core::admission::{
-    DeleteRequest, Patch, PatchType, ServerSideApply, UnknownFields, without_stray_namespace,
-};
+use bosun_core::admission::{DeleteRequest, Patch, PatchType, ServerSideApply, without_stray_namespace};
 use bosun_core::managed_fields::FieldManager;
 use bosun_core::refusal::Refusal;
+use bosun_core::unknown_fields::UnknownFields;
 use bosun_proto::meta_v1::{DeleteOptions, StatusDetails};
 use bosun_proto::{Kind, Object};
 use bytes::Bytes;

@@ -1,6 +1,6 @@
 //! Which nodes are alive, as the leader sees it: when it last got a heartbeat from each, on its own monotonic clock.
 //!
-//! Pure and never stored. It reports which nodes changed their health; [`bosun_core::controllers::node_lifecycle`] decides
+//! Pure and never stored. It reports which nodes changed their health; [`bosun_controllers::node_lifecycle`] decides
 //! what is written then.
 
 use std::collections::BTreeMap;

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use bosun_core::controllers::node_lifecycle;
+use bosun_controllers::node_lifecycle;
 use bosun_core::node_health::NodeHealth;
 use bosun_core::plan::Plan;
 use bosun_core::state::Snapshot;

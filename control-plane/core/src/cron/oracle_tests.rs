@@ -198,6 +198,24 @@ fn random_window(dice: &mut Dice, zone: &Zone) -> Vec<Moment> {
     minutes.collect()
 }
 
+/// The minutes of a window that the fields name.
+fn firings_in(window: &[Moment], fields: &[Items; 5]) -> Vec<DateTime<Utc>> {
+    // Each field is asked once for each value, because a debug build is slow.
+    let minutes: Vec<bool> = (0..60).map(|minute| names(&fields[0], minute)).collect();
+    let hours: Vec<bool> = (0..24).map(|hour| names(&fields[1], hour)).collect();
+    let (minutes, hours) = (minutes.as_slice(), hours.as_slice());
+    let mut firings = Vec::new();
+    for at in window {
+        if minutes[at.minute as usize]
+            && hours[at.hour as usize]
+            && day_matches(fields, at.month, at.day, at.weekday)
+        {
+            firings.push(at.utc);
+        }
+    }
+    firings
+}
+
 #[test]
 fn every_minute_of_random_windows() {
     let zones = [
@@ -229,15 +247,7 @@ fn every_minute_of_random_windows() {
         );
         for _ in 0..20 {
             let (text, fields) = random_schedule(dice, false);
-            let expected: Vec<_> = window
-                .iter()
-                .filter(|at| {
-                    names(&fields[0], at.minute)
-                        && names(&fields[1], at.hour)
-                        && day_matches(&fields, at.month, at.day, at.weekday)
-                })
-                .map(|at| at.utc)
-                .collect();
+            let expected = firings_in(&window, &fields);
             let schedule = Schedule::parse(&text).expect(&text);
             // The first hundred and, through `missed`, the last: a debug build is slow.
             let mut at = start;

@@ -334,17 +334,13 @@ fn differences(old: &Value, new: &Value, path: String, found: &mut Vec<String>) 
                     format!("{path}.{field}")
                 };
                 let empty = Value::Object(serde_json::Map::new());
-                let value = |of: &serde_json::Map<String, Value>, other: Option<&Value>| match of.get(field) {
-                    Some(value) => value.clone(),
-                    None if other.is_some_and(Value::is_object) => empty.clone(),
-                    None => Value::Null,
+                let (old, new) = (old.get(field), new.get(field));
+                let missing = if old.or(new).is_some_and(Value::is_object) {
+                    &empty
+                } else {
+                    &Value::Null
                 };
-                differences(
-                    &value(old, new.get(field)),
-                    &value(new, old.get(field)),
-                    below,
-                    found,
-                );
+                differences(old.unwrap_or(missing), new.unwrap_or(missing), below, found);
             }
         }
         (old, new) if old != new => found.push(path),

@@ -5,6 +5,8 @@
 mod random_requests;
 mod schema;
 
+use std::sync::LazyLock;
+
 use bosun_core::refusal::Refusal;
 use bosun_core::{admission, kinds};
 use bosun_proto::{Kind, Object, api};
@@ -46,9 +48,9 @@ fn manifest_of(kinds: &'static [Kind]) -> impl Strategy<Value = Value> {
 }
 
 fn good(kind: Kind) -> Value {
-    let manifests = manifests::values(GOOD).expect("it is YAML").into_iter();
-    let mut manifests = manifests.filter(|manifest| manifest["kind"] == kind.info().kind);
-    manifests.next().unwrap_or_else(
+    static MANIFESTS: LazyLock<Vec<Value>> = LazyLock::new(|| manifests::values(GOOD).expect("it is YAML"));
+    let is_of_kind = |manifest: &&Value| manifest["kind"] == kind.info().kind;
+    MANIFESTS.iter().find(is_of_kind).cloned().unwrap_or_else(
         || json!({"apiVersion": kind.api_version(), "kind": kind.info().kind, "metadata": {"name": "named"}}),
     )
 }

@@ -1,4 +1,4 @@
-//! An index of the Jobs that wait for room in a ResourceQuota. `controllers/job/quota.rs` says how they are woken.
+//! An index of the Jobs that wait for room in a ResourceQuota. The Job controller says how they are woken.
 
 use bosun_proto::batch_v1::Job;
 use bosun_proto::scalars::Time;

@@ -160,7 +160,7 @@ fn agent_verb(fixture: &mut Fixture, verb: &str, words: &[&str]) -> Result<(), S
             .for_each(|name| fixture.stop(name)),
         _ => {
             return Err(format!(
-                "unknown verb {verb}; see testing/script.rs for the verbs"
+                "unknown verb {verb}; see control-plane/core/tests/src/script.rs for the verbs"
             ));
         }
     }

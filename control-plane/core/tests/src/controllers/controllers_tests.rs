@@ -1,7 +1,7 @@
 //! What every controller in the table owes, checked for each of them without writing a test for it.
 //!
 //! The fourth debt, to write only the fields it owns, is checked in the fixture for every plan that any test carries out
-//! (`testing/fields.rs`).
+//! (`fields.rs`).
 
 use std::collections::BTreeSet;
 

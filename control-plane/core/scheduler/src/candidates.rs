@@ -1,42 +1,18 @@
 //! Which pods a batch handles. [`super::fair_queue`] puts them in order.
 
-use std::cmp::Reverse;
 use std::sync::Arc;
 
 use bosun_core::kinds::pod;
 use bosun_core::state::{Backlog, Snapshot};
 use bosun_proto::core_v1::Pod;
-use bosun_proto::{Key, Kind, Resource};
+use bosun_proto::{Key, Kind};
 
+use super::candidate::{Candidate, with_priorities};
 use super::fair_queue::{FairQueue, Lookahead};
-use super::priority::Priority;
 
 /// A batch for new pods also tries the other waiting pods, so that the new ones do not overtake them unnoticed. It gives that up after
 /// about this many pods without a node, so that a new pod costs little however many wait.
 const MISSES_MAX: usize = 1_000;
-
-/// A pod that needs a node.
-#[derive(Clone, Copy)]
-pub(crate) struct Candidate<'a> {
-    /// The position in the batch of the key that stands for the pod: its own or, for example, a node's.
-    pub(crate) asked_by: usize,
-    pub(crate) pod: &'a Arc<Pod>,
-    pub(crate) priority: Priority,
-}
-
-impl<'a> Candidate<'a> {
-    /// The order within a namespace: by priority, then age, then name.
-    pub(crate) fn rank(&self) -> impl Ord + use<'a> {
-        let pod: &'a Pod = self.pod;
-        let metadata = pod.metadata();
-        (
-            Reverse(self.priority),
-            metadata.creation_timestamp,
-            &metadata.namespace,
-            &metadata.name,
-        )
-    }
-}
 
 /// The pods that some keys stand for: those that were created with a node name, and the others. `None` if there is no such pod.
 pub(crate) fn of<'a>(snapshot: &'a Snapshot, keys: &[Key]) -> Option<(Vec<Candidate<'a>>, FairQueue<'a>)> {
@@ -59,27 +35,6 @@ pub(crate) fn of<'a>(snapshot: &'a Snapshot, keys: &[Key]) -> Option<(Vec<Candid
         preassigned,
         FairQueue::new(snapshot, named, Lookahead { asked_by, misses_max }),
     ))
-}
-
-/// Makes candidates of pods with the positions of their keys.
-pub(crate) fn with_priorities<'a>(
-    snapshot: &'a Snapshot,
-    pods: impl Iterator<Item = (usize, &'a Arc<Pod>)>,
-) -> impl Iterator<Item = Candidate<'a>> {
-    // A priority takes look-ups, and neighbours mostly have the same.
-    let mut last = (None, Priority::default());
-    pods.map(move |(asked_by, pod)| {
-        let spec = pod::spec(pod);
-        let given = Some((spec.priority, spec.priority_class_name.is_empty()));
-        if last.0 != given {
-            last = (given, Priority::of(snapshot, spec));
-        }
-        Candidate {
-            asked_by,
-            pod,
-            priority: last.1,
-        }
-    })
 }
 
 /// The position of the first key of a kind. Such a key stands for all waiting pods, so one of each kind is enough.

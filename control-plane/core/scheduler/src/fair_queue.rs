@@ -11,7 +11,7 @@ use bosun_core::state::{BacklogPart, Snapshot};
 use bosun_proto::Resource;
 use bosun_proto::core_v1::Pod;
 
-use super::candidates::{self, Candidate};
+use super::candidate::{self, Candidate};
 use super::dominant_share;
 
 /// A namespace keeps its turn until its share has grown by this much. In a large cluster, neighbouring pods then mostly belong to one
@@ -86,7 +86,7 @@ impl<'a> FairQueue<'a> {
             if lookahead.misses_max > 0 {
                 for part in [BacklogPart::WithClass, BacklogPart::WithoutClass] {
                     let pods = backlog.pods(part).map(move |pod| (lookahead.asked_by, pod));
-                    sources.push(source(candidates::with_priorities(snapshot, pods)));
+                    sources.push(source(candidate::with_priorities(snapshot, pods)));
                 }
             }
             let usage = snapshot

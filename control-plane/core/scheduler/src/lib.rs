@@ -14,6 +14,7 @@
 mod anti_affinity;
 mod batch;
 mod budgets;
+mod candidate;
 mod candidates;
 mod domains;
 mod dominant_share;
@@ -25,13 +26,15 @@ mod pod_plans;
 mod pod_requirements;
 mod portions;
 mod preassigned;
-pub mod preemption;
+mod preemption;
 mod preemption_preview;
 mod priority;
 mod queue_report;
+mod running_pod;
 mod scores;
 mod siblings;
 mod topology_counts;
+mod topology_filters;
 mod topology_rules;
 mod triggers;
 

@@ -11,9 +11,8 @@ use bosun_proto::core_v1::{Node, Pod};
 use bosun_proto::{Kind, Name, Resource};
 
 use super::pod_requirements::{HostPort, PodRequirements, host_ports};
-use super::preassigned;
-use super::preemption::{self, RunningPod};
 use super::priority::Priority;
+use super::running_pod::RunningPod;
 
 /// A node during a batch. Small, and mostly references into the snapshot: a batch has one for each node, and reads few of them
 /// further.
@@ -215,16 +214,24 @@ pub(crate) fn all(snapshot: &Snapshot) -> Vec<NodeInfo<'_>> {
             running_pods: OnceCell::new(),
         });
     }
-    for (node, held) in preassigned::unaccepted_requests(snapshot) {
+    for (node, held) in unaccepted_requests(snapshot) {
         if let Some(node_index) = find(&node_infos, node) {
             let unaccepted = &mut node_infos[node_index].unaccepted;
             unaccepted.get_or_insert_default().add(&held);
         }
     }
     for pod in snapshot.nominated_pods() {
-        if let Some(node_index) = preemption::nominated(pod).and_then(|node| find(&node_infos, node)) {
+        if let Some(node_index) = pod::nominated_node(pod).and_then(|node| find(&node_infos, node)) {
             node_infos[node_index].reserve(pod);
         }
     }
     node_infos
+}
+
+/// The requests of the pods that are not accepted yet, with the names of their nodes.
+fn unaccepted_requests(snapshot: &Snapshot) -> impl Iterator<Item = (&str, ResourceAmounts)> {
+    snapshot.pods_awaiting_their_node().map(|pod| {
+        let spec = pod::spec(pod);
+        (spec.node_name.as_str(), ResourceAmounts::of_pod(spec))
+    })
 }

@@ -9,7 +9,6 @@ use bosun_core::admission::{node_loss_policy, pod_security, pod_status};
 use bosun_core::event;
 use bosun_core::kinds::pod;
 use bosun_core::plan::Plan;
-use bosun_core::resource_amounts::ResourceAmounts;
 use bosun_core::state::{Snapshot, Write};
 use bosun_core::volumes::TakenBytes;
 use bosun_proto::Resource;
@@ -115,12 +114,4 @@ fn taken(pod: &Arc<Pod>, on_node_loss: Option<NodeLossPolicy>, now: Time) -> Pla
         writes: vec![Write::replace(&pod.clone().into(), taken)],
         ..Plan::default()
     }
-}
-
-/// The requests of the pods that are not accepted yet, with the names of their nodes.
-pub(crate) fn unaccepted_requests(snapshot: &Snapshot) -> impl Iterator<Item = (&str, ResourceAmounts)> {
-    snapshot.pods_awaiting_their_node().map(|pod| {
-        let spec = pod::spec(pod);
-        (spec.node_name.as_str(), ResourceAmounts::of_pod(spec))
-    })
 }

@@ -9,8 +9,6 @@ use std::sync::Arc;
 
 use bosun_core::kinds::pod;
 use bosun_core::plan::PLAN_OBJECTS_MAX;
-use bosun_core::resource_amounts::ResourceAmounts;
-use bosun_core::state::Snapshot;
 use bosun_proto::Resource;
 use bosun_proto::core_v1::{Node, Pod};
 use bosun_proto::scalars::Time;
@@ -20,53 +18,13 @@ use super::node_info::NodeInfo;
 use super::pod_requirements::{HostPort, PodRequirements, host_ports};
 use super::preemption_preview::PreemptionPreview;
 use super::priority::Priority;
+use super::running_pod::RunningPod;
 
 /// At most this many pods are preempted for one: they have to fit into the transaction that nominates it.
 const VICTIMS_MAX: usize = PLAN_OBJECTS_MAX - 1;
 
 /// The longest wait before pods are preempted for the same pod again.
 const PAUSE_SECONDS_MAX: i64 = 60;
-
-/// An unfinished pod on a node.
-pub(crate) struct RunningPod<'a> {
-    pub(crate) pod: &'a Arc<Pod>,
-    priority: Priority,
-    pub(crate) holds: ResourceAmounts,
-    /// It is terminating already.
-    pub(crate) is_ending: bool,
-}
-
-impl<'a> RunningPod<'a> {
-    pub(crate) fn new(snapshot: &Snapshot, pod: &'a Arc<Pod>) -> Self {
-        Self {
-            pod,
-            priority: Priority::of(snapshot, pod::spec(pod)),
-            holds: ResourceAmounts::of_pod(pod::spec(pod)),
-            is_ending: pod::is_terminating(pod),
-        }
-    }
-
-    /// The most important first: by priority, then by age. Source: Kubernetes' order of victims.
-    pub(crate) fn rank(&self) -> impl Ord + use<> {
-        (Reverse(self.priority.cluster), self.started())
-    }
-
-    /// Its priority as a pod with these requirements sees it. The local priorities of different namespaces count as equal.
-    fn priority_for(&self, requirements: &PodRequirements<'_>) -> Priority {
-        if requirements.preempts_in == Some(self.pod.metadata().namespace.as_str()) {
-            self.priority
-        } else {
-            Priority {
-                local: requirements.priority.local,
-                ..self.priority
-            }
-        }
-    }
-
-    fn started(&self) -> Option<Time> {
-        pod::status(self.pod).start_time
-    }
-}
 
 /// The pods to preempt so that another one can run on their node; empty when enough of them are terminating already.
 pub(crate) struct Victims<'a> {
@@ -175,13 +133,6 @@ fn wants_a_port_of(wanted: &[HostPort<'_>], pod: &Pod, node: &Node) -> bool {
             let mut wanted = wanted.iter().filter(|port| port.is_on(node));
             taken.is_on(node) && wanted.any(|port| port.collides_with(&taken))
         })
-}
-
-/// The node that a waiting pod is nominated to.
-pub fn nominated(pod: &Pod) -> Option<&str> {
-    let waits = pod::spec(pod).node_name.is_empty() && pod::is_active(pod);
-    let node = pod::status(pod).nominated_node_name.as_str();
-    (waits && !node.is_empty()).then_some(node)
 }
 
 /// When pods may be preempted again for a pod that still has no node afterwards: after as long as it had waited until

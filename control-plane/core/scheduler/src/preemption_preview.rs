@@ -10,9 +10,9 @@ use bosun_core::state::Snapshot;
 use bosun_proto::core_v1::{Node, Pod};
 
 use super::anti_affinity::AntiAffinity;
-use super::filters;
 use super::group::Group;
 use super::topology_counts::TopologyCounts;
+use super::topology_filters;
 
 /// The other pods that matter to a new pod on one node, without those that were removed from the preview.
 pub(crate) struct PreemptionPreview<'a, 'b> {
@@ -78,7 +78,7 @@ impl<'a, 'b> PreemptionPreview<'a, 'b> {
     pub(crate) fn forbid(&self) -> bool {
         let topology_counts = self.topology_counts.as_deref();
         topology_counts
-            .is_some_and(|topology_counts| filters::explain_topology(topology_counts, self.node).is_some())
+            .is_some_and(|topology_counts| topology_filters::explain(topology_counts, self.node).is_some())
             || self.anti_affinity.forbid(&self.kept_away_by, self.node)
     }
 }

@@ -11,8 +11,8 @@ use bosun_proto::core_v1::{Namespace, Pod};
 use bosun_proto::scalars::Amount;
 use serde::{Deserialize, Serialize};
 
+use super::dominant_share;
 use super::fair_queue::{FairQueue, Lookahead};
-use super::{dominant_share, preemption};
 
 /// A report lists this many entries, and counts the others.
 const ENTRIES_MAX: usize = 500;
@@ -130,7 +130,7 @@ fn in_order<'a>(snapshot: &'a Snapshot) -> Vec<Waiting<'a>> {
         }
         let waiting: &mut Waiting<'a> = &mut order[position];
         waiting.pods += 1;
-        waiting.reserved.extend(preemption::nominated(pod));
+        waiting.reserved.extend(pod::nominated_node(pod));
     };
     let mut queue = FairQueue::new(
         snapshot,

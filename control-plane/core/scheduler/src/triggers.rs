@@ -10,8 +10,6 @@ use bosun_proto::batch_v1::Job;
 use bosun_proto::core_v1::{Namespace, Node, PersistentVolume, Pod};
 use bosun_proto::{Key, Kind, Object, Resource};
 
-use super::preemption;
-
 /// Every pod that needs a node: what a new leader starts with.
 pub fn keys(snapshot: &Snapshot) -> Vec<Key> {
     snapshot
@@ -110,8 +108,8 @@ fn of_pod(old: Option<&Pod>, new: Option<&Pod>, either: &Pod, snapshot: &Snapsho
     }
     // A reservation on a node was released, or may displace another. The node's key also has the timer for checking it.
     let (was, is) = (
-        old.and_then(preemption::nominated),
-        new.and_then(preemption::nominated),
+        old.and_then(pod::nominated_node),
+        new.and_then(pod::nominated_node),
     );
     if was != is
         && let Some(node) = was.or(is)

@@ -47,7 +47,7 @@ impl<'a> Batch<'a> {
             return GangState::Running;
         }
         let mut waiting: Vec<_> = pods().filter(|pod| pod::needs_node(pod)).collect();
-        waiting.sort_by_cached_key(|pod| (preemption::nominated(pod).is_none(), completion_index(pod)));
+        waiting.sort_by_cached_key(|pod| (pod::nominated_node(pod).is_none(), completion_index(pod)));
         waiting.truncate(gang::PODS_MAX);
         for pod in &waiting {
             self.release(pod);

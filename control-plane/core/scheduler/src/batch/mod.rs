@@ -38,6 +38,7 @@ use super::portions::Portion;
 use super::preemption::{self, Victims};
 use super::preemption_preview::PreemptionPreview;
 use super::siblings::Owners;
+use super::topology_filters;
 use super::{pod_plans, preassigned, priority, scores};
 
 /// The best of this many suitable nodes is taken. The search starts at a different node for each pod. So a pod costs
@@ -438,7 +439,7 @@ fn explain_topology(
 ) -> Option<Objection> {
     let topology_counts = group.topology_counts.as_ref();
     topology_counts
-        .and_then(|topology_counts| filters::explain_topology(topology_counts, node_info.node))
+        .and_then(|topology_counts| topology_filters::explain(topology_counts, node_info.node))
         .or_else(|| {
             let terms = group.requirements.kept_away_by.iter().map(|number| (*number, 0));
             let is_forbidden = anti_affinity.forbid(&terms.collect(), node_info.node);

@@ -14,7 +14,7 @@ use bosun_proto::core_v1::Pod;
 
 use super::trial::Assignment;
 use super::{Batch, backfill, explain_topology, hash, loans, start};
-use crate::{dominant_share, filters, node_info, pod_plans, preemption};
+use crate::{dominant_share, filters, node_info, pod_plans};
 
 /// A batch protects this many pods and gangs, the first in the queue.
 const BLOCKED_MAX: usize = 100;
@@ -50,7 +50,7 @@ impl<'a> Batch<'a> {
     }
 
     pub(super) fn nominated(&self, pod: &Pod) -> Option<usize> {
-        node_info::find(&self.node_infos, preemption::nominated(pod)?)
+        node_info::find(&self.node_infos, pod::nominated_node(pod)?)
     }
 
     /// Renews the reservation that these pods had, if it can still lead to their start.

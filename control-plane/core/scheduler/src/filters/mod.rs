@@ -5,11 +5,9 @@ mod affinity;
 mod host_ports;
 mod images;
 mod isolation;
-mod pod_affinity;
 mod readiness;
 mod resources;
 mod taints;
-mod topology_spread;
 mod volumes;
 
 use std::borrow::Cow;
@@ -18,7 +16,6 @@ use bosun_proto::core_v1::Node;
 
 use super::node_info::NodeInfo;
 use super::pod_requirements::PodRequirements;
-use super::topology_counts::TopologyCounts;
 
 pub(crate) use affinity::NOT_SELECTED;
 pub use affinity::selects;
@@ -58,11 +55,6 @@ pub(crate) fn meets_isolation(requirements: &PodRequirements<'_>, node: &Node) -
 pub(crate) fn is_untainted(requirements: &PodRequirements<'_>, node: &Node) -> bool {
     taints::explain(requirements, node).is_none()
         && readiness::explain_unschedulable(requirements, node).is_none()
-}
-
-/// Why the positions of other pods rule the node out now.
-pub(crate) fn explain_topology(topology_counts: &TopologyCounts<'_>, node: &Node) -> Option<Objection> {
-    topology_spread::explain(topology_counts, node).or_else(|| pod_affinity::explain(topology_counts, node))
 }
 
 /// Why a node has no room now. Names every resource that is short.

@@ -202,6 +202,13 @@ pub fn has_revision(pod: &Pod) -> bool {
 /// The `schedulerName` of pods that name none. Source: Kubernetes.
 pub const DEFAULT_SCHEDULER: &str = "default-scheduler";
 
+/// The node that a waiting pod is nominated to.
+pub fn nominated_node(pod: &Pod) -> Option<&str> {
+    let waits = spec(pod).node_name.is_empty() && is_active(pod);
+    let node = status(pod).nominated_node_name.as_str();
+    (waits && !node.is_empty()).then_some(node)
+}
+
 /// True for a pod that needs a node from our scheduler.
 pub fn needs_node(pod: &Pod) -> bool {
     let spec = spec(pod);

@@ -3,7 +3,7 @@
 use bosun_core::kinds::pod;
 use bosun_proto::Resource;
 use bosun_proto::core_v1::Pod;
-use bosun_scheduler::{QueueReport, preemption};
+use bosun_scheduler::QueueReport;
 
 use crate::Fixture;
 
@@ -85,7 +85,7 @@ pub(super) fn reserved(fixture: &Fixture) -> Vec<String> {
     let snapshot = fixture.snapshot();
     snapshot
         .nominated_pods()
-        .filter_map(|pod| preemption::nominated(pod))
+        .filter_map(|pod| pod::nominated_node(pod))
         .map(str::to_owned)
         .collect()
 }

@@ -2,8 +2,8 @@
 
 use bosun_proto::core_v1::Node;
 
+use super::super::filters::Objection;
 use super::super::topology_counts::TopologyCounts;
-use super::Objection;
 
 /// The first topology spread constraint that forbids the node.
 pub(super) fn explain(topology_counts: &TopologyCounts<'_>, node: &Node) -> Option<Objection> {

@@ -133,6 +133,7 @@ impl ResourceAmounts {
     }
 
     /// The smaller amount of each resource.
+    #[must_use]
     pub fn least(mut self, other: &Self) -> Self {
         self.others.retain(|name, _| other.others.contains_key(name));
         self.combine(other, i128::min);

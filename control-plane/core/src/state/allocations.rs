@@ -18,6 +18,7 @@ use crate::kinds::{node, pod, service};
 /// Something that only one object may have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Allocation {
+    /// The address of a Service.
     ClusterIp(Ipv4Addr),
     /// A port on all nodes, and the number of its IP protocol.
     Port(i32, u32),

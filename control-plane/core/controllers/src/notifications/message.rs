@@ -138,7 +138,7 @@ impl NotificationMessage {
     }
 
     /// The title, and a line about each problem, up to [`TEXT_BYTES_MAX`].
-    pub(super) fn text(&self) -> String {
+    pub fn text(&self) -> String {
         self.text_within(TEXT_BYTES_MAX, str::to_owned)
     }
 

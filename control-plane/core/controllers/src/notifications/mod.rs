@@ -14,7 +14,7 @@ pub mod news;
 pub mod pings;
 mod pipeline_news;
 pub mod post;
-pub mod problems;
+mod problems;
 pub mod servers;
 mod subject;
 mod webhook;
@@ -27,6 +27,7 @@ use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Kind, Object, Resource};
 
 pub use message::NotificationMessage;
+pub use problems::PROBLEMS_MAX;
 pub use webhook::WebhookRequest;
 
 use bosun_core::kinds::node;

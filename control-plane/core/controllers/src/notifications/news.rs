@@ -39,7 +39,7 @@ const CLOCKS_DIFFER_SECONDS: i64 = 60;
 
 /// Something that has happened to a Job, a CronJob or a Deployment.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct News {
+pub struct News {
     pub(super) subject: ProblemSubject,
     pub(super) time: Time,
     pub(super) kind: NewsKind,

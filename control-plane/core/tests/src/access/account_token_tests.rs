@@ -1,7 +1,6 @@
 //! Which tokens are issued, and what they say. The tests of the guard in bosun-control-plane check which ones are valid.
 
 use bosun_core::access::{TokenClaims, issue_token};
-use bosun_core::kinds::pod;
 use bosun_core::refusal::Refusal;
 use bosun_proto::core_v1::{Pod, ServiceAccount};
 use bosun_proto::{Key, Kind, Resource};

@@ -1,7 +1,6 @@
 //! The deletion of finished Jobs after their time to live.
 
 use crate::Fixture;
-use bosun_controllers::Controller;
 use bosun_proto::{Key, Kind, Resource};
 
 const YEAR: i64 = 365 * 24 * 3_600;

@@ -4,7 +4,7 @@ use bosun_controllers::waiting_limit::MESSAGE;
 use bosun_core::kinds::{deployment, pod};
 use bosun_proto::apps_v1::{Deployment, StatefulSet};
 use bosun_proto::core_v1::Pod;
-use bosun_proto::{Key, Kind, Resource};
+use bosun_proto::{Key, Kind};
 
 use crate::Fixture;
 

@@ -64,9 +64,7 @@ fn a_server_that_differs_is_news_even_if_it_was_told_as_lost() {
 #[test]
 fn many_lost_nodes_are_told_once() {
     let mut fixture = fixture(CENTRAL);
-    let nodes: Vec<String> = (0..problems::PROBLEMS_MAX + 7)
-        .map(|n| format!("lost{n}"))
-        .collect();
+    let nodes: Vec<String> = (0..PROBLEMS_MAX + 7).map(|n| format!("lost{n}")).collect();
     for node in &nodes {
         fixture.add_node(node, &[]);
         fixture.set_node_health(node, NodeHealth::Unreachable);

@@ -3,8 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use bosun_controllers::Controller;
-use bosun_controllers::notifications::{WebhookRequest, news, post};
+use bosun_controllers::notifications::{PROBLEMS_MAX, WebhookRequest, news, post};
 use bosun_core::kinds::job;
 use bosun_core::kinds::notification::status;
 use bosun_core::node_health::NodeHealth;
@@ -155,7 +154,7 @@ fn a_burst_of_failures_gives_one_message() {
 #[test]
 fn many_failures_are_counted_and_not_all_described() {
     let mut fixture = fixture(TEAM);
-    let names: Vec<String> = (0..problems::PROBLEMS_MAX + 7).map(|n| format!("j{n}")).collect();
+    let names: Vec<String> = (0..PROBLEMS_MAX + 7).map(|n| format!("j{n}")).collect();
     for name in &names {
         start(&mut fixture, name);
     }

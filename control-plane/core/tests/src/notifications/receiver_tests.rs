@@ -1,7 +1,5 @@
 //! What each kind of receiver gets, and within which limits.
 
-use bosun_controllers::notifications::problems;
-
 use super::*;
 
 #[test]
@@ -92,15 +90,15 @@ fn a_text_for_discord_has_at_most_2000_characters() {
 
 #[test]
 fn alertmanager_hears_of_problems_that_found_no_room() {
-    let mut fixture = after_failures(problems::PROBLEMS_MAX + 7);
+    let mut fixture = after_failures(PROBLEMS_MAX + 7);
     let alerts = json_to(&mut fixture, ALERTMANAGER);
-    let last = &alerts[problems::PROBLEMS_MAX];
+    let last = &alerts[PROBLEMS_MAX];
     assert_eq!(last["annotations"]["summary"], "Further problems: 7");
 }
 
 #[test]
 fn problems_that_find_no_room_while_a_message_is_sent_are_told_later() {
-    let mut fixture = after_failures(problems::PROBLEMS_MAX);
+    let mut fixture = after_failures(PROBLEMS_MAX);
     let key = Key::new(Kind::Notification, "default", "team");
     let sent = post::prepare(&fixture.snapshot(), &key, fixture.now()).expect("it exists");
     start(&mut fixture, "late");

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bosun_controllers::CONTROLLERS;
 use bosun_core::state::Write;
-use bosun_proto::{Key, Kind, Resource};
+use bosun_proto::{Key, Kind};
 use bosun_scheduler::schedule;
 
 use crate::Fixture;

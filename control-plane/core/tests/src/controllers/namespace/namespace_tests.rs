@@ -1,6 +1,5 @@
 //! Namespaces that empty themselves: order, size of a step, finalizers, latecomers.
 
-use bosun_controllers::Controller;
 use bosun_controllers::namespace::bootstrap;
 use bosun_core::kinds::namespace::{self, FINALIZER};
 use bosun_core::plan::PLAN_OBJECTS_MAX;

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use bosun_controllers::Controller;
 use bosun_controllers::node_lifecycle::{
     fail_pods_of_dead_nodes, is_record_outdated, plans, recorded_health,
 };

@@ -3,6 +3,8 @@
 //!
 //! [`Fixture`] is that control plane. A folder with the name of a crate or module has the tests of that part.
 
+#![expect(clippy::unwrap_used, reason = "all code here is test code")]
+
 mod access;
 mod admission;
 mod agents;

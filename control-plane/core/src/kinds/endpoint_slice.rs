@@ -7,7 +7,7 @@ use bosun_proto::{Key, Kind, Resource, Time};
 
 use super::check::Check;
 use super::{Column, Rules, addresses, age, first_few, names};
-use crate::refusal::FieldError;
+use crate::field_error::FieldError;
 
 /// The label that names the Service of a slice.
 pub const SERVICE_LABEL: &str = "kubernetes.io/service-name";
@@ -104,7 +104,7 @@ pub fn is_ready(endpoint: &Endpoint) -> bool {
 }
 
 /// The `addressType` for a valid IP address.
-pub(crate) fn address_type(address: &str) -> &'static str {
+pub fn address_type(address: &str) -> &'static str {
     if address.contains(':') { "IPv6" } else { "IPv4" }
 }
 

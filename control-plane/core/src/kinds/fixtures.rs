@@ -5,8 +5,8 @@ use bosun_proto::scalars::Time;
 use serde_json::Value;
 
 use crate::cron::TimeZones;
-use crate::refusal::FieldError;
-use crate::testing::objects_from_yaml;
+use crate::field_error::FieldError;
+use crate::test_manifests::objects_from_yaml;
 
 /// When everything in these tests is made.
 pub(super) const NOW: Time = Time::from_seconds(1_800_000_000);

@@ -10,7 +10,7 @@ use bosun_proto::scalars::Time;
 use bosun_proto::{Kind, Object, Resource, with_message, with_message_type};
 
 use crate::cron::TimeZones;
-use crate::refusal::FieldError;
+use crate::field_error::FieldError;
 
 mod addresses;
 pub mod age;
@@ -20,7 +20,7 @@ mod difference;
 #[cfg(test)]
 mod fixtures;
 pub mod metadata;
-pub(crate) mod named_node;
+pub mod named_node;
 mod names;
 pub(crate) mod pod_count;
 pub mod pod_security;
@@ -32,7 +32,7 @@ mod tolerated;
 pub mod toleration;
 mod unenforced;
 mod workload;
-pub(crate) mod wrong_time;
+pub mod wrong_time;
 
 // One module for each line of the kind table.
 pub mod cluster_role;

@@ -4,20 +4,21 @@ use std::sync::Arc;
 
 use bosun_proto::core_v1::Node;
 
-use super::resource_amounts::ResourceAmounts;
 use crate::kinds::node;
+use crate::resource_amounts::ResourceAmounts;
 
 /// An entry of the index of nodes.
 ///
 /// Each batch of the scheduler goes through all nodes, even if it has a single pod. With thousands of nodes it must not parse
 /// their resources each time, nor read more of most nodes than this entry.
 #[derive(Clone, Debug)]
-pub(crate) struct NodeOffer {
-    pub(crate) node: Arc<Node>,
+pub struct NodeOffer {
+    /// The stored Node.
+    pub node: Arc<Node>,
     /// What its pods may use together.
-    pub(crate) allocatable: Arc<ResourceAmounts>,
+    pub allocatable: Arc<ResourceAmounts>,
     /// It accepts pods and has no taints, so only a lack of room speaks against a pod that does not choose its nodes.
-    pub(crate) is_open: bool,
+    pub is_open: bool,
 }
 
 impl NodeOffer {

@@ -6,9 +6,9 @@ use bosun_proto::core_v1::Pod;
 use bosun_proto::{Key, Name};
 use imbl::{OrdMap, OrdSet};
 
-use super::resource_amounts::ResourceAmounts;
 use super::snapshot::Snapshot;
 use crate::kinds::pod;
+use crate::resource_amounts::ResourceAmounts;
 
 /// Part of the indexes of the state.
 #[derive(Clone, Debug, Default)]
@@ -31,12 +31,12 @@ struct Occupied {
 
 impl Snapshot {
     /// The requests of the unfinished pods that have a node, by namespace.
-    pub(crate) fn namespace_requests(&self) -> &OrdMap<Name, ResourceAmounts> {
+    pub fn namespace_requests(&self) -> &OrdMap<Name, ResourceAmounts> {
         &self.index.occupancy.namespaces
     }
 
     /// The requests of a node's pods that do not end by themselves.
-    pub(crate) fn lasting_usage(&self, node: &str) -> ResourceAmounts {
+    pub fn lasting_usage(&self, node: &str) -> ResourceAmounts {
         self.index
             .occupancy
             .nodes

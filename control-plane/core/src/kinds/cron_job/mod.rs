@@ -2,7 +2,6 @@
 
 pub mod last_result;
 mod options;
-mod overdue;
 pub mod since;
 pub mod triggers;
 
@@ -20,20 +19,20 @@ pub use options::{
     CAUGHT_UP_MAX, CatchUp, ON_OVERLAP_ANNOTATION, Options, PING_ANNOTATION, RUN_OPTIONS,
     SCHEDULE_RULES_ANNOTATION, schedule,
 };
-pub use overdue::overdue;
 pub use since::SINCE_ANNOTATION;
 
 use super::check::Check;
 use super::job::{defaults::fill_template_spec, only_indexes, start, validation};
 use super::{Column, Rules, age, metadata, or_none, unenforced, workload};
 use crate::cron::{Schedule, TimeZones};
-use crate::refusal::{FieldError, FieldErrorKind};
+use crate::field_error::{FieldError, FieldErrorKind};
 
 /// The longest name: a Job's name is a DNS label and has 11 letters more. Source: Kubernetes.
 const NAME_MAX: usize = 52;
-/// How many finished Jobs are kept. Source: Kubernetes.
-pub(crate) const SUCCESSFUL_JOBS_KEPT: i32 = 3;
-pub(crate) const FAILED_JOBS_KEPT: i32 = 1;
+/// How many successful Jobs are kept by default. Source: Kubernetes.
+pub const SUCCESSFUL_JOBS_KEPT: i32 = 3;
+/// How many failed Jobs are kept by default. Source: Kubernetes.
+pub const FAILED_JOBS_KEPT: i32 = 1;
 
 /// Annotation of a Job: its due time, in the CronJob's time zone. Source: Kubernetes.
 pub const SCHEDULED_ANNOTATION: &str = "batch.kubernetes.io/cronjob-scheduled-timestamp";

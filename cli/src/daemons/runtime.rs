@@ -2,7 +2,7 @@
 
 use anyhow::{Context as _, Result};
 use bosun_host::Host;
-use bosun_node_agent::runtime::{RuntimeChoice, RuntimeKind, choose_runtime, remember_runtime};
+use bosun_runtime::{RuntimeChoice, RuntimeKind, choose_runtime, remember_runtime};
 use std::path::Path;
 
 /// The value of `--runtime`.

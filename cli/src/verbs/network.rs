@@ -35,7 +35,7 @@ enum Command {
     Remove {
         /// The engine to remove the network from, as NAME=SOCKET [default: containerd and Docker, at their usual sockets]
         #[arg(long, value_name = "RUNTIME")]
-        runtime: Option<bosun_node_agent::runtime::RuntimeKind>,
+        runtime: Option<bosun_runtime::RuntimeKind>,
     },
     /// Serve the network of a node; agents start this by themselves
     #[cfg(feature = "daemons")]
@@ -55,7 +55,7 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
         #[cfg(feature = "daemons")]
         Command::Remove { runtime } => {
             let claim = bosun_network::daemon::claim_network()?;
-            let usual = bosun_node_agent::runtime::RuntimeKind::usual_engines();
+            let usual = bosun_runtime::RuntimeKind::usual_engines();
             for engine in runtime.map_or(usual.into(), |engine| vec![engine]) {
                 engine.leave_pod_network(&context.host).await?;
             }

@@ -14,7 +14,7 @@ use crate::signals::Stop;
 use anyhow::Result;
 use bosun_chaos::Layout;
 use bosun_node_agent::ResourceOption;
-use bosun_node_agent::runtime::supervisor::Lifetime;
+use bosun_runtime::supervisor::Lifetime;
 use clap::Args as ClapArgs;
 use std::net::SocketAddr;
 use std::path::PathBuf;

@@ -13,12 +13,12 @@ use std::time::Duration;
 
 use bosun_client::endpoint::parse_addresses;
 use bosun_host::{Connection, Host, Listener};
+use bosun_runtime::address_for_pod;
 use tokio::io::copy_bidirectional;
 use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use crate::runtime::address_for_pod;
 use crate::session::Sessions;
 use crate::session::known_servers::ServerList;
 

@@ -9,12 +9,13 @@ use bosun_proto::api::InvitationProof;
 use bosun_proto::core_v1::Taint;
 use bosun_proto::scalars::Amount;
 
-use crate::{AgentError, ResourceOption, Shutdown};
+use crate::devices::ResourceOption;
+use crate::dns_name::is_dns_subdomain;
+use crate::error::AgentError;
+use crate::shutdown::Shutdown;
 
 /// How many pods a node runs by default. Source: Kubernetes.
 pub const PODS_DEFAULT: u32 = 110;
-/// The longest DNS subdomain, in bytes. Node names are DNS subdomains.
-const NAME_BYTES_MAX: usize = 253;
 
 /// Settings of one agent.
 #[derive(Clone, Debug)]
@@ -137,16 +138,6 @@ impl Config {
         }
         Ok(())
     }
-}
-
-pub(crate) fn is_dns_subdomain(name: &str) -> bool {
-    let is_label = |label: &str| {
-        let inner = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
-        label.bytes().all(|byte| inner(byte) || byte == b'-')
-            && label.bytes().next().is_some_and(inner)
-            && label.bytes().last().is_some_and(inner)
-    };
-    name.len() <= NAME_BYTES_MAX && name.split('.').all(is_label)
 }
 
 #[cfg(test)]

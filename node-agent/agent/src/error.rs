@@ -3,8 +3,7 @@
 use std::path::PathBuf;
 
 use bosun_host::DataDirectoryError;
-
-use crate::runtime::RuntimeError;
+use bosun_runtime::RuntimeError;
 
 /// Why an agent cannot run, or why it stopped. Each message names the setting or file, and what to do.
 #[derive(Debug, thiserror::Error)]

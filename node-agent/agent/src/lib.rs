@@ -1,7 +1,7 @@
 //! The node agent: connects to the control plane and runs the pods that are assigned to its node.
 //!
 //! [`run`] is the entry point. Pure functions decide: [`sync`] which pods there are, and [`pod`] what each pod
-//! needs next. The other modules carry that out: [`runtime`] runs containers, and a session with a server transfers
+//! needs next. The other modules carry that out: [`bosun_runtime`] runs containers, and a session with a server transfers
 //! everything else.
 
 mod agent;
@@ -9,20 +9,24 @@ mod api_forwarder;
 mod config;
 mod container_tasks;
 mod devices;
+mod dns_name;
 mod error;
-mod linux;
 mod logs;
 mod network;
 mod node;
+mod own_address;
 pub mod pod;
 mod pod_connections;
 mod reports;
-pub mod runtime;
 pub mod session;
 mod shutdown;
 mod streams;
 pub mod sync;
 mod volumes;
+
+#[cfg(test)]
+#[path = "../tests/whole_agent/mod.rs"]
+mod whole_agent;
 
 pub use agent::{run, run_supervised};
 pub use config::{Config, NetworkMode, PODS_DEFAULT};

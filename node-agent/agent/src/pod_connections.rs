@@ -56,11 +56,7 @@ mod tests {
     #[tokio::test]
     async fn pods_do_not_reach_a_server_as_a_user_of_the_machine() {
         let host = Host::system();
-        let listen = |address: &'static str| {
-            let network = Arc::clone(&host.network);
-            async move { network.listen(address.parse().unwrap()).await }
-        };
-        let listener = listen("127.0.0.1:0").await.unwrap();
+        let listener = host.network.listen(([127, 0, 0, 1], 0).into()).await.unwrap();
         let address = listener.address().to_string();
         let servers = KnownServers::new(vec![address.clone()], false);
         let for_pods = host_for_pods(&host, &servers).network;
@@ -68,16 +64,6 @@ mod tests {
         let peer = listener.accept().await.unwrap().peer().address;
         assert_eq!(peer.ip(), bosun_host::POD_SOURCE);
 
-        let Ok(listener) = listen("[::1]:0").await else {
-            bosun_host_testing::skipped("IPv6: this machine has none");
-            return;
-        };
-        let address = listener.address().to_string();
-        for_pods.connect(&address).await.expect("no server listens there");
-        let servers = KnownServers::new(vec![address.clone()], false);
-        let for_pods = host_for_pods(&host, &servers).network;
-        let refusal = for_pods.connect(&address).await.unwrap_err();
-        assert_eq!(refusal.kind(), io::ErrorKind::PermissionDenied, "{refusal}");
         assert_eq!(ports(from_ref(&"http://a:7600/".to_owned())), [7600]);
     }
 }

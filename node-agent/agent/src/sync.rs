@@ -8,9 +8,9 @@ use bosun_host::WallTime;
 use bosun_proto::Resource;
 use bosun_proto::core_v1::Pod;
 use bosun_proto::node::{Assignments, FullSet};
+use bosun_runtime::{ContainerId, Inventory, RunState, RuntimeEvent};
 
 use crate::pod::{Cause, Phase, PodRecord, forgotten_record, lifecycle, new_record};
-use crate::runtime::{ContainerId, Inventory, RunState, RuntimeEvent};
 
 /// All pods of the agent.
 #[derive(Debug, Default)]

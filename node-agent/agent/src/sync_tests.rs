@@ -1,8 +1,9 @@
 //! Assignments, events of the runtime and reports in every possible order, and what the agent does.
 
+use bosun_runtime::{Ended, RuntimeEvent};
+
 use super::*;
 use crate::pod::testing::{at, node, pod};
-use crate::runtime::{Ended, RuntimeEvent};
 
 fn make(uid: &str) -> Pod {
     pod(&format!(

@@ -1,5 +1,5 @@
 // PID 1 of a container of the process runtime. Mounts /proc, drops its privileges, reaps orphans, and forwards signals to
-// the container's program. node-agent/agent/src/linux/init_process.rs starts it with:
+// the container's program. node-agent/runtime/src/linux/init_process.rs starts it with:
 //
 //   UID, GID         In the environment: the user to change to. Without them, init keeps its user.
 //   standard input   A pipe from the supervisor. Init exits when the pipe closes, and the kernel then kills the container.

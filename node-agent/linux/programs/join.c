@@ -1,4 +1,4 @@
-// Joins control groups, changes its user, and then executes a program. node-agent/agent/src/linux/join_program.rs starts it:
+// Joins control groups, changes its user, and then executes a program. node-agent/runtime/src/linux/join_program.rs starts it:
 //
 //   bosun-join [--clear-groups] [--user UID GID] CGROUP_PROCS_FILE... -- PROGRAM ARGUMENT...
 //

@@ -1,7 +1,7 @@
 //! What the node agent needs from Linux and safe Rust cannot express. Knows nothing of pods.
 //!
 //! This is the only crate that may use `unsafe`. Each public function is safe to call with any arguments, and each
-//! `unsafe` block says why. Code that needs no `unsafe` belongs in `node-agent/agent/src/linux/`.
+//! `unsafe` block says why. Code that needs no `unsafe` belongs in `node-agent/runtime/src/linux/`.
 
 pub mod before_exec;
 pub mod programs;

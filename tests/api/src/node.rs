@@ -1,7 +1,7 @@
 //! A real agent in this process, for tests that need output.
 
-use bosun_node_agent::runtime::process::ProcessRuntime;
 use bosun_node_agent::{Shutdown, ShutdownMode};
+use bosun_runtime::process::ProcessRuntime;
 use tempfile::TempDir;
 use tokio::task::JoinHandle;
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bosun_host::WallTime;
 use bosun_proto::Resource as _;
 use bosun_proto::node::PodReport;
+use bosun_runtime::{Cleanup, Runtime};
 
 use super::{Agent, report_event};
 use crate::pod::claimed_volumes::exports_for;
@@ -12,7 +13,6 @@ use crate::pod::lifecycle::{self, Step};
 use crate::pod::pause::AfterPause;
 use crate::pod::status::status;
 use crate::pod::{NodeFacts, PodRecord};
-use crate::runtime::{Cleanup, Runtime};
 use crate::sync::{ToCleanUp, is_removed};
 
 impl<R: Runtime> Agent<R> {

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 
 use bosun_proto::node::FullSet;
 use bosun_proto::node_loss::is_fenced;
+use bosun_runtime::ContainerId;
 
 use crate::pod::PodRecord;
-use crate::runtime::ContainerId;
 use crate::sync::{Pods, is_removed};
 
 /// What the agent owes the servers after a restore.

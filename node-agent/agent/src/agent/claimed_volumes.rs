@@ -10,13 +10,13 @@ use std::time::Duration;
 
 use bosun_host::Host;
 use bosun_proto::node::{ClaimedVolume, Settings, VolumeRemoval, VolumeReport};
+use bosun_runtime::{HostPathKind, MountSource, Runtime};
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Agent;
 use crate::pod::claimed_volumes::{VolumeData, exports_for, locate};
-use crate::runtime::{HostPathKind, MountSource, Runtime};
 use crate::session::lease::Lease;
 use crate::volumes::directories::{Removal, VolumeDirectories, WantedDirectory};
 use crate::volumes::nfs_exports::{Export, NfsExports};

@@ -1,11 +1,11 @@
 //! Gives pods their devices, and saves that for the next agent.
 
 use bosun_host::WallTime;
+use bosun_runtime::Runtime;
 use chrono::TimeDelta;
 
 use super::{Agent, report_event};
 use crate::pod::{ContainerRecord, Note};
-use crate::runtime::Runtime;
 
 /// The pause between two attempts. A pod rarely waits: the servers free a device too early only if they give up on its pod, as
 /// after a forced deletion.

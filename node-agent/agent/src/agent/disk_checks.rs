@@ -7,13 +7,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_host::{Host, WallTime};
+use bosun_runtime::{ContainerId, Runtime};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
 use super::{Agent, report_event};
 use crate::pod::disk_limits::{DiskLimits, DiskUsage};
 use crate::pod::{Note, lifecycle};
-use crate::runtime::{ContainerId, Runtime};
 
 /// The pause between two rounds of measurements. Source: the kubelet checks the limits this often.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);

@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bosun_host::WallTime;
+use bosun_runtime::{Cleanup, Runtime};
 use chrono::TimeDelta;
 
 use super::{Agent, report_event};
 use crate::node::pressure::Shortage;
 use crate::pod::eviction::{ScarceResource, pod_to_evict, requested};
 use crate::pod::lifecycle;
-use crate::runtime::{Cleanup, Runtime};
 
 /// How long the output of finished pods is kept on the node.
 const OUTPUT_KEPT: TimeDelta = TimeDelta::days(30);

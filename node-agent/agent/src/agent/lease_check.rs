@@ -10,12 +10,12 @@ use std::time::Duration;
 use bosun_host::{Host, WallTime};
 use bosun_proto::core_v1::Pod;
 use bosun_proto::node_loss::{OnNodeLoss, delay, is_fenced};
+use bosun_runtime::Runtime;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::{Agent, IDLE};
 use crate::pod::lifecycle;
-use crate::runtime::Runtime;
 use crate::session::lease::{FencingAction, SharedLease};
 
 /// The lease of the agent. Each change is passed on to the runtime. One of these tasks notices when the machine was suspended.

@@ -17,17 +17,16 @@ use bosun_proto::node::{
     LastingSessionRequest, LeaderContactRequest, LeaderContactResponse, LogRelay, ReportRequest,
     ReportResponse, SendLogsResponse, SessionEvent, VoterSet, Voters,
 };
+use bosun_runtime::{
+    ContainerId, ContainerSpec, Ended, LogRequest, LogStream, Recovery, RuntimeError, StopSignal, StreamError,
+};
 use tokio::time::Instant;
 use tokio_stream::{Stream, StreamExt};
 use tonic::{Request, Response, Status, Streaming};
 
 use super::*;
-use crate::Config;
+use crate::config::Config;
 use crate::pod::testing::pod;
-use crate::runtime::StreamError;
-use crate::runtime::{
-    ContainerId, ContainerSpec, Ended, LogRequest, LogStream, Recovery, RuntimeError, StopSignal,
-};
 
 mod fencing_tests;
 mod hedging_tests;

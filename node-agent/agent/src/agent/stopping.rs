@@ -10,13 +10,13 @@ use bosun_host::{Disk, WallTime};
 use bosun_proto::Resource as _;
 use bosun_proto::core_v1::NodeCondition;
 use bosun_proto::node_loss::{SHUTTING_DOWN, SIGNED_OFF, STOPPING_PODS};
+use bosun_runtime::{Inventory, RunState, Runtime, RuntimeEvent};
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 
 use super::Agent;
 use crate::pod::{ContainerRecord, PodRecord, shutdown};
-use crate::runtime::{Inventory, RunState, Runtime, RuntimeEvent};
-use crate::{Shutdown, ShutdownMode};
+use crate::shutdown::{Shutdown, ShutdownMode};
 
 /// The file in the data directory with the containers that the last shutdown has stopped, one on each line.
 const STOPPED_FILE: &str = "stopped-by-shutdown";

@@ -1,7 +1,7 @@
 //! InitContainer.
 
-use super::super::tests::Rig;
-use super::{shell, with};
+use crate::whole_agent::Rig;
+use crate::whole_agent::pods::{shell, with};
 
 fn initialized(status: &bosun_proto::core_v1::PodStatus) -> bool {
     let mut conditions = status.conditions.iter();

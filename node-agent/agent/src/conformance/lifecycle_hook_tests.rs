@@ -1,12 +1,12 @@
 //! Container Lifecycle Hook.
 
+use bosun_proto::core_v1::Pod;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 
-use super::super::tests::Rig;
-use super::{main, server};
-use bosun_proto::core_v1::Pod;
+use crate::whole_agent::Rig;
+use crate::whole_agent::pods::{main, server};
 
 /// The pod, marked for deletion.
 fn deleted(mut pod: Pod) -> Pod {

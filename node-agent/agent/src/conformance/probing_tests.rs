@@ -10,8 +10,8 @@ use tokio::time::sleep;
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic_health::ServingStatus;
 
-use super::super::tests::Rig;
-use super::{main, server, until_lines};
+use crate::whole_agent::Rig;
+use crate::whole_agent::pods::{main, probe, server, until_lines};
 
 /// An HTTP server for probes.
 struct Asked {
@@ -49,10 +49,6 @@ impl Asked {
             sleep(Duration::from_millis(5)).await;
         }
     }
-}
-
-fn probe(kind: &str, handler: &str) -> String {
-    format!(r#", "{kind}": {{{handler}, "periodSeconds": 1, "failureThreshold": 1}}"#)
 }
 
 fn exec(script: &str) -> String {

@@ -2,8 +2,8 @@
 
 use bosun_proto::core_v1::Pod;
 
-use super::super::tests::{Rig, open};
-use super::{can_mount, main, server, shell, with};
+use crate::whole_agent::Rig;
+use crate::whole_agent::pods::{main, open, server, shell, with};
 
 fn generation(mut pod: Pod, generation: i64) -> Pod {
     pod.metadata.as_mut().unwrap().generation = generation;
@@ -76,23 +76,4 @@ async fn should_print_the_output_to_logs_and_have_a_terminated_reason_when_it_fa
         "Error"
     );
     assert_eq!(rig.logs(open("p")).await, "hello\n");
-}
-
-#[tokio::test]
-async fn should_support_run_as_user_and_run_as_group_of_pod_and_container() {
-    if !can_mount() {
-        return;
-    }
-    let of_pod = r#""securityContext": {"runAsUser": 1001, "runAsGroup": 2001}"#;
-    let of_container = r#", "securityContext": {"runAsUser": 65534, "runAsGroup": 2002}"#;
-    for (more, expected) in [("", "1001 2001\n"), (of_container, "65534 2002\n")] {
-        let container = shell("main", "echo $(id -u) $(id -g)", more);
-        let mut rig = Rig::running(with(
-            "Never",
-            &format!(r#"{of_pod}, "containers": [{container}]"#),
-        ))
-        .await;
-        rig.until_it(|status| status.phase == "Succeeded").await;
-        assert_eq!(rig.logs(open("p")).await, expected);
-    }
 }

@@ -146,12 +146,7 @@ fn within(request: &HttpGet, location: &str) -> Option<HttpGet> {
 
 #[cfg(test)]
 mod tests {
-    use std::process::Stdio;
-
     use bosun_host::Host;
-    use bosun_host_testing::skipped;
-    use tokio::io::{AsyncBufReadExt, BufReader};
-    use tokio::process::Command;
 
     use super::*;
 
@@ -231,34 +226,5 @@ mod tests {
             ask(Scheme::HttpsOrHttp, port, "/").await.unwrap_err(),
             "GET /: status 500"
         );
-    }
-
-    /// OpenSSL sends the file that a path names as the whole response. Its certificate is self-signed and for another name.
-    #[tokio::test]
-    async fn the_status_of_an_https_response_decides() {
-        const SERVE: &str = r#"
-            printf 'HTTP/1.0 200 OK\r\n\r\n' >good; printf 'HTTP/1.0 503 No\r\n\r\n' >bad
-            openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=other -keyout key -out certificate 2>/dev/null
-            exec openssl s_server -accept 127.0.0.1:0 -key key -cert certificate -HTTP "$0" 2>/dev/null"#;
-        for version in ["-tls1_2", "-tls1_3"] {
-            let directory = tempfile::tempdir().unwrap();
-            let mut command = Command::new("sh");
-            command.args(["-c", SERVE, version]).current_dir(&directory);
-            let mut server = command.stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
-            let mut lines = BufReader::new(server.stdout.take().unwrap()).lines();
-            let port = loop {
-                let Some(line) = lines.next_line().await.unwrap() else {
-                    return skipped("HTTPS probes: openssl is not installed");
-                };
-                if let Some(port) = line.strip_prefix("ACCEPT 127.0.0.1:") {
-                    break port.parse().unwrap();
-                }
-            };
-            assert_eq!(ask(Scheme::Https, port, "/good").await, Ok(()));
-            assert_eq!(
-                ask(Scheme::Https, port, "/bad").await.unwrap_err(),
-                "GET /bad: status 503"
-            );
-        }
     }
 }

@@ -12,6 +12,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_host::Host;
+use bosun_runtime::{
+    ContainerId, Mount, MountSource, Preparation, PrepareError, Prepared, PullPolicy, Runtime,
+};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
@@ -21,9 +24,6 @@ use self::run_action::{ActionError, act, act_in_time};
 use crate::api_forwarder::ApiForwarder;
 use crate::pod::probes::{ProbeResult, ProbeState};
 use crate::pod::probes_and_hooks::{Hook, HookCall};
-use crate::runtime::{
-    ContainerId, Mount, MountSource, Preparation, PrepareError, Prepared, PullPolicy, Runtime,
-};
 
 /// A pull that takes longer than this is reported.
 const PULL_TOLD: Duration = Duration::from_secs(5);
@@ -268,11 +268,12 @@ async fn prepare<R: Runtime>(
 mod tests {
     use std::sync::mpsc as blocking;
 
-    use super::*;
-    use crate::runtime::StreamError;
-    use crate::runtime::{
+    use bosun_runtime::{
         Cleanup, ContainerSpec, LogRequest, LogStream, Recovery, RuntimeError, RuntimeEvent, StopSignal,
+        StreamError,
     };
+
+    use super::*;
 
     /// Takes long to create a sandbox, and just as long to pull an image.
     struct SlowRuntime {

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bosun_client::endpoint::channel;
 use bosun_host::Host;
+use bosun_runtime::{ContainerId, ExecOutput, ExecRequest, Runtime, StreamError, StreamRequest};
 use tokio::time::{sleep, timeout};
 use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_check_response::ServingStatus;
@@ -14,7 +15,6 @@ use tonic_health::pb::health_client::HealthClient;
 
 use super::http_get;
 use crate::pod::action::Action;
-use crate::runtime::{ContainerId, ExecOutput, ExecRequest, Runtime, StreamError, StreamRequest};
 
 /// How much of a failed command's output is reported, in bytes.
 const OUTPUT_BYTES_MAX: usize = 1024;
@@ -127,8 +127,9 @@ async fn ask_health(host: &Host, address: &String, service: &str) -> Result<(), 
 mod tests {
     use std::path::Path;
 
+    use bosun_runtime::process::ProcessRuntime;
+
     use super::*;
-    use crate::runtime::process::ProcessRuntime;
 
     /// Healthy containers were restarted because their supervisor was overloaded.
     #[tokio::test]

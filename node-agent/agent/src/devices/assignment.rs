@@ -13,7 +13,7 @@ use bosun_proto::core_v1::{Container, Pod};
 use serde::{Deserialize, Serialize};
 
 use super::{Devices, Offer};
-use crate::AgentError;
+use crate::error::AgentError;
 
 /// The file in the agent's data directory.
 const FILE: &str = "devices.json";

@@ -5,11 +5,11 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use bosun_host::Disk;
+use bosun_runtime::{ContainerDevice, DeviceFile};
 use serde::Deserialize;
 
 use super::Device;
 use super::option::{check_device, check_resource};
-use crate::runtime::{ContainerDevice, DeviceFile};
 
 /// Where engines look by default. A device in the second directory replaces the device of the same name in the first.
 const DIRECTORIES: [&str; 2] = ["/etc/cdi", "/var/run/cdi"];

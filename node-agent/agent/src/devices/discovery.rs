@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use bosun_host::Disk;
+use bosun_runtime::DeviceFile;
 
 use super::option::Selection;
 use super::{Assignments, Device, Devices, Offer, ResourceOption, cdi, nvidia};
-use crate::AgentError;
-use crate::runtime::DeviceFile;
+use crate::error::AgentError;
 
 /// The file in the data directory with the latest options for which all devices were there.
 const ACCEPTED: &str = "resources";

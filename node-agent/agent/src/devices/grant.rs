@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use bosun_proto::Resource as _;
 use bosun_proto::core_v1::{Container, Pod};
+use bosun_runtime::ContainerDevice;
 
 use super::assignment::positions;
 use super::{Device, Devices, nvidia};
-use crate::runtime::ContainerDevice;
 
 /// The part of a container's spec that follows from its devices.
 #[derive(Debug, Default)]

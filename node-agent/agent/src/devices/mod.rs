@@ -15,10 +15,11 @@ mod devices_tests;
 
 use std::collections::BTreeMap;
 
+use bosun_runtime::ContainerDevice;
+
 pub(crate) use self::assignment::Assignments;
 pub(crate) use self::discovery::discover;
 pub use self::option::ResourceOption;
-use crate::runtime::ContainerDevice;
 
 /// The most devices of one resource. The names of all of them have to fit into one environment variable.
 const DEVICES_MAX: usize = 1_024;

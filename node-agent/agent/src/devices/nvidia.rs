@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use bosun_host::Disk;
+use bosun_runtime::linux::proc::read_proc;
 
 use super::Device;
-use crate::linux::proc::read_proc;
 
 /// The name that NVIDIA's device plugin and CDI specifications use.
 pub(super) const RESOURCE: &str = "nvidia.com/gpu";

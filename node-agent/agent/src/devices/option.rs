@@ -4,7 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use super::DEVICES_MAX;
-use crate::config::is_dns_subdomain;
+use crate::dns_name::is_dns_subdomain;
 
 /// The longest name of a resource after its domain, in bytes. Source: Kubernetes.
 const NAME_BYTES_MAX: usize = 63;

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use bosun_host::Host;
 use bosun_proto::node::{LogRelay, OpenLogs};
+use bosun_runtime::{LogRequest, Runtime};
 use chrono::TimeDelta;
 use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 
 use crate::pod::{ContainerRecord, ContainerState, PodRecord, Role};
-use crate::runtime::{LogRequest, Runtime};
 use crate::session::ServerSession;
 
 /// How many logs may be read at the same time.

@@ -17,17 +17,17 @@ use bosun_proto::Resource;
 use bosun_proto::core_v1::Node;
 use bosun_proto::network::{POD_ADDRESSES, TUNNEL_KEY_ANNOTATION, TUNNEL_PORT_ANNOTATION};
 use bosun_proto::node::NetworkChanges;
+use bosun_runtime::PodBridge;
+use bosun_runtime::supervisor::own_command;
 use prost::Message;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::Child;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::Config;
+use crate::config::Config;
 use crate::pod::NodeFacts;
 use crate::pod::network::Reach;
-use crate::runtime::PodBridge;
-use crate::runtime::supervisor::own_command;
 
 /// In the data directory.
 const KEY_FILE: &str = "wireguard-key";

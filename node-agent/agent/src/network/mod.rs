@@ -18,6 +18,7 @@ use bosun_proto::Resource;
 use bosun_proto::core_v1::Node;
 use bosun_proto::network::gateway;
 use bosun_proto::node::{NetworkChanges, NetworkPod};
+use bosun_runtime::{ContainerSpec, address_for_pod};
 use tokio::time::{Instant, sleep_until};
 
 use self::daemon::Daemon;
@@ -25,13 +26,12 @@ use self::name_files::NameFiles;
 use self::relays::Relays;
 use self::reports::Reports;
 use crate::api_forwarder::ApiForwarder;
+use crate::config::{Config, NetworkMode};
 use crate::pod::names::{NameFile, name_files};
 use crate::pod::network::{Reach, choose_host_address};
 use crate::pod::{ContainerRecord, NodeFacts, PodRecord};
 use crate::reports::outbox::Outbox;
-use crate::runtime::{ContainerSpec, address_for_pod};
 use crate::sync::Pods;
-use crate::{Config, NetworkMode};
 
 /// How often the agent asks the daemon how it is, tries ports again, and looks for changes of the node's own name files.
 const TICK_INTERVAL: Duration = Duration::from_secs(1);

@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 
 use bosun_host::Host;
 use bosun_network::relays::Plan;
+use bosun_runtime::{ContainerSpec, HostPathKind, Mount, MountSource, Propagation, write_in_place};
 
 use crate::pod::NodeFacts;
 use crate::pod::names::NameFile;
-use crate::runtime::{ContainerSpec, HostPathKind, Mount, MountSource, Propagation, write_in_place};
 
 pub(super) struct NameFiles {
     host: Host,

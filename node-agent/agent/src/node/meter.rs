@@ -7,20 +7,18 @@ use std::time::Duration;
 
 use bosun_host::{Disk, Host};
 use bosun_proto::node::{ContainerUsage, NodeUsage};
+use bosun_runtime::linux::machine;
+use bosun_runtime::{ContainerId, Runtime, Usage};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use crate::linux::machine;
-use crate::runtime::{ContainerId, Runtime, Usage};
+use crate::session::Measured;
 
 /// How often to measure. Source: the metrics server of Kubernetes.
 const INTERVAL: Duration = Duration::from_secs(15);
 /// Billionths in one.
 const NANO: u128 = 1_000_000_000;
-
-/// The latest measurement, once there is one.
-pub(crate) type Measured = watch::Receiver<Option<Arc<NodeUsage>>>;
 
 /// One reading of all counters.
 struct Reading {

@@ -1,7 +1,6 @@
-//! The node itself: its Node object, address, health, pressure and resource usage.
+//! The node itself: its Node object, health, pressure and resource usage.
 
 pub(crate) mod health;
 pub(crate) mod meter;
 pub(crate) mod object;
-pub(crate) mod own_address;
 pub(crate) mod pressure;

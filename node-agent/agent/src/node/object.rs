@@ -1,7 +1,6 @@
 //! The Node object with which an agent joins: the machine's properties, overridden by the agent's settings.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::path::Path;
 
 use bosun_host::Disk;
@@ -11,20 +10,17 @@ use bosun_proto::node_loss::{DATA_DIRECTORY_ANNOTATION, NODE_LOSS_POLICIES};
 use bosun_proto::scalars::{Amount, Quantity};
 use bosun_proto::volumes::CLAIMED_VOLUMES;
 use bosun_proto::{KUBERNETES_RELEASE, POD_ISOLATION};
+use bosun_runtime::Recovery;
+use bosun_runtime::linux::machine::{kernel_release, memory, possible_processes};
+use bosun_runtime::linux::proc::{boot_id, read_proc};
 
 use crate::config::Config;
 use crate::devices::Devices;
-use crate::linux::machine::{kernel_release, memory, possible_processes};
-use crate::linux::proc::{boot_id, read_proc};
-use crate::node::own_address::OwnAddress;
 use crate::node::pressure;
+use crate::own_address::{INTERNAL_IP, OwnAddress};
 use crate::pod::NodeFacts;
 use crate::pod::network::Reach;
 use crate::pod::settings::KnownSettings;
-use crate::runtime::Recovery;
-
-/// The type of the address by which others reach the node.
-const INTERNAL_IP: &str = "InternalIP";
 
 /// The properties of the machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -157,7 +153,7 @@ pub(crate) fn facts(
     }
 }
 
-/// The Node object. `isolates_pods` comes from [`crate::runtime::Runtime::isolates_pods`].
+/// The Node object. `isolates_pods` comes from [`bosun_runtime::Runtime::isolates_pods`].
 pub(crate) fn node_object(
     config: &Config,
     machine: &MachineInfo,
@@ -228,18 +224,10 @@ pub(crate) fn node_object(
     }
 }
 
-/// Changes the address by which others reach the node.
-pub(crate) fn set_address(node: &mut Node, address: IpAddr) {
-    let status = node.status.get_or_insert_default();
-    let mut addresses = status.addresses.iter_mut();
-    if let Some(own) = addresses.find(|known| known.r#type == INTERNAL_IP) {
-        own.address = address.to_string();
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::own_address::set_address;
 
     #[test]
     fn the_machine_is_described_and_settings_win() {

@@ -10,14 +10,14 @@ use std::time::Duration;
 
 use bosun_host::{Disk, Host, Space};
 use bosun_proto::core_v1::NodeCondition;
+use bosun_runtime::Runtime;
+use bosun_runtime::linux::machine::{self, possible_processes, running_processes};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
-use crate::linux::machine::{self, possible_processes, running_processes};
 use crate::node::health::Health;
 use crate::pod::eviction::ScarceResource;
 use crate::reports::outbox::Outbox;
-use crate::runtime::Runtime;
 use crate::session::Sessions;
 
 /// How often to check. Source: the kubelet.

@@ -10,6 +10,7 @@ use std::path::PathBuf;
 
 use bosun_host::WallTime;
 use bosun_proto::core_v1::{Container, Pod};
+use bosun_runtime::{API_HOST, Mount, MountSource, Propagation};
 use bytes::Bytes;
 use chrono::TimeDelta;
 use serde_json::json;
@@ -18,9 +19,8 @@ use super::images::has_own_address;
 use super::lifecycle::Note;
 use super::security_context::group_of_volumes;
 use super::settings::ApiAccess;
-use super::volumes::{VolumeFile, VolumeFiles};
 use super::{NodeFacts, PodRecord};
-use crate::runtime::{API_HOST, Mount, MountSource, Propagation};
+use crate::volumes::files::{VolumeFile, VolumeFiles};
 
 /// Where pods with the node's network find the agent. The certificates of the servers have this, too.
 const LOOPBACK: &str = "127.0.0.1";

@@ -4,12 +4,12 @@ use bosun_proto::Resource;
 use bosun_proto::core_v1::{Pod, Volume};
 use bosun_proto::node::ClaimedVolume;
 use bosun_proto::volumes::is_provisioned;
+use bosun_runtime::{HostPathKind, MountSource};
 
 use super::NodeFacts;
 use super::container_spec::SpecError;
 use super::settings::KnownSettings;
 use super::status::CONTAINER_CREATING;
-use crate::runtime::{HostPathKind, MountSource};
 use crate::volumes::directories::WantedDirectory;
 use crate::volumes::nfs_exports::Export;
 

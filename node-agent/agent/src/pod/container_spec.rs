@@ -5,6 +5,8 @@ use std::ffi::OsString;
 
 use bosun_proto::core_v1::{Container, Pod};
 use bosun_proto::node_loss::{self, OnNodeLoss};
+use bosun_runtime::linux::signal_names::signal_number;
+use bosun_runtime::{ContainerSpec, HostAlias, Limits, SecurityOptions, TerminationMessage};
 use rustix::process::Signal;
 
 use super::environment::{environment, expand_command};
@@ -13,8 +15,6 @@ use super::security_context::Contexts;
 use super::status::CONTAINER_CREATING;
 use super::volumes::mounts;
 use super::{ContainerRecord, NodeFacts, PodRecord, enforcement};
-use crate::linux::signal_names::signal_number;
-use crate::runtime::{ContainerSpec, HostAlias, Limits, SecurityOptions, TerminationMessage};
 
 /// The default path for termination messages. Source: Kubernetes.
 const MESSAGE_PATH: &str = "/dev/termination-log";

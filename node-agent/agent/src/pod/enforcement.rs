@@ -120,13 +120,14 @@ fn has_propagation(container: &Container) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use bosun_runtime::Propagation;
+
     use super::super::container_spec::container_spec;
     use super::super::status::status;
     use super::super::testing::{at, node, pod};
     use super::super::{PodRecord, new_record};
     use super::*;
     use crate::pod::action::of_probe;
-    use crate::runtime::Propagation;
 
     /// The fields of a pod and of its container, and what shows that they hold.
     const CASES: [(&str, &str, &str); 7] = [

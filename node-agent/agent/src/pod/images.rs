@@ -1,23 +1,20 @@
 //! Prepares containers with images: when to request the image and sandbox, and what follows from the result. The
-//! runtime does the work ([`crate::runtime::Preparation`]).
+//! runtime does the work ([`bosun_runtime::Preparation`]).
 
 use std::time::Duration;
 
 use bosun_host::WallTime;
 use bosun_proto::Backoff;
 use bosun_proto::core_v1::{Container, Pod};
+use bosun_runtime::{ContainerId, PortMapping, Preparation, PrepareError, Prepared, PullPolicy, SandboxSpec};
 use chrono::TimeDelta;
 
 use super::container_spec::{host_aliases, hostname};
-use super::image_name;
 use super::lifecycle::{Advance, Note, Step};
 use super::security_context::is_privileged;
 use super::starting::{RETRY_AFTER, refused};
 use super::status::CONTAINER_CREATING;
-use super::{ContainerRecord, ContainerState, NodeFacts, PodRecord, api_access, pull_secrets};
-use crate::runtime::{
-    ContainerId, PortMapping, Preparation, PrepareError, Prepared, PullPolicy, SandboxSpec,
-};
+use super::{ContainerRecord, ContainerState, NodeFacts, PodRecord, api_access, image_name, pull_secrets};
 
 /// The pauses after failed pulls. Source: Kubernetes.
 pub(super) const PULL_BACKOFF: Backoff = Backoff::new(Duration::from_secs(10), Duration::from_mins(5));

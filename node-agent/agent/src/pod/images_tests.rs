@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use bosun_runtime::{Ended, RuntimeEvent, StopSignal};
+
 use super::*;
 use crate::pod::lifecycle::advance;
 use crate::pod::status::status;
 use crate::pod::testing::{at, node, pod};
 use crate::pod::{Phase, new_record};
-use crate::runtime::{Ended, RuntimeEvent, StopSignal};
 
 fn engine() -> NodeFacts {
     NodeFacts {

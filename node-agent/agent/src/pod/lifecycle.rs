@@ -5,6 +5,7 @@
 //! back-off: only the one that ended or, if a rule says so, all. [`super::termination`] stops them.
 
 use bosun_host::WallTime;
+use bosun_runtime::{ContainerId, ContainerSpec, Ended, Mount, Preparation, RuntimeEvent, StopSignal};
 use chrono::TimeDelta;
 
 use super::probes::ProbeState;
@@ -16,11 +17,10 @@ use super::termination::{
     StopOptions, begin_stop, check_deadline, check_deletion, grace, stop, stop_container, stopping_note,
 };
 pub use super::termination::{evict, evict_over_limit, fence, remove, remove_surplus};
-use super::volumes::VolumeFiles;
 use super::{
     Cause, ContainerRecord, ContainerState, NodeFacts, Phase, PodRecord, Role, RunProgress, images, pause,
 };
-use crate::runtime::{ContainerId, ContainerSpec, Ended, Mount, Preparation, RuntimeEvent, StopSignal};
+use crate::volumes::files::VolumeFiles;
 
 /// How long after its start a container is reported as running, even if it has ended, when it was created for a client.
 /// The client attaches to it once it is ready. A kubelet notices ends about as late.

@@ -413,7 +413,7 @@ fn a_pod_whose_lease_expired_is_killed_never_restarts_and_has_the_reason() {
     let ended = Ended {
         exit_code: 143,
         signal: 15,
-        reason: crate::runtime::NODE_SHUTDOWN.to_owned(),
+        reason: bosun_runtime::NODE_SHUTDOWN.to_owned(),
         message: String::new(),
         started_at: Some(at(0)),
         finished_at: at(2),

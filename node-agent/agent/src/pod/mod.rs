@@ -45,6 +45,7 @@ use std::sync::Arc;
 
 use bosun_host::WallTime;
 use bosun_proto::core_v1::{Container, Pod, PodCondition};
+use bosun_runtime::{ContainerId, Ended, KILLED, LEASE_EXPIRED, RuntimeEvent};
 
 use self::eviction::ScarceResource;
 use self::images::Image;
@@ -53,7 +54,6 @@ pub use self::new_record::{forgotten_record, new_record};
 pub use self::node_facts::NodeFacts;
 use self::pause::{AfterPause, Pause};
 pub use self::restart::CrashLoop;
-use crate::runtime::{ContainerId, Ended, KILLED, LEASE_EXPIRED, RuntimeEvent};
 
 /// The phase of a pod. It only moves forward.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

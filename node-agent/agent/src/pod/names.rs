@@ -7,11 +7,11 @@ use bosun_network::relays::Plan;
 use bosun_proto::Resource;
 use bosun_proto::core_v1::PodDnsConfig;
 use bosun_proto::network::CLUSTER_DOMAIN;
+use bosun_runtime::{API_HOST, HOSTS, NSSWITCH, alias_lines, own_hosts};
 
 use super::container_spec::{host_aliases, hostname};
 use super::network::Reach;
 use super::{NodeFacts, PodRecord, enforcement};
-use crate::runtime::{API_HOST, HOSTS, NSSWITCH, alias_lines, own_hosts};
 
 /// Resolvers ignore further servers. Source: resolv.conf(5).
 const SERVERS_MAX: usize = 3;

@@ -7,11 +7,11 @@ use bosun_host::WallTime;
 use bosun_proto::Resource;
 use bosun_proto::core_v1::Pod;
 use bosun_proto::network::{API_SERVICE, gateway, protocol_name};
+use bosun_runtime::PodBridge;
 use chrono::TimeDelta;
 
 use super::images::uses_host_network;
 use super::{Cause, ContainerRecord, NodeFacts, PodRecord};
-use crate::runtime::PodBridge;
 
 /// The longest wait of a backend before it is stopped.
 const DRAIN_MAX: TimeDelta = TimeDelta::seconds(5);

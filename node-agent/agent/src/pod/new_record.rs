@@ -8,15 +8,15 @@ use bosun_proto::core_v1::{
     Container, ContainerState as ReportedState, ContainerStateTerminated, ContainerStatus, Pod, PodCondition,
     PodStatus,
 };
+use bosun_runtime::{ContainerId, Ended, RunState};
 
-use super::enforcement;
 use super::pause::AfterPause;
 use super::status::OWN_CONDITIONS;
 use super::termination::begin_stop;
 use super::{
     Cause, ContainerRecord, ContainerState, CrashLoop, HookState, Image, Phase, PodRecord, Role, RunProgress,
+    enforcement,
 };
-use crate::runtime::{ContainerId, Ended, RunState};
 
 /// The record of an assigned pod. `found` has its containers in the runtime. For others, the status counts that the
 /// previous agent reported. If that says running, the container is lost. So no run is ever started twice.

@@ -1,8 +1,9 @@
 //! A restarted agent continues where the previous one stopped, as short scripts.
 
+use bosun_runtime::RunState;
+
 use super::testing::{Life, at, ended, simple};
 use super::*;
-use crate::runtime::RunState;
 
 #[test]
 fn a_restarted_agent_continues_with_the_runtimes_record() {

@@ -7,7 +7,7 @@ use bosun_proto::scalars::Amount;
 
 use super::network;
 use super::settings::KnownSettings;
-use crate::Devices;
+use crate::devices::Devices;
 
 /// The properties of the node that pods can see or depend on.
 #[derive(Clone, Debug, PartialEq)]

@@ -2,12 +2,12 @@
 
 use bosun_proto::core_v1::NodeLossPolicy;
 use bosun_proto::node_loss::NODE_LOST;
+use bosun_runtime::{LEASE_EXPIRED, RunState, RuntimeEvent};
 
 use super::*;
 use crate::pod::probes::{ProbeKind, ProbeVerdict};
 use crate::pod::testing::{Life, at, container, ended, life};
 use crate::pod::{Phase, lifecycle, new_record};
-use crate::runtime::{LEASE_EXPIRED, RunState, RuntimeEvent};
 
 const PROBED: &str =
     r#"{"name": "a", "image": "i", "command": ["run"], "livenessProbe": {"exec": {"command": ["true"]}}}"#;

@@ -6,10 +6,10 @@ use std::time::Duration;
 use bosun_host::WallTime;
 use bosun_proto::Backoff;
 use bosun_proto::core_v1::{Container, Probe};
+use bosun_runtime::ContainerId;
 use chrono::TimeDelta;
 
 use super::action::{Action, of_probe};
-use crate::runtime::ContainerId;
 
 /// The kind of a probe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,15 +6,14 @@ use std::sync::Arc;
 
 use bosun_host::WallTime;
 use bosun_proto::core_v1::{Container, LifecycleHandler};
+use bosun_runtime::ContainerId;
 use chrono::TimeDelta;
 
 use super::action::{Action, of_hook};
-use super::enforcement;
 use super::lifecycle::{Advance, Note, Step};
 use super::probes::{ProbeKind, ProbeResult, ProbeState, ProbeVerdict};
 use super::termination::grace;
-use super::{ContainerState, HookState, NodeFacts, PodRecord, RunProgress};
-use crate::runtime::ContainerId;
+use super::{ContainerState, HookState, NodeFacts, PodRecord, RunProgress, enforcement};
 
 /// A container that runs at least this long gets an Event about its start. Most Jobs end earlier. An Event for each
 /// would double what the control plane writes for them, and their exit shows that they started.

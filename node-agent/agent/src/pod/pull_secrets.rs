@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bosun_proto::core_v1::Pod;
+use bosun_runtime::Credential;
 use serde::Deserialize;
 
 use super::image_name;
 use super::settings::{Entries, KnownSettings, SettingsKind};
-use crate::runtime::Credential;
 
 /// The names of Docker Hub, the registry of images without one.
 const DOCKER_HUB: [&str; 3] = ["docker.io", "index.docker.io", "registry-1.docker.io"];

@@ -5,10 +5,10 @@ use std::time::Duration;
 use bosun_host::WallTime;
 use bosun_proto::Backoff;
 use bosun_proto::core_v1::Container;
+use bosun_runtime::{Ended, is_of_node};
 use chrono::TimeDelta;
 
 use super::Role;
-use crate::runtime::{Ended, is_of_node};
 
 /// The delays from the second restart on. The first restart is immediate. Source: Kubernetes.
 const BACKOFF: Backoff = Backoff::new(Duration::from_secs(10), Duration::from_mins(5));
@@ -106,9 +106,10 @@ pub(super) fn decide(role: Role, container: &Container, pod_policy: &str, exit_c
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::runtime::NODE_SHUTDOWN;
     use bosun_proto::core_v1::{ContainerRestartRule, ContainerRestartRuleOnExitCodes};
+    use bosun_runtime::NODE_SHUTDOWN;
+
+    use super::*;
 
     fn ended(ran_seconds: i64) -> Ended {
         Ended {

@@ -2,11 +2,11 @@
 //! kubelet.
 
 use bosun_proto::core_v1::{Container, Pod, PodSecurityContext, PodSpec, SecurityContext};
+use bosun_runtime::{Seccomp, SecurityOptions, User};
 
 use super::container_spec::SpecError;
 use super::images::Image;
 use super::{NodeFacts, enforcement};
-use crate::runtime::{Seccomp, SecurityOptions, User};
 
 /// Both security contexts. The container's overrides the pod's.
 pub(super) struct Contexts<'a> {

@@ -2,15 +2,14 @@
 //! missing, that is reported once, and the container waits.
 
 use bosun_host::WallTime;
+use bosun_runtime::{ContainerId, ContainerSpec, Ended, Mount, MountSource};
 use chrono::TimeDelta;
 
 use super::container_spec::{SpecError, container_spec};
-use super::images;
 use super::lifecycle::{Advance, Note, Step};
 use super::status::CONTAINER_CREATING;
 use super::volumes::files;
-use super::{ContainerRecord, ContainerState, NodeFacts, PodRecord, api_access, enforcement};
-use crate::runtime::{ContainerId, ContainerSpec, Ended, Mount, MountSource};
+use super::{ContainerRecord, ContainerState, NodeFacts, PodRecord, api_access, enforcement, images};
 use crate::volumes::nfs_exports::is_in_export;
 
 /// The pause before a container that could not be prepared is tried again.

@@ -8,12 +8,11 @@ use bosun_proto::core_v1::{
 };
 use bosun_proto::node_loss::NODE_LOST;
 use bosun_proto::scalars::Time;
+use bosun_runtime::{ContainerId, Ended, is_of_node};
 
-use super::enforcement;
 use super::network::drains_for_shutdown;
 use super::pause::Pause;
-use super::{Cause, ContainerRecord, ContainerState, NodeFacts, Phase, PodRecord, Role};
-use crate::runtime::{ContainerId, Ended, is_of_node};
+use super::{Cause, ContainerRecord, ContainerState, NodeFacts, Phase, PodRecord, Role, enforcement};
 
 /// The conditions that the agent sets. The others belong to the scheduler and the control plane.
 pub const OWN_CONDITIONS: [&str; 4] = [

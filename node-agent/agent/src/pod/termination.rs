@@ -4,18 +4,18 @@
 use bosun_host::WallTime;
 use bosun_proto::core_v1::LifecycleHandler;
 use bosun_proto::node_loss::is_fenced;
+use bosun_runtime::StopSignal;
 use chrono::TimeDelta;
 
 use super::action::of_hook;
-use super::enforcement;
 use super::eviction::ScarceResource;
 use super::lifecycle::{Advance, Note, Step};
 use super::network::drain_until;
 use super::probes_and_hooks::{Hook, HookCall};
 use super::{
     Cause, ContainerRecord, ContainerState, HookState, NodeFacts, PodRecord, PodTermination, Role, Signalled,
+    enforcement,
 };
-use crate::runtime::StopSignal;
 
 /// The default grace period in seconds. The API server sets it; this is for pods without it.
 const GRACE_DEFAULT_SECONDS: i64 = 30;

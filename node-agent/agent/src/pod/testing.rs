@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use bosun_host::WallTime;
 use bosun_proto::core_v1::{ContainerStatus, Pod, PodStatus};
 use bosun_proto::scalars::Amount;
+use bosun_runtime::StopSignal;
 
 use super::action::Action;
 use super::lifecycle::{Step, advance};
@@ -15,7 +16,6 @@ use super::settings::KnownSettings;
 use super::status::status;
 use super::*;
 use crate::pod::network::Reach;
-use crate::runtime::StopSignal;
 
 pub(crate) fn pod(json: &str) -> Pod {
     serde_json::from_str(json).unwrap_or_else(|error| panic!("{error}: {json}"))
@@ -40,7 +40,7 @@ pub(crate) fn node() -> NodeFacts {
         is_embedded: false,
         network: Default::default(),
         reach: Reach::Off,
-        devices: crate::Devices::default(),
+        devices: crate::devices::Devices::default(),
     }
 }
 

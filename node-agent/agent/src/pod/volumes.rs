@@ -8,48 +8,22 @@ use bosun_proto::core_v1::{
     Container, DownwardApiVolumeFile, HostPathVolumeSource, KeyToPath, Pod, ServiceAccountTokenProjection,
     Volume, VolumeMount, VolumeProjection, VolumeSource,
 };
+use bosun_runtime::{HostPathKind, Mount, MountSource, Propagation};
 use bytes::Bytes;
 
-use super::NodeFacts;
 use super::claimed_volumes::outside_source;
 use super::container_spec::SpecError;
 use super::environment::{ExpandedBytes, expand, pod_field, resource_field};
 use super::security_context::group_of_volumes;
 use super::settings::{SettingsKind, referred_name};
 use super::status::CONTAINER_CREATING;
-use super::{api_access, enforcement};
-use crate::runtime::{HostPathKind, Mount, MountSource, Propagation};
+use super::{NodeFacts, api_access, enforcement};
+use crate::volumes::files::{VolumeFile, VolumeFiles};
 
 /// The default mode of files. Source: Kubernetes.
 const FILE_MODE: i32 = 0o644;
 /// Added to the mode of files if the pod has an `fsGroup`. Source: the kubelet.
 const GROUP_READS: u32 = 0o440;
-
-/// The files of one volume.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct VolumeFiles {
-    /// The volume's name.
-    pub volume: String,
-    /// The group that owns them, if it is not the agent's.
-    pub group: Option<u32>,
-    /// The files by their path within the volume.
-    pub files: BTreeMap<String, VolumeFile>,
-}
-
-/// One file of a volume.
-#[derive(Clone, PartialEq, Eq)]
-pub struct VolumeFile {
-    /// Its permissions.
-    pub mode: u32,
-    /// Its content, which may be secret.
-    pub data: Bytes,
-}
-
-impl std::fmt::Debug for VolumeFile {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(formatter, "{:o}, {} bytes", self.mode, self.data.len())
-    }
-}
 
 /// The most that the files of a pod's volumes may take together. A spec can name one large value thousands of times.
 const FILES_BYTES_MAX: usize = 256 << 20;

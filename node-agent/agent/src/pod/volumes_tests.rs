@@ -1,11 +1,11 @@
 //! All types of volumes: their files, and where containers mount them.
 
 use bosun_proto::node::{PodTokens, ProjectedToken, Settings};
+use bosun_runtime::HostPathKind;
 
 use super::*;
 use crate::pod::settings::{Entries, SettingsKey};
 use crate::pod::testing::{node, pod};
-use crate::runtime::HostPathKind;
 
 /// A node with the ConfigMap `m`, the Secret `s`, and a token for the pod with the uid `u`.
 fn knowing() -> NodeFacts {

@@ -29,10 +29,9 @@ use super::leaderless::ROUND_MAX;
 use super::lease::SharedLease;
 use super::server_user::ServerUser;
 use super::{ServerMessage, ServerSession};
-use crate::AgentError;
-use crate::node::meter::Measured;
-use crate::node::object::set_address;
-use crate::node::own_address::OwnAddress;
+use crate::error::AgentError;
+use crate::own_address::{OwnAddress, set_address};
+use crate::session::Measured;
 
 /// How long a server may take for a join once it is connected. The leader checks only some invitations at once, for up to 10 s.
 const JOIN_WAIT_MAX: Duration = Duration::from_secs(11);

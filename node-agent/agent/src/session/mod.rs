@@ -19,12 +19,15 @@ use std::sync::atomic::AtomicU64;
 use bosun_host::Host;
 use bosun_proto::node::node_agents_client::NodeAgentsClient;
 use bosun_proto::node::{
-    Assignments, FullSet, NetworkChanges, OpenDialogue, OpenLogs, RemoveVolumes, Settings,
+    Assignments, FullSet, NetworkChanges, NodeUsage, OpenDialogue, OpenLogs, RemoveVolumes, Settings,
 };
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
+
+/// The latest measurement of what the node uses, once there is one.
+pub(crate) type Measured = watch::Receiver<Option<Arc<NodeUsage>>>;
 
 /// A session whose stream is open, as the other tasks of the agent use it.
 #[derive(Clone, Debug)]

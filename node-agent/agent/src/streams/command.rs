@@ -5,15 +5,15 @@ use std::time::Duration;
 use bosun_proto::api::dialogue_input::Input;
 use bosun_proto::api::dialogue_output::Output;
 use bosun_proto::api::{DialogueInput, TerminalSize as Size};
+use bosun_runtime::{
+    ContainerId, Exec, ExecInput, ExecOutput, LogRequest, Runtime, StreamError, TerminalSize,
+};
 use futures::{Stream, StreamExt};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tonic::Status;
 
 use super::{Client, ClientGone};
-use crate::runtime::{
-    ContainerId, Exec, ExecInput, ExecOutput, LogRequest, Runtime, StreamError, TerminalSize,
-};
 
 /// How long a command may run after its client has disconnected and its input has ended. That is enough to read the
 /// roughly 1 MiB that the runtime and the pipe can hold, and to finish writing a file.

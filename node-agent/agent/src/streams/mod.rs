@@ -15,12 +15,12 @@ use bosun_host::Host;
 use bosun_proto::api::dialogue_output::Output;
 use bosun_proto::api::{DialogueInput, DialogueOutput};
 use bosun_proto::node::{DialogueRelay, OpenDialogue};
+use bosun_runtime::{ContainerId, ExecRequest, Runtime, StreamRequest};
 use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 
 use crate::pod::{ContainerRecord, ContainerState, PodRecord};
-use crate::runtime::{ContainerId, ExecRequest, Runtime, StreamRequest};
 use crate::session::ServerSession;
 
 /// How many streams may be open at the same time.

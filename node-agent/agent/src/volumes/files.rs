@@ -7,16 +7,41 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use bosun_host::{Disk, Host, OpenMode};
+use bosun_runtime::set_group;
+use bytes::Bytes;
 use rustix::fs::{Mode, chmod, symlink};
 use rustix::io::Errno;
-
-use crate::pod::volumes::VolumeFiles;
-use crate::runtime::set_group;
 
 /// The link to the directory with the files.
 const CURRENT: &str = "..data";
 /// The new link, before it is renamed.
 const NEXT: &str = "..data_tmp";
+
+/// The files of one volume.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct VolumeFiles {
+    /// The volume's name.
+    pub volume: String,
+    /// The group that owns them, if it is not the agent's.
+    pub group: Option<u32>,
+    /// The files by their path within the volume.
+    pub files: BTreeMap<String, VolumeFile>,
+}
+
+/// One file of a volume.
+#[derive(Clone, PartialEq, Eq)]
+pub struct VolumeFile {
+    /// Its permissions.
+    pub mode: u32,
+    /// Its content, which may be secret.
+    pub data: Bytes,
+}
+
+impl std::fmt::Debug for VolumeFile {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(formatter, "{:o}, {} bytes", self.mode, self.data.len())
+    }
+}
 
 /// Writes the volumes of all pods.
 pub(crate) struct VolumeWriter {
@@ -155,7 +180,6 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     use super::*;
-    use crate::pod::volumes::VolumeFile;
 
     fn files(files: &[(&str, &str)]) -> VolumeFiles {
         let file = |data: &str| VolumeFile {

@@ -9,9 +9,8 @@ use std::sync::Arc;
 
 use bosun_host::{Disk, Host};
 use bosun_proto::core_v1::NfsVolumeSource;
+use bosun_runtime::linux::mounts::{is_mounted, unmount_stale};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-
-use crate::linux::mounts::{is_mounted, unmount_stale};
 
 /// Where they are mounted. Not in the data directory, because people and `bosun run` remove that with all that is in it.
 const ROOT: &str = "/run/bosun-nfs";

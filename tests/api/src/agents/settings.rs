@@ -95,10 +95,7 @@ async fn an_agent_gets_the_tokens_of_a_pod_as_soon_as_its_service_account_exists
 
 #[test]
 fn certificates_have_the_name_by_which_pods_find_the_agent() {
-    assert_eq!(
-        bosun_node_agent::runtime::API_HOST,
-        bosun_identity::COMMON_SERVER_NAME
-    );
+    assert_eq!(bosun_runtime::API_HOST, bosun_identity::COMMON_SERVER_NAME);
 }
 
 /// The tokens of the only pod, which have to come next.

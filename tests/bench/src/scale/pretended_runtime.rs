@@ -9,8 +9,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bosun_host::Clock;
-use bosun_node_agent::runtime::StreamError;
-use bosun_node_agent::runtime::{
+use bosun_runtime::StreamError;
+use bosun_runtime::{
     Cleanup, ContainerId, ContainerSpec, Ended, LogRequest, LogStream, Recovery, Runtime, RuntimeError,
     RuntimeEvent, StopSignal, Usage,
 };

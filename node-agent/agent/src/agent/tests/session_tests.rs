@@ -1,6 +1,11 @@
 //! What the agent does when its session breaks, or when it gets none.
 
-use super::*;
+use std::time::Duration;
+
+use tonic::Status;
+
+use super::{exit_code, make};
+use crate::whole_agent::{Answer, Rig, Seen};
 
 #[tokio::test]
 async fn after_a_missing_message_the_session_restarts_and_everything_is_reported_again() {

@@ -1,6 +1,16 @@
 //! Containers after the end of their agent, and of their supervisor.
 
-use super::*;
+use std::path::Path;
+use std::time::Duration;
+
+use bosun_host::Host;
+use bosun_runtime::Runtime;
+use bosun_runtime::supervisor::Lifetime;
+use tokio::sync::mpsc;
+
+use super::{exit_code, make};
+use crate::whole_agent::Rig;
+use crate::whole_agent::pods::open;
 
 /// A script that continues once a file exists.
 fn after(file: &Path, rest: &str) -> String {
@@ -87,10 +97,10 @@ async fn output_of_pods_that_the_agent_stops_without_a_server_waits_for_the_next
         .unwrap()
         .inventory;
     crate::agent::stopping::mark_stopped(&*Host::system().disk, rig.directory.path(), &mut inventory);
-    let [(_, crate::runtime::RunState::Ended(ended))] = &inventory.containers[..] else {
+    let [(_, bosun_runtime::RunState::Ended(ended))] = &inventory.containers[..] else {
         panic!("{inventory:?}");
     };
-    assert_eq!(ended.reason, crate::runtime::NODE_SHUTDOWN);
+    assert_eq!(ended.reason, bosun_runtime::NODE_SHUTDOWN);
 }
 
 #[tokio::test]

@@ -1,10 +1,12 @@
 //! PersistentVolumeClaims: a directory of the node, until a server orders its removal.
 
-use bosun_proto::core_v1::PersistentVolume;
+use bosun_proto::core_v1::{PersistentVolume, Pod};
+use bosun_proto::node::session_event::Event;
 use bosun_proto::node::{ClaimedVolume, RemoveVolumes, Settings, VolumeRemoval, VolumeReport};
 use bosun_proto::volumes::{LOCAL_PROVISIONER, PROVISIONED_BY};
 
-use super::*;
+use crate::pod::testing::pod;
+use crate::whole_agent::Rig;
 
 /// The volume of the claim `data`, while the servers know this path of its directory.
 fn claimed(path: &str) -> Event {

@@ -9,6 +9,7 @@ use bosun_proto::Backoff;
 use bosun_proto::api::tails_client::TailsClient;
 use bosun_proto::api::{KeepTailsRequest, Tail};
 use bosun_proto::retained_logs::{RETAINED_LOG_BYTES_MAX, RETAINED_LOGS_MAX};
+use bosun_runtime::{LogRequest, Runtime};
 use bytes::Bytes;
 use futures::FutureExt as _;
 use tokio::sync::mpsc;
@@ -21,7 +22,6 @@ use tonic::{Code, Status};
 use super::pending::PendingUploads;
 use super::whole_output::{self, WholeOutputUploads};
 use super::{BACKOFF, EndedContainer, PAUSE_MAX, RETRY_MAX, WAITING_MAX, done};
-use crate::runtime::{LogRequest, Runtime};
 use crate::session::{Sessions, next_session};
 
 /// How long the first container waits for others, so that many short pods share a message.

@@ -14,7 +14,9 @@ use std::time::Duration;
 
 use bosun_host::Host;
 use bosun_proto::api::Tail;
-use bosun_proto::{Backoff, Resource as _, core_v1::Pod};
+use bosun_proto::core_v1::Pod;
+use bosun_proto::{Backoff, Resource as _};
+use bosun_runtime::{Cleanup, Runtime};
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::time::timeout;
@@ -22,7 +24,6 @@ use tokio::time::timeout;
 use self::last_lines::LastLinesUploader;
 use self::pending::PendingUploads;
 use crate::pod::{ContainerState, PodRecord};
-use crate::runtime::{Cleanup, Runtime};
 use crate::session::Sessions;
 
 /// How many ended containers may wait for their first upload, and how many for another attempt. The output of

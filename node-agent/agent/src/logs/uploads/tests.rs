@@ -6,6 +6,10 @@ use bosun_proto::api::tails_server::{self, TailsServer};
 use bosun_proto::api::{
     FindTailsRequest, FindTailsResponse, KeepTailsRequest, KeepTailsResponse, KeepWholeResponse, WholeOutput,
 };
+use bosun_runtime::{
+    ContainerId, ContainerSpec, Ended, LogRequest, LogStream, Recovery, RuntimeError, RuntimeEvent,
+    StopSignal, StreamError,
+};
 use tokio::sync::watch;
 use tokio::time::sleep;
 use tonic::{Request, Response, Status, Streaming};
@@ -13,11 +17,6 @@ use tonic::{Request, Response, Status, Streaming};
 use super::*;
 use crate::pod::new_record;
 use crate::pod::testing::{at, pod};
-use crate::runtime::StreamError;
-use crate::runtime::{
-    ContainerId, ContainerSpec, Ended, LogRequest, LogStream, Recovery, RuntimeError, RuntimeEvent,
-    StopSignal,
-};
 use crate::session::testing::{SERVER, session};
 
 fn ended(exit_code: i32, silent: bool) -> ContainerState {

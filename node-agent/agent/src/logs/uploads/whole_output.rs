@@ -7,6 +7,7 @@ use std::time::Duration;
 use bosun_host::Host;
 use bosun_proto::api::tails_client::TailsClient;
 use bosun_proto::api::{Tail, WholeOutput};
+use bosun_runtime::{LogRequest, Runtime, StreamError};
 use bytes::Bytes;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
@@ -16,7 +17,6 @@ use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 use super::{BACKOFF, RETRY_MAX};
-use crate::runtime::{LogRequest, Runtime, StreamError};
 use crate::session::{Sessions, next_session};
 
 /// How many outputs are uploaded at the same time.

@@ -1,0 +1,41 @@
+//! What a supervisor needs from the runtime that it runs, in addition to what agents use.
+
+use std::time::Duration;
+
+use crate::container::{ContainerId, Inventory};
+use crate::interface::Runtime;
+use crate::journal::Journal;
+
+/// A runtime that a supervisor can run. Agents come and go, the runtime stays.
+pub(crate) trait Backend: Runtime + Clone {
+    /// The record of its containers, once [`Runtime::recover`] was called.
+    fn journal(&self) -> Option<&Journal>;
+
+    /// Waits until no container is between being requested and being recorded.
+    fn wait_for_starts(&self) -> impl Future<Output = ()> + Send;
+
+    /// Whether no container runs or is starting.
+    fn is_idle(&self) -> bool;
+
+    /// [`Runtime::extend_lease`] with a time since boot, which means the same in every process.
+    fn extend_lease_since_boot(&self, until: Duration);
+
+    /// [`Runtime::resume`] with a time since boot.
+    fn resume_since_boot(&self, id: &ContainerId, lease_end: Duration);
+
+    /// All recorded containers as they are now.
+    fn containers(&self) -> Inventory;
+
+    /// Removes everything that an engine keeps of ended containers. Nobody will read it.
+    fn remove_everything(&self) -> impl Future<Output = ()> + Send {
+        std::future::ready(())
+    }
+
+    /// All recorded containers, for an agent that has just connected.
+    fn inventory(&self) -> impl Future<Output = Inventory> + Send {
+        async {
+            self.wait_for_starts().await;
+            self.containers()
+        }
+    }
+}

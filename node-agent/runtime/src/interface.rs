@@ -1,0 +1,145 @@
+//! The trait [`Runtime`], through which the agent sees all runtimes.
+
+use std::collections::BTreeSet;
+use std::future::Future;
+use std::path::Path;
+use std::sync::Arc;
+
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+
+use crate::container::{ContainerId, ContainerSpec, Recovery, RuntimeEvent, StopSignal};
+use crate::error::{HostPathError, RuntimeError, StreamError};
+use crate::linux::usage::Usage;
+use crate::logs::{LogRequest, LogStream};
+use crate::mount::HostPathKind;
+use crate::prepare::{Preparation, PrepareError, Prepared};
+use crate::streams::{Exec, StreamRequest};
+
+/// How many events of a runtime may wait for the agent before the runtime itself waits.
+pub const EVENTS_MAX: usize = 1024;
+
+/// What is not needed any more.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Cleanup {
+    /// Everything of this pod but its output. The control plane knows that the pod is finished.
+    AllButOutput(Arc<str>),
+    /// Everything of this pod. The pod was deleted.
+    Pod(Arc<str>),
+    /// Everything of all pods but these.
+    AllPodsExcept(BTreeSet<Arc<str>>),
+    /// Images that were pulled for pods and that no container uses.
+    UnusedImages,
+}
+
+/// Runs containers. No call waits for a container to start or to end: that is reported by [`RuntimeEvent`]s.
+///
+/// There is a method for each thing that the agent cannot do itself:
+///
+/// | to | |
+/// |---|---|
+/// | run a container | [`recover`](Self::recover), [`prepare`](Self::prepare), [`check_host_path`](Self::check_host_path), [`start`](Self::start), [`signal`](Self::signal), [`clean_up`](Self::clean_up), [`stop_all`](Self::stop_all) |
+/// | never run one twice | [`extend_lease`](Self::extend_lease), [`resume`](Self::resume) |
+/// | let users see into it | [`logs`](Self::logs), [`connect`](Self::connect) |
+/// | say which pods may run here | [`isolates_pods`](Self::isolates_pods) |
+/// | notice that the node is in trouble | [`usage`](Self::usage), [`disk_usage`](Self::disk_usage), [`problem`](Self::problem) |
+pub trait Runtime: Send + Sync + 'static {
+    /// Connects to the runtime and returns what it has. Called once, before everything else. Events go to `events` from
+    /// now on.
+    ///
+    /// Containers outlive the agent, so the agent has to learn what runs before it decides anything.
+    fn recover(
+        &self,
+        events: mpsc::Sender<RuntimeEvent>,
+    ) -> impl Future<Output = Result<Recovery, RuntimeError>> + Send;
+
+    /// Pulls the image of a container and creates its pod's sandbox. Cancelled when the future is dropped.
+    ///
+    /// Separate from the start, since a pull may take long, fails for other reasons, and is retried at other intervals.
+    fn prepare(
+        &self,
+        _preparation: Preparation,
+    ) -> impl Future<Output = Result<Prepared, PrepareError>> + Send {
+        std::future::ready(Ok(Prepared::default()))
+    }
+
+    /// Whether a container can mount what is at this path of the node.
+    ///
+    /// The agent checks this before each start, so that a container waits for what is missing and does not fail. This may take as long as
+    /// an NFS server is down, so it runs on a thread of its own.
+    fn check_host_path(&self, path: &Path, kind: HostPathKind) -> Result<(), HostPathError> {
+        kind.check(path)
+    }
+
+    /// Starts a container. `Started` and `Ended` follow, or only `Ended`. Does nothing if this run was started before,
+    /// so that a request can be repeated.
+    fn start(&self, spec: ContainerSpec);
+
+    /// Sends a signal to the first process of a running container, or kills all its processes. Does nothing if it has
+    /// ended.
+    fn signal(&self, id: &ContainerId, signal: StopSignal);
+
+    /// Lets fenced containers run until this time. The lease never gets shorter. When it has been over for a container's
+    /// [`lease_delay`](ContainerSpec::lease_delay), the container is paused, whether or not the agent still runs. It is killed,
+    /// with the reason [`LEASE_EXPIRED`](crate::LEASE_EXPIRED), if it cannot be paused for certain, or when its
+    /// [`pause_limit`](ContainerSpec::pause_limit) is over. An extension never ends a pause. Without a valid lease, a fenced
+    /// container does not start; it ends with the same reason and without a start time.
+    ///
+    /// The runtime enforces this and not the agent, since the agent may be dead or stopped when the lease expires.
+    /// Runtimes without fenced containers ignore it.
+    fn extend_lease(&self, _until: Instant) {}
+
+    /// Lets a paused container go on; `Started` follows. `lease_end` is the end of the lease under which the agent has found that the
+    /// pod was not replaced. Does nothing from then on, even if the runtime has a later lease: the request may have been delayed.
+    fn resume(&self, _id: &ContainerId, _lease_end: Instant) {}
+
+    /// Removes what is not needed any more: volumes, output, sandboxes, images. If containers of a pod still run, its
+    /// things are removed when those have ended.
+    ///
+    /// Only the control plane knows when the output of a pod may go, so the runtime never decides that itself.
+    fn clean_up(&self, what: Cleanup);
+
+    /// Stops every container, with a few seconds to clean up, and starts none any more. Used when the agent stops for
+    /// good.
+    fn stop_all(&self) -> impl Future<Output = ()> + Send;
+
+    /// The output of a container, during and after its run.
+    fn logs(&self, request: LogRequest) -> impl Future<Output = Result<LogStream, StreamError>> + Send;
+
+    /// Runs a command in a container, or attaches to the container's own program.
+    ///
+    /// Probes and hooks need it as well as `exec`, `attach` and `cp`.
+    fn connect(&self, _request: StreamRequest) -> impl Future<Output = Result<Exec, StreamError>> + Send {
+        std::future::ready(Err(StreamError::Unsupported))
+    }
+
+    /// Whether containers can do no more than their securityContext allows, and each pod has a network of its own. The
+    /// answer holds as long as the agent runs.
+    ///
+    /// Pods of namespaces with a Pod Security level run only on such nodes.
+    fn isolates_pods(&self) -> impl Future<Output = bool> + Send {
+        std::future::ready(false)
+    }
+
+    /// What the running containers use. Omits those that cannot be measured. `None` if nothing can be measured now.
+    ///
+    /// For `top`, and to find the pod to evict when the machine runs out of something.
+    fn usage(&self) -> impl Future<Output = Option<Vec<(ContainerId, Usage)>>> + Send {
+        std::future::ready(None)
+    }
+
+    /// The disk space that a running container uses for its output and its writable layer, in bytes. `None` if it cannot be
+    /// measured now.
+    ///
+    /// For limits of `ephemeral-storage`. Separate from the other usage, since Docker reads the whole layer for it.
+    fn disk_usage(&self, _id: &ContainerId) -> impl Future<Output = Option<u64>> + Send {
+        std::future::ready(None)
+    }
+
+    /// Why no container can start now, for example because the engine does not answer. Shown to users.
+    ///
+    /// The control plane keeps new pods away from such a node.
+    fn problem(&self) -> impl Future<Output = Option<String>> + Send {
+        std::future::ready(None)
+    }
+}

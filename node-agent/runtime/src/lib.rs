@@ -1,0 +1,55 @@
+//! What runs containers. Owns the trait [`Runtime`], through which the agent sees all runtimes, and what they have in
+//! common: the lease, logs, volumes and the journal. The pod lifecycle decides when a container runs.
+//!
+//! - [`process`] runs containers as processes of the node.
+//! - [`engine`] has a container engine run them, with [`docker`] and [`containerd`] as its two clients.
+//! - [`supervisor`] holds one of these in a process that outlives the agent. Agents use no other runtime.
+//! - [`linux`] has what these need of the kernel.
+
+mod agent_address;
+mod backend;
+mod container;
+mod containerd;
+mod device;
+mod directory_identity;
+mod docker;
+mod engine;
+mod error;
+mod exit;
+mod fence;
+mod hosts_file;
+pub mod inspection;
+mod interface;
+mod journal;
+mod lease_enforcement;
+pub mod linux;
+mod logs;
+mod mount;
+mod prepare;
+pub mod process;
+mod replay;
+mod run_table;
+mod selection;
+mod streams;
+pub mod supervisor;
+mod termination_message;
+mod volumes;
+
+pub use self::agent_address::{API_HOST, address_for_pod};
+pub use self::container::{
+    ContainerId, ContainerSpec, Inventory, Limits, Recovery, RunState, RuntimeEvent, Seccomp,
+    SecurityOptions, StopSignal, User,
+};
+pub use self::device::{ContainerDevice, DeviceFile};
+pub use self::error::{EngineError, HostPathError, RuntimeError, StreamError};
+pub use self::exit::{Ended, KILLED, LEASE_EXPIRED, NODE_SHUTDOWN, is_of_node};
+pub use self::hosts_file::{HOSTS, HostAlias, NSSWITCH, alias_lines, own_hosts, write_in_place};
+pub use self::interface::{Cleanup, EVENTS_MAX, Runtime};
+pub use self::linux::usage::Usage;
+pub use self::logs::{LogRequest, LogStream};
+pub use self::mount::{HostPathKind, Mount, MountSource, Propagation, TerminationMessage, set_group};
+pub use self::prepare::{
+    Credential, PodBridge, PortMapping, Preparation, PrepareError, Prepared, PullPolicy, SandboxSpec,
+};
+pub use self::selection::{RuntimeChoice, RuntimeKind, choose_runtime, remember_runtime};
+pub use self::streams::{Exec, ExecInput, ExecOutput, ExecRequest, StreamRequest, TerminalSize};

@@ -1,0 +1,406 @@
+//! Control groups, version 1 and 2: finds out which ones this process can create, creates them with limits, reads
+//! and removes them. A container without limits gets none: it would cost 5 to 8 % of a pod, and still let some
+//! processes escape.
+//!
+//! [`Join`] starts a process inside the groups.
+
+use std::collections::BTreeSet;
+use std::ffi::OsStr;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use bosun_host::{Disk, OpenMode};
+use bosun_proto::Backoff;
+use rustix::fs::{AtFlags, CWD, unlinkat};
+use rustix::io::Errno;
+use rustix::process::{Pid, Signal, kill_process};
+use tokio::time::sleep;
+
+use super::join_program::{Join, JoinProgram, UserChange};
+use super::proc::read_proc;
+
+/// All groups that are created here are below a group of this name.
+pub(super) const PARENT: &str = "bosun";
+/// The scheduling period over which a CPU limit holds, in microseconds. Source: Kubernetes.
+pub(crate) const CPU_PERIOD: u64 = 100_000;
+/// The kernel accepts no smaller CPU quota, in microseconds.
+const CPU_QUOTA_MIN: u64 = 1000;
+/// The systemd slice with the control groups of all containers that an engine runs by systemd. runc takes the name of a
+/// slice, not its path. Each `-` in the name would nest it in another slice.
+pub(crate) const SLICE: &str = "bosun.slice";
+/// The kernel accepts no fewer CPU shares, and no more.
+const CPU_SHARES_MIN: u64 = 2;
+const CPU_SHARES_MAX: u64 = 1 << 18;
+/// The file with the highest number of processes and threads in a group, in both versions.
+const PROCESSES_MAX: &str = "pids.max";
+/// How often to try to remove a group while its last processes exit, which takes up to a second.
+const REMOVALS_MAX: u32 = 10;
+
+/// The most that the processes of a control group may use together.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Limits {
+    /// Thousandths of a core.
+    pub cpu_milli: Option<u64>,
+    /// Bytes.
+    pub memory: Option<u64>,
+    /// Processes and threads at the same time.
+    pub processes: Option<u64>,
+}
+
+/// Which groups this process can create, by controller.
+#[derive(Clone, Debug)]
+pub(crate) struct Cgroups {
+    cpu: Option<Hierarchy>,
+    memory: Option<Hierarchy>,
+    processes: Option<Hierarchy>,
+    /// Absent if this machine executes no programs in memory.
+    joiner: Option<JoinProgram>,
+}
+
+/// Where groups with one controller (version 1) or several (version 2) can be created.
+#[derive(Clone, Debug)]
+struct Hierarchy {
+    parent: PathBuf,
+    version: Version,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Version {
+    One,
+    Two,
+}
+
+/// The groups of one running container.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ControlGroup {
+    directories: Vec<PathBuf>,
+    memory: Option<(PathBuf, Version)>,
+    /// Absent if this machine executes no programs in memory.
+    joiner: Option<JoinProgram>,
+}
+
+impl Cgroups {
+    /// Finds out by trying. Any error means that there are none. `owner` identifies the data directory: several agents
+    /// may try at the same time.
+    pub(crate) fn find(disk: &dyn Disk, owner: &str) -> Self {
+        let mounts = read_proc(disk, "/proc/self/mounts").unwrap_or_default();
+        let hierarchy = |controller| hierarchy(disk, &mounts, controller, owner);
+        let mut found = Self {
+            cpu: hierarchy("cpu"),
+            memory: hierarchy("memory"),
+            processes: hierarchy("pids"),
+            joiner: None,
+        };
+        if !found.is_empty() {
+            found.joiner = JoinProgram::find();
+        }
+        tracing::info!(
+            cpu = found.cpu.is_some(),
+            memory = found.memory.is_some(),
+            processes = found.processes.is_some(),
+            "resource limits that can be enforced on this machine"
+        );
+        found
+    }
+
+    /// Whether every limit can be enforced.
+    pub(crate) fn is_complete(&self) -> bool {
+        self.cpu.is_some() && self.memory.is_some() && self.processes.is_some()
+    }
+
+    /// Whether no limit can be enforced.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.cpu.is_none() && self.memory.is_none() && self.processes.is_none()
+    }
+
+    /// Creates the groups of a container, called `name`, and sets its limits. Returns `None` if there is nothing to
+    /// limit or no way to do it. The name must be unique on this machine: an agent that removes a group kills all
+    /// processes in it.
+    pub(crate) fn create(&self, disk: &dyn Disk, name: &str, limits: Limits) -> Option<ControlGroup> {
+        let mut group = ControlGroup {
+            joiner: self.joiner.clone(),
+            ..ControlGroup::default()
+        };
+        if let (Some(milli), Some(hierarchy)) = (limits.cpu_milli, &self.cpu) {
+            let quota = cpu_quota(milli);
+            let setting = match hierarchy.version {
+                Version::One => ("cpu.cfs_quota_us", quota.to_string()),
+                Version::Two => ("cpu.max", format!("{quota} {CPU_PERIOD}")),
+            };
+            group.add(disk, hierarchy, name, setting);
+        }
+        if let (Some(bytes), Some(hierarchy)) = (limits.memory, &self.memory) {
+            let file = match hierarchy.version {
+                Version::One => "memory.limit_in_bytes",
+                Version::Two => "memory.max",
+            };
+            if group.add(disk, hierarchy, name, (file, bytes.to_string())) {
+                let directory = hierarchy.parent.join(name);
+                kill_when_full(disk, &directory, hierarchy.version, bytes);
+                group.memory = Some((directory, hierarchy.version));
+            }
+        }
+        if let (Some(count), Some(hierarchy)) = (limits.processes, &self.processes) {
+            group.add(disk, hierarchy, name, (PROCESSES_MAX, count.to_string()));
+        }
+        (!group.directories.is_empty()).then_some(group)
+    }
+}
+
+impl Cgroups {
+    /// Removes the groups that the previous run left, and kills the processes in them. Their names end with `owner`.
+    pub(crate) async fn remove_leftover(&self, disk: &dyn Disk, owner: &str) {
+        let parents: BTreeSet<&PathBuf> = [&self.cpu, &self.memory, &self.processes]
+            .into_iter()
+            .flatten()
+            .map(|it| &it.parent)
+            .collect();
+        for parent in parents {
+            let mut names = disk.list(parent).unwrap_or_default();
+            names.retain(|name| name.ends_with(owner));
+            let left = ControlGroup {
+                directories: names.iter().map(|name| parent.join(name)).collect(),
+                ..ControlGroup::default()
+            };
+            left.end(disk).await;
+        }
+    }
+}
+
+impl ControlGroup {
+    fn add(&mut self, disk: &dyn Disk, hierarchy: &Hierarchy, name: &str, setting: (&str, String)) -> bool {
+        let directory = hierarchy.parent.join(name);
+        let created = disk.create_directory(&directory);
+        // Also if the limit cannot be set, so that the group is removed.
+        if created.is_ok() && !self.directories.contains(&directory) {
+            self.directories.push(directory.clone());
+        }
+        let set = created.and_then(|()| write(disk, &directory.join(setting.0), &setting.1));
+        if let Err(error) = &set {
+            let path = directory.display();
+            tracing::warn!(%path, %error, "cannot set a resource limit of a container");
+        }
+        set.is_ok()
+    }
+
+    /// A command that joins the groups, changes to `user`, and then executes `program`.
+    pub(crate) fn command(&self, program: &OsStr, user: Option<UserChange>) -> io::Result<Command> {
+        let directories = self.directories.iter();
+        let files = directories
+            .map(|directory| directory.join("cgroup.procs"))
+            .collect();
+        Join { files, user }.command(self.joiner.as_ref(), program)
+    }
+
+    /// Whether the kernel killed a process of the container because memory ran out. `None` if that is unknown, because
+    /// the group was removed or has no memory limit.
+    pub(crate) fn ran_out_of_memory(&self, disk: &dyn Disk) -> Option<bool> {
+        let (directory, version) = self.memory.as_ref()?;
+        let file = match version {
+            Version::One => "memory.oom_control",
+            Version::Two => "memory.events",
+        };
+        let text = read_proc(disk, &directory.join(file).display().to_string())?;
+        Some(oom_kills(&text) > 0)
+    }
+
+    /// Removes groups that no process joined.
+    pub(crate) fn discard(&self) {
+        for directory in &self.directories {
+            let removed = unlinkat(CWD, directory, AtFlags::REMOVEDIR);
+            tracing::trace!(?removed, "removed an unused control group");
+        }
+    }
+
+    /// Kills what is left in the groups, including processes that left the process group, and removes them.
+    pub(crate) async fn end(self, disk: &dyn Disk) {
+        for directory in self.directories {
+            remove_group(disk, &directory).await;
+        }
+    }
+}
+
+/// Kills what is left in a group, and removes it.
+pub(super) async fn remove_group(disk: &dyn Disk, directory: &Path) {
+    let mut backoff = Backoff::new(Duration::from_millis(1), Duration::from_secs(1));
+    for _ in 0..REMOVALS_MAX {
+        let processes = read_proc(disk, &directory.join("cgroup.procs").display().to_string());
+        for pid in processes.unwrap_or_default().lines() {
+            if let Some(pid) = pid.parse().ok().and_then(Pid::from_raw) {
+                let killed = kill_process(pid, Signal::KILL);
+                tracing::trace!(?killed, "killed what was left in a control group");
+            }
+        }
+        let removed = unlinkat(CWD, directory, AtFlags::REMOVEDIR);
+        if matches!(removed, Ok(()) | Err(Errno::NOENT)) {
+            break;
+        }
+        sleep(backoff.next()).await;
+    }
+}
+
+/// The quota, for each [`CPU_PERIOD`], of a container that may use this many thousandths of a core.
+pub(crate) fn cpu_quota(milli: u64) -> u64 {
+    (milli.saturating_mul(CPU_PERIOD) / 1000).max(CPU_QUOTA_MIN)
+}
+
+/// The CPU shares of a container that requests this many thousandths of a core. While the CPUs are busy, each container
+/// gets time in proportion to its shares. Source: Kubernetes.
+pub(crate) fn cpu_shares(requested_milli: u64) -> u64 {
+    let shares = requested_milli.saturating_mul(1024) / 1000;
+    shares.clamp(CPU_SHARES_MIN, CPU_SHARES_MAX)
+}
+
+/// Limits the processes and threads in the group that an engine created for `pid`.
+pub(crate) fn limit_processes(disk: &dyn Disk, pid: i32, count: u64) -> io::Result<()> {
+    let missing = || {
+        io::Error::new(
+            io::ErrorKind::NotFound,
+            "there is no control group that counts processes",
+        )
+    };
+    let mounts = read_proc(disk, "/proc/self/mounts").unwrap_or_default();
+    let (root, version) = mount_of(disk, &mounts, "pids").ok_or_else(missing)?;
+    let groups = read_proc(disk, &format!("/proc/{pid}/cgroup")).unwrap_or_default();
+    let group = group_in(&groups, "pids", version).ok_or_else(missing)?;
+    write(disk, &root.join(group).join(PROCESSES_MAX), &count.to_string())
+}
+
+/// The memory control group that an engine created for `pid`.
+pub(crate) fn memory_group(disk: &dyn Disk, pid: i32) -> Option<ControlGroup> {
+    let mounts = read_proc(disk, "/proc/self/mounts")?;
+    let (root, version) = mount_of(disk, &mounts, "memory")?;
+    let groups = read_proc(disk, &format!("/proc/{pid}/cgroup"))?;
+    let group = root.join(group_in(&groups, "memory", version)?);
+    Some(ControlGroup {
+        memory: Some((group, version)),
+        ..ControlGroup::default()
+    })
+}
+
+/// The path of a process's group, below the mount point, by its `/proc/PID/cgroup`.
+pub(super) fn group_in<'a>(groups: &'a str, controller: &str, version: Version) -> Option<&'a str> {
+    let mut fields = groups.lines().map(|line| line.splitn(3, ':').collect::<Vec<_>>());
+    let of_controller = |fields: Vec<&'a str>| match (&fields[..], version) {
+        ([_, controllers, path], Version::One) if controllers.split(',').any(|it| it == controller) => {
+            Some(*path)
+        }
+        (["0", "", path], Version::Two) => Some(*path),
+        _ => None,
+    };
+    fields
+        .find_map(of_controller)
+        .map(|path| path.trim_start_matches('/'))
+}
+
+/// Makes the kernel kill the whole container as soon as its memory is used up, as with the kubelet. If the container
+/// could use swap space, it would slow down the machine for minutes first. If only one of its processes were killed,
+/// the others might wait for that one for ever.
+fn kill_when_full(disk: &dyn Disk, group: &Path, version: Version, bytes: u64) {
+    let settings = match version {
+        // Memory and swap together.
+        Version::One => vec![("memory.memsw.limit_in_bytes", bytes)],
+        Version::Two => vec![("memory.swap.max", 0), ("memory.oom.group", 1)],
+    };
+    for (file, value) in settings {
+        // An error is normal: not every kernel has these files.
+        if let Err(error) = write(disk, &group.join(file), &value.to_string()) {
+            tracing::debug!(file, %error, "the kernel lacks a setting of memory limits");
+        }
+    }
+}
+
+/// Where groups with this controller can be made.
+fn hierarchy(disk: &dyn Disk, mounts: &str, controller: &str, owner: &str) -> Option<Hierarchy> {
+    let (root, version) = mount_of(disk, mounts, controller)?;
+    let parent = root.join(PARENT);
+    disk.create_directory(&parent).ok()?;
+    if version == Version::Two {
+        let enable = format!("+{controller}");
+        write(disk, &root.join("cgroup.subtree_control"), &enable).ok()?;
+        write(disk, &parent.join("cgroup.subtree_control"), &enable).ok()?;
+    }
+    // The surest test: a new group has the controller's files.
+    let probe = parent.join(format!("probe.{owner}"));
+    disk.create_directory(&probe).ok()?;
+    let file = match (controller, version) {
+        ("cpu", Version::One) => "cpu.cfs_quota_us",
+        ("cpu", Version::Two) => "cpu.max",
+        ("pids", _) => PROCESSES_MAX,
+        (_, Version::One) => "memory.limit_in_bytes",
+        (_, Version::Two) => "memory.max",
+    };
+    let usable = disk.open(&probe.join(file), OpenMode::Write).is_ok();
+    let removed = unlinkat(CWD, &probe, AtFlags::REMOVEDIR);
+    tracing::trace!(controller, usable, ?removed, "looked for control groups");
+    usable.then_some(Hierarchy { parent, version })
+}
+
+/// The mount point of the hierarchy that has the controller: version 1 if one is mounted for it, else version 2.
+pub(super) fn mount_of(disk: &dyn Disk, mounts: &str, controller: &str) -> Option<(PathBuf, Version)> {
+    let fields = || mounts.lines().map(|line| line.split(' ').collect::<Vec<_>>());
+    for mount in fields() {
+        if let [_, path, "cgroup", options, ..] = mount[..]
+            && options.split(',').any(|option| option == controller)
+        {
+            return Some((PathBuf::from(path), Version::One));
+        }
+    }
+    for mount in fields() {
+        if let [_, path, "cgroup2", ..] = mount[..] {
+            let listed = read_proc(disk, &format!("{path}/cgroup.controllers")).unwrap_or_default();
+            if listed.split_whitespace().any(|name| name == controller) {
+                return Some((PathBuf::from(path), Version::Two));
+            }
+        }
+    }
+    None
+}
+
+pub(super) fn write(disk: &dyn Disk, path: &Path, text: &str) -> io::Result<()> {
+    disk.open(path, OpenMode::Write)?.write_at(0, text.as_bytes())
+}
+
+fn oom_kills(text: &str) -> u64 {
+    text.lines()
+        .find_map(|line| line.strip_prefix("oom_kill "))
+        .and_then(|count| count.trim().parse().ok())
+        .unwrap_or(0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn mounts_are_understood() {
+        let disk = bosun_host::Host::system().disk;
+        let mounts = "cgroup /sys/fs/cgroup/cpu cgroup rw,relatime,cpu 0 0\n\
+                      cgroup /sys/fs/cgroup/cpuset cgroup rw,relatime,cpuset 0 0\n\
+                      cgroup2 /no/such/place cgroup2 rw 0 0\n";
+        let found = mount_of(&*disk, mounts, "cpu");
+        assert_eq!(found, Some((PathBuf::from("/sys/fs/cgroup/cpu"), Version::One)));
+        assert_eq!(mount_of(&*disk, mounts, "memory"), None);
+    }
+
+    #[test]
+    fn the_group_of_a_process_is_found_in_both_versions() {
+        let groups = "9:cpu,cpuacct:/c\n8:pids:/docker/x:y\n0::/unified\n";
+        assert_eq!(group_in(groups, "pids", Version::One), Some("docker/x:y"));
+        assert_eq!(group_in(groups, "cpuacct", Version::One), Some("c"));
+        assert_eq!(group_in(groups, "pids", Version::Two), Some("unified"));
+        assert_eq!(group_in("", "pids", Version::One), None);
+    }
+
+    #[test]
+    fn kills_for_lack_of_memory_are_counted() {
+        assert_eq!(oom_kills("oom_kill_disable 0\nunder_oom 0\noom_kill 2\n"), 2);
+        assert_eq!(
+            oom_kills("low 0\nhigh 0\nmax 9\noom 1\noom_kill 1\noom_group_kill 0\n"),
+            1
+        );
+        assert_eq!(oom_kills(""), 0);
+    }
+}

@@ -1,0 +1,26 @@
+//! What is Linux and not Bosun: control groups, namespaces, mounts, processes and signals. Knows nothing of pods and
+//! engines, and imports nothing else of this crate.
+
+pub(crate) mod cgroups;
+pub(crate) mod escaped_processes;
+pub(crate) mod freezer;
+pub(crate) mod ignored_signals;
+pub mod init_process;
+pub mod join_program;
+pub(crate) mod leftovers;
+pub mod machine;
+pub mod memfd;
+pub(crate) mod mirror;
+pub mod mounts;
+pub(crate) mod namespace_pause;
+pub mod namespaces;
+pub(crate) mod orphans;
+pub(crate) mod pid_namespace;
+pub mod proc;
+pub(crate) mod process_tree;
+pub(crate) mod propagation;
+pub mod signal_names;
+pub(crate) mod usage;
+pub mod user;
+pub(crate) mod user_namespace;
+pub(crate) mod watched_process;

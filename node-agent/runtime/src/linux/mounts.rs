@@ -1,0 +1,167 @@
+//! Bind mounts in the mount namespace of this thread, and the mount points that they need.
+
+use std::io;
+use std::os::fd::{AsRawFd, OwnedFd};
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{
+    CWD, FileType, Mode, OFlags, ResolveFlags, StatVfsMountFlags, chmod, fstat, mkdirat, open, openat2, stat,
+    statvfs,
+};
+use rustix::io::Errno;
+use rustix::mount::{
+    MountFlags, MoveMountFlags, UnmountFlags, mount_bind_recursive, mount_remount, move_mount, unmount,
+};
+
+use super::mirror;
+
+/// The mode of directories that are created for a mount point.
+const DIRECTORY_MODE: Mode = Mode::from_raw_mode(0o755);
+
+/// An open source and where to mount it.
+pub(crate) struct OpenedMount {
+    pub(crate) source: OwnedFd,
+    /// The source is a mount that is attached nowhere yet, not a file to bind.
+    pub(crate) is_detached: bool,
+    pub(crate) target: String,
+    pub(crate) read_only: bool,
+}
+
+/// Mounts everything for this thread and the processes that it starts. Makes mounts read-only after the last one, since
+/// a mount may be inside another one. The error begins with the mount point.
+pub(crate) fn mount_all(mounts: &[OpenedMount]) -> Result<(), String> {
+    let mut mirrors = Vec::new();
+    for mount in mounts {
+        put(mount, &mut mirrors).map_err(|problem| format!("{:?}: {problem}", mount.target))?;
+    }
+    for mount in mounts.iter().filter(|mount| mount.read_only) {
+        protect(&mount.target)
+            .map_err(|error| format!("{:?}: it cannot be made read-only: {error}", mount.target))?;
+    }
+    mirror::protect(&mirrors)
+}
+
+/// Mounts one source. Where the mount point does not exist and cannot be created, covers the directory above it with a
+/// mirror, and adds that directory to `mirrors`.
+fn put(mount: &OpenedMount, mirrors: &mut Vec<PathBuf>) -> Result<(), String> {
+    let OpenedMount { source, target, .. } = mount;
+    let is_directory =
+        fstat(source).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode) == FileType::Directory);
+    let path = Path::new(target);
+    let made = match create_target(path, is_directory) {
+        Err(Errno::ACCESS | Errno::PERM | Errno::ROFS) => mirror::mount_mirror(path).and_then(|covered| {
+            mirrors.push(covered);
+            Ok(create_target(path, is_directory)?)
+        }),
+        made => made.map_err(io::Error::from),
+    };
+    made.map_err(|error| format!("the mount point does not exist and cannot be created: {error}"))?;
+    let mounted = if mount.is_detached {
+        let flags = MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH | MoveMountFlags::MOVE_MOUNT_T_SYMLINKS;
+        move_mount(source, "", CWD, path, flags)
+    } else {
+        mount_bind_recursive(path_of(source), path)
+    };
+    mounted.map_err(|error| error.to_string())
+}
+
+/// Makes a mount read-only. Keeps nosuid, nodev and noexec: a remount without them would lift them, which the kernel
+/// refuses in a user namespace.
+fn protect(target: &str) -> Result<(), Errno> {
+    let now = statvfs(target)?.f_flag;
+    let kept = [
+        (StatVfsMountFlags::NOSUID, MountFlags::NOSUID),
+        (StatVfsMountFlags::NODEV, MountFlags::NODEV),
+        (StatVfsMountFlags::NOEXEC, MountFlags::NOEXEC),
+    ];
+    let kept = kept.into_iter().filter(|(state, _)| now.contains(*state));
+    let flags = kept.fold(MountFlags::BIND | MountFlags::RDONLY, |flags, (_, flag)| {
+        flags | flag
+    });
+    mount_remount(target, flags, c"")
+}
+
+/// A path that leads to an open file, even after it was renamed.
+pub(crate) fn path_of(file: &OwnedFd) -> String {
+    format!("/proc/thread-self/fd/{}", file.as_raw_fd())
+}
+
+/// Opens `path` below the directory `root`. Creates a directory if there is nothing. Symbolic links cannot lead out of
+/// the volume.
+pub(crate) fn open_beneath(root: &OwnedFd, path: &str) -> Result<OwnedFd, Errno> {
+    let find = |path: &str| {
+        let flags = OFlags::PATH | OFlags::CLOEXEC;
+        let resolve = ResolveFlags::BENEATH | ResolveFlags::NO_MAGICLINKS;
+        openat2(root, path, flags, Mode::empty(), resolve)
+    };
+    match find(path) {
+        Err(Errno::NOENT) => {}
+        found => return found,
+    }
+    // Users who may write to the root may write there, too.
+    let mode = Mode::from_raw_mode(fstat(root)?.st_mode);
+    let mut made = String::new();
+    for step in path.split('/').filter(|step| !step.is_empty()) {
+        let parent = if made.is_empty() { find(".")? } else { find(&made)? };
+        let is_new = match mkdirat(&parent, step, DIRECTORY_MODE) {
+            Ok(()) => true,
+            Err(Errno::EXIST) => false,
+            Err(error) => return Err(error),
+        };
+        made = if made.is_empty() {
+            step.to_owned()
+        } else {
+            format!("{made}/{step}")
+        };
+        if is_new {
+            chmod(path_of(&find(&made)?), mode)?;
+        }
+    }
+    find(path)
+}
+
+/// Whether a directory is a mount point: then its device differs from its parent's.
+pub fn is_mounted(path: &Path) -> io::Result<bool> {
+    Ok(stat(path)?.st_dev != stat(path.join(".."))?.st_dev)
+}
+
+/// Unmounts a directory that does not exist any more on its NFS server, so that the one that has replaced it can be mounted.
+/// Containers keep their own mounts.
+pub fn unmount_stale(path: &Path) -> Result<(), Errno> {
+    if matches!(stat(path), Err(Errno::STALE)) {
+        unmount(path, UnmountFlags::DETACH | UnmountFlags::NOFOLLOW)?;
+    }
+    Ok(())
+}
+
+/// Creates a mount point, since a mount needs something to cover. It stays on the node, empty.
+pub(crate) fn create_target(path: &Path, directory: bool) -> Result<(), Errno> {
+    if stat(path).is_ok() {
+        return Ok(());
+    }
+    if let Some(parent) = path.parent() {
+        create_directories(parent)?;
+    }
+    if directory {
+        create_directories(path)
+    } else {
+        create_file(path)
+    }
+}
+
+fn create_directories(path: &Path) -> Result<(), Errno> {
+    match mkdirat(CWD, path, DIRECTORY_MODE) {
+        Err(Errno::NOENT) => {
+            let parent = path.parent().ok_or(Errno::NOENT)?;
+            create_directories(parent)?;
+            mkdirat(CWD, path, DIRECTORY_MODE)
+        }
+        Err(Errno::EXIST) => Ok(()),
+        done => done,
+    }
+}
+
+pub(crate) fn create_file(path: &Path) -> Result<(), Errno> {
+    let flags = OFlags::CREATE | OFlags::WRONLY | OFlags::CLOEXEC;
+    open(path, flags, Mode::from_raw_mode(0o644)).map(drop)
+}

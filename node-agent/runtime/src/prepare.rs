@@ -1,0 +1,166 @@
+//! What must exist before a container with an image can start: the image, and the sandbox that it shares with the
+//! other containers of its pod.
+
+use std::fmt;
+use std::time::Duration;
+
+use bosun_proto::network::Ipv4Net;
+
+use crate::container::ContainerId;
+use crate::hosts_file::HostAlias;
+
+/// What a container needs before it can start.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Preparation {
+    /// The run that is to start.
+    pub id: ContainerId,
+    /// The name of its image.
+    pub image: String,
+    /// When to pull the image.
+    pub pull: PullPolicy,
+    /// Registry credentials, in the order in which they are tried.
+    pub credentials: Vec<Credential>,
+    /// The sandbox of its pod.
+    pub sandbox: SandboxSpec,
+}
+
+impl Preparation {
+    /// The credentials to pull with, tried in this order until one works. A pull without credentials is tried only
+    /// if there are none. Source: the kubelet.
+    pub(crate) fn attempts(&self) -> Vec<Option<&Credential>> {
+        if self.credentials.is_empty() {
+            vec![None]
+        } else {
+            self.credentials.iter().map(Some).collect()
+        }
+    }
+}
+
+/// A login for a registry. The `Debug` form omits the password.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct Credential {
+    /// The registry, as HOST or HOST:PORT.
+    pub server: String,
+    /// The user name.
+    pub username: String,
+    /// The password.
+    pub password: String,
+}
+
+impl fmt::Debug for Credential {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{}@{}", self.username, self.server)
+    }
+}
+
+/// When to pull an image.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum PullPolicy {
+    /// Never. The image must be on the node.
+    Never,
+    /// If the image is not on the node.
+    #[default]
+    IfMissing,
+    /// Each time, since the name may refer to another image by now.
+    Always,
+}
+
+/// What the containers of a pod share. Created once, then unchanged.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SandboxSpec {
+    /// The pod's namespace, to show to users.
+    pub namespace: String,
+    /// The pod's name, to show to users.
+    pub pod: String,
+    /// Its host name.
+    pub hostname: String,
+    /// The pod uses the node's network instead of its own.
+    pub host_network: bool,
+    /// The containers see the node's processes.
+    pub host_pid: bool,
+    /// One of the containers is privileged.
+    pub privileged: bool,
+    /// The pod has more than one container.
+    pub several_containers: bool,
+    /// Programs in the pod use the API. If the pod has its own network, they find the agent under the name
+    /// [`API_HOST`](super::API_HOST).
+    pub uses_api: bool,
+    /// What the pod adds to /etc/hosts.
+    pub host_aliases: Vec<HostAlias>,
+    /// Ports of the node that are forwarded to the pod.
+    pub ports: Vec<PortMapping>,
+    /// Where the pod gets its address. `None` leaves that to the engine.
+    pub bridge: Option<PodBridge>,
+}
+
+/// The node's [bridge](bosun_network::BRIDGE) in the network of pods.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PodBridge {
+    /// The addresses of the node and its pods.
+    pub pod_cidr: Ipv4Net,
+    /// The MTU of pods, which leaves room for the tunnel.
+    pub mtu: u32,
+}
+
+/// A port of the node that is forwarded to a port of the pod.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PortMapping {
+    /// The node's address; empty for all.
+    pub host_address: String,
+    /// The node's port.
+    pub host_port: u16,
+    /// The pod's port.
+    pub port: u16,
+    /// `TCP`, `UDP` or `SCTP`.
+    pub protocol: String,
+}
+
+/// What is known once a container can start.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Prepared {
+    /// The pod's own address; absent if it uses the node's.
+    pub address: Option<String>,
+    /// The ID of the image.
+    pub image_id: String,
+    /// The user in the image's configuration; often empty.
+    pub image_user: String,
+    /// How long it took to pull the image, if it was pulled.
+    pub pulled_in: Option<Duration>,
+}
+
+/// Why a container cannot start yet. The text is shown to users.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum PrepareError {
+    /// The image is not on the node and must not be pulled.
+    NoImage,
+    /// The image cannot be pulled.
+    Pull(String),
+    /// Another problem, which may be temporary.
+    Other(String),
+}
+
+impl PrepareError {
+    /// A failed pull. If the node has the image nevertheless, such as one that was built there, the message says how to use it.
+    pub(crate) fn failed_pull(problem: String, is_on_node: bool) -> Self {
+        Self::Pull(if is_on_node {
+            format!("{problem}; the node has this image, and imagePullPolicy: IfNotPresent uses it")
+        } else {
+            problem
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::PrepareError;
+
+    #[test]
+    fn an_image_that_is_on_the_node_can_be_used() {
+        let failed = |is_on_node| match PrepareError::failed_pull("access denied".to_owned(), is_on_node) {
+            PrepareError::Pull(message) => message,
+            other => panic!("{other:?}"),
+        };
+        assert_eq!(failed(false), "access denied");
+        assert!(failed(true).ends_with("imagePullPolicy: IfNotPresent uses it"));
+    }
+}

@@ -1,0 +1,272 @@
+//! Starts one host process. Owns how its command is found, what environment it gets and why a start fails. Runs on a
+//! launcher thread: starting blocks until the new program is loaded.
+//!
+//! Most processes need no code between fork and exec, so the standard library takes its fast way (posix_spawn), whose
+//! cost does not grow with the memory of the agent. A process with a terminal is forked.
+
+use std::ffi::{OsStr, OsString};
+use std::io;
+use std::os::fd::OwnedFd;
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::os::unix::process::CommandExt;
+use std::process::{Child, Command};
+use std::sync::Arc;
+
+use bosun_host::{Clock, Host, WallTime};
+use bosun_linux::before_exec;
+use rustix::fs::FileType;
+use rustix::io::Errno;
+use rustix::process::{Pid, PidfdFlags, Signal, getuid, kill_process, pidfd_open};
+
+use super::standard_streams::{FarEnds, Streams};
+use crate::container::ContainerSpec;
+use crate::linux::cgroups::ControlGroup;
+use crate::linux::join_program::UserChange;
+use crate::linux::leftovers::{ProcessMark, SessionMark};
+use crate::linux::pid_namespace::PidNamespace;
+use crate::linux::proc::{process_stat, ticks_since_boot};
+use crate::linux::user::{User, group_of, ids_of, may_change_user, with_groups};
+
+/// The PATH of containers that set none.
+pub(super) const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+/// The working directory of containers that set none, as in most images.
+const DEFAULT_DIRECTORY: &str = "/";
+
+/// The TERM of containers that have a terminal and set none, as with other runtimes.
+const TERMINAL: &str = "xterm";
+
+/// A process that was started.
+pub(super) struct Spawned {
+    pid: Pid,
+    pidfd: OwnedFd,
+    /// When it started, in clock ticks since boot, if the clock alone shows that.
+    start_ticks: Option<u64>,
+}
+
+/// A running process with its standard streams.
+pub(super) struct Launched {
+    pub(super) pid: Pid,
+    pub(super) pidfd: OwnedFd,
+    pub(super) streams: Streams,
+    pub(super) mark: ProcessMark,
+    /// Its PID namespace, if it is a container that has its own.
+    pub(super) pid_namespace: Option<Arc<PidNamespace>>,
+}
+
+impl Launched {
+    /// Must be called in the namespaces of the node, because it may read /proc.
+    pub(super) fn new(
+        host: &Host,
+        spawned: Spawned,
+        streams: Streams,
+        pid_namespace: Option<Arc<PidNamespace>>,
+        started_at: WallTime,
+    ) -> Self {
+        let Spawned {
+            pid,
+            pidfd,
+            start_ticks,
+        } = spawned;
+        let number = pid.as_raw_nonzero().get();
+        // The process is a child that is not reaped yet. So its PID cannot be reused, and /proc has it even after its exit.
+        let start_ticks =
+            start_ticks.or_else(|| process_stat(&*host.disk, number).map(|stat| stat.start_ticks));
+        Self {
+            pid,
+            pidfd,
+            streams,
+            mark: ProcessMark {
+                pid: number,
+                start_ticks: start_ticks.unwrap_or(0),
+                started_at,
+            },
+            pid_namespace,
+        }
+    }
+
+    /// The session that it leads, if it has a terminal.
+    pub(super) fn session(&self) -> SessionMark {
+        SessionMark {
+            pid: self.mark.pid,
+            ticks: self.mark.start_ticks,
+        }
+    }
+}
+
+/// Starts the process of `spec`, inside `group` if there is one, and in the process group of this number or one of its
+/// own. The error is a sentence for people.
+pub(super) fn spawn(
+    clock: &dyn Clock,
+    spec: &ContainerSpec,
+    group: Option<&ControlGroup>,
+    process_group: Option<i32>,
+    streams: FarEnds,
+) -> Result<Spawned, String> {
+    let name = &spec.command[0];
+    let path = spec
+        .environment
+        .iter()
+        .rev()
+        .find(|(name, _)| name == "PATH")
+        .map_or(OsStr::new(DEFAULT_PATH), |(_, value)| value);
+    let directory = spec.working_directory.as_deref().unwrap_or(DEFAULT_DIRECTORY);
+    let program = if name.as_bytes().contains(&b'/') {
+        name.clone()
+    } else {
+        find_program(name, path).ok_or_else(|| {
+            let (name, path) = (name.to_string_lossy(), path.display());
+            format!("command {name:?} was not found on this node (PATH is {path}); the process runtime takes programs from the node, not from an image")
+        })?
+    };
+    let mut command = command(spec, &program, group).map_err(|error| explain(name, directory, &error))?;
+    // With a control group, the command changes the user itself.
+    let user = user_to_set(spec).filter(|_| group.is_none());
+    let groups = groups_to_set(spec);
+    if let (Some(user), []) = (user, groups) {
+        if let Some(uid) = user.uid {
+            command.uid(uid);
+        }
+        if let Some(gid) = group_of(user) {
+            command.gid(gid);
+        }
+    }
+    command
+        .env_clear()
+        .env("PATH", DEFAULT_PATH)
+        .env("HOME", home(spec))
+        .env("HOSTNAME", &spec.hostname)
+        // A shell would set it. Whether the program is started through one depends on its other settings.
+        .env("PWD", directory)
+        .envs(spec.tty.then_some(("TERM", TERMINAL)))
+        .envs(spec.environment.iter().map(|(name, value)| (name, value)))
+        .current_dir(directory);
+    // The leader of a process group cannot create a session (setsid(2)). A session has its own process group anyway.
+    let own_group = (!spec.tty).then_some(0);
+    if let Some(number) = process_group.or(own_group) {
+        command.process_group(number);
+    }
+    streams.connect(&mut command);
+    let before = ticks_since_boot(clock);
+    let spawned = if groups.is_empty() {
+        command.spawn()
+    } else {
+        with_groups(user, groups, || command.spawn())
+    };
+    let mut child = spawned.map_err(|error| explain(name, directory, &error))?;
+    // If no tick has passed since, the process started in that tick. This saves reading /proc in nine of ten starts,
+    // which costs a tenth of starting `true`.
+    let start_ticks = Some(before).filter(|before| *before == ticks_since_boot(clock));
+    let pid = Pid::from_child(&child);
+    Ok(Spawned {
+        pid,
+        pidfd: watchable(&mut child, pid)?,
+        start_ticks,
+    })
+}
+
+/// A descriptor that reports the exit of a process. If there is none, nothing would notice the exit, so the process is
+/// killed.
+fn watchable(child: &mut Child, pid: Pid) -> Result<OwnedFd, String> {
+    pidfd_open(pid, PidfdFlags::empty()).map_err(|error| {
+        let killed = kill_process(pid, Signal::KILL);
+        let reaped = child.wait();
+        tracing::debug!(?killed, ?reaped, "killed a process that cannot be watched");
+        format!("cannot watch the process: {error}")
+    })
+}
+
+/// The command itself, without its sandbox.
+fn command(spec: &ContainerSpec, program: &OsStr, group: Option<&ControlGroup>) -> io::Result<Command> {
+    let arguments = &spec.command[1..];
+    if group.is_none() && !spec.tty {
+        let mut command = Command::new(program);
+        command.arg0(&spec.command[0]).args(arguments);
+        return Ok(command);
+    }
+    // Checked here, because the program that joins control groups would report only an exit code.
+    if program.as_bytes().starts_with(b"/") && !is_program(program) {
+        return Err(io::ErrorKind::NotFound.into());
+    }
+    let user = user_to_set(spec).map(ids_of).map(|(uid, gid)| UserChange {
+        uid,
+        gid,
+        clears_groups: groups_to_set(spec).is_empty(),
+    });
+    let mut command = match group {
+        Some(group) => group.command(program, user)?,
+        None => Command::new(program),
+    };
+    command.args(arguments);
+    if spec.tty {
+        before_exec::take_terminal(&mut command);
+    }
+    Ok(command)
+}
+
+/// The user to change to. An agent that may not change its user runs only containers of its own user, and must not even
+/// try: root would call setgroups(2) first, and fail.
+fn user_to_set(spec: &ContainerSpec) -> Option<User> {
+    spec.user.filter(|_| may_change_user())
+}
+
+/// The supplementary groups. An agent that may not change its user may not change those either.
+fn groups_to_set(spec: &ContainerSpec) -> &[u32] {
+    let groups = spec.security.groups.as_slice();
+    if !groups.is_empty() && may_change_user() {
+        groups
+    } else {
+        &[]
+    }
+}
+
+fn home(spec: &ContainerSpec) -> &'static str {
+    let uid = spec.user.and_then(|user| user.uid);
+    let uid = uid.unwrap_or_else(|| getuid().as_raw());
+    if uid == 0 { "/root" } else { "/" }
+}
+
+/// Searches PATH as execvp(3) does. If PATH is set, Rust's `Command` can use posix_spawn, which is faster, only for a
+/// path.
+fn find_program(name: &OsStr, path: &OsStr) -> Option<OsString> {
+    let directories = path.as_bytes().split(|byte| *byte == b':');
+    directories
+        .map(|directory| {
+            let directory = if directory.is_empty() {
+                &b"."[..]
+            } else {
+                directory
+            };
+            OsString::from_vec([directory, name.as_bytes()].join(&b'/'))
+        })
+        .find(|candidate| is_program(candidate))
+}
+
+fn is_program(path: &OsStr) -> bool {
+    rustix::fs::stat(path).is_ok_and(|stat| {
+        FileType::from_raw_mode(stat.st_mode) == FileType::RegularFile && stat.st_mode & 0o111 != 0
+    })
+}
+
+fn is_directory(path: &str) -> bool {
+    rustix::fs::stat(path).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode) == FileType::Directory)
+}
+
+fn explain(name: &OsStr, directory: &str, error: &io::Error) -> String {
+    let name = name.to_string_lossy();
+    if !is_directory(directory) {
+        return format!("workingDir {directory:?} is not a directory on this node");
+    }
+    match error.kind() {
+        io::ErrorKind::NotFound => format!("command {name:?} does not exist on this node"),
+        io::ErrorKind::PermissionDenied if error.raw_os_error() == Some(Errno::PERM.raw_os_error()) => {
+            format!(
+                "command {name:?} may not be started as this user and group: only an agent that runs as root can"
+            )
+        }
+        io::ErrorKind::PermissionDenied => format!("command {name:?} may not be executed"),
+        io::ErrorKind::ArgumentListTooLong => {
+            "command, args and env are together longer than the kernel accepts".to_owned()
+        }
+        _ => format!("command {name:?} cannot be started: {error}"),
+    }
+}

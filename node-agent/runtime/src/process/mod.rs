@@ -1,0 +1,391 @@
+//! Runs containers as processes of the node, each in its own process group. They have no image: programs, files and
+//! network are the node's. Owns the table of what runs; [`lifecycle`] takes one container through it.
+//!
+//! The processes are children of the process that holds this runtime, and do not survive it. So agents do not hold
+//! it themselves, but through a supervisor ([`super::supervisor`]).
+//!
+//! Each run needs one task and no thread. Starting a process blocks, so a few launcher threads do that.
+
+mod attach;
+mod exec;
+mod isolation;
+mod launch;
+mod launchers;
+mod lifecycle;
+mod monitor;
+mod name_mounts;
+mod pause;
+mod recovery;
+mod standard_streams;
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use bosun_host::{Disk, Host};
+use rustix::process::{Pid, Signal, getpid, kill_process, kill_process_group};
+use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::time::Instant;
+
+use self::attach::AttachedClients;
+use self::isolation::Isolation;
+use self::launchers::Launchers;
+use crate::backend::Backend;
+use crate::container::{ContainerId, ContainerSpec, Inventory, Recovery, RuntimeEvent, StopSignal};
+use crate::directory_identity::directory_identity;
+use crate::error::{RuntimeError, StreamError};
+use crate::fence::{Fence, LeaseTerms};
+use crate::interface::{Cleanup, Runtime};
+use crate::journal::Journal;
+use crate::lease_enforcement::{self, LeaseDeadline};
+use crate::linux::cgroups::{Cgroups, ControlGroup};
+use crate::linux::freezer::Freezer;
+use crate::linux::leftovers::{ProcessMark, SessionMark};
+use crate::linux::namespace_pause::NamespacePause;
+use crate::linux::orphans::{self, AwaitedChildren};
+use crate::linux::pid_namespace::PidNamespace;
+use crate::linux::proc::{boot_id, process_stat};
+use crate::linux::usage::{Usage, measure};
+use crate::linux::{escaped_processes, ignored_signals};
+use crate::logs::writer::LogProgress;
+use crate::logs::{self, Follow, LogRequest, LogStream, run_path};
+use crate::run_table::RunTable;
+use crate::streams::{Exec, ExecInput, StreamRequest};
+use crate::volumes::Volumes;
+
+/// The process runtime of one node.
+#[derive(Clone)]
+pub struct ProcessRuntime {
+    shared: Arc<Shared>,
+}
+
+/// What the tasks and threads of the runtime share.
+struct Shared {
+    host: Host,
+    journal_path: PathBuf,
+    logs_root: PathBuf,
+    volumes: Arc<Volumes>,
+    leads_session: bool,
+    recovered: OnceLock<Recovered>,
+    runs: RunTable<ProcessContainer>,
+    lease: LeaseDeadline,
+    awaited_children: AwaitedChildren,
+}
+
+/// What exists once [`Runtime::recover`] was called.
+struct Recovered {
+    launchers: Launchers,
+    /// The identity of the data directory.
+    owner: String,
+    cgroups: Cgroups,
+    isolation: Isolation,
+}
+
+/// A container whose process exists and is not reaped yet.
+struct ProcessContainer {
+    pid: Pid,
+    /// Its PID and mount namespaces, if it has its own.
+    pid_namespace: Option<Arc<PidNamespace>>,
+    /// Its spec without the command. Commands that run in it need the same settings.
+    spec: Box<ContainerSpec>,
+    group: Option<ControlGroup>,
+    progress: watch::Receiver<LogProgress>,
+    /// Its own session, if it has a terminal, and those of exec commands that have one. They end with the
+    /// container.
+    sessions: Vec<SessionMark>,
+    clients: AttachedClients,
+    /// A permit for each command that may be starting in it.
+    exec_starts: Arc<Semaphore>,
+    /// Its standard input, while clients may still attach to it.
+    input: Option<mpsc::Sender<ExecInput>>,
+    /// The commands that were started in it, if it may be paused. Some may have ended.
+    commands: Vec<ProcessMark>,
+    /// Its pause, from the beginning until it is resumed.
+    pause: Option<NamespacePause>,
+    /// The control group of its latest pause, which is removed at its end.
+    freezer: Option<Freezer>,
+}
+
+impl ProcessContainer {
+    /// SIGKILL goes to all its processes. The signal that asks it to stop goes only to the first one, which may need
+    /// the others to shut down cleanly. The PID cannot be reused while this is in the table.
+    fn signal(&self, disk: &dyn Disk, signal: StopSignal) {
+        if signal == StopSignal::Kill && self.kill_if_paused(disk) {
+            return;
+        }
+        let sent = match signal {
+            StopSignal::Kill => kill_process_group(self.pid, Signal::KILL),
+            StopSignal::Terminate => {
+                let own = self.spec.stop_signal.and_then(Signal::from_named_raw);
+                kill_process(self.pid, own.unwrap_or(Signal::TERM))
+            }
+        };
+        tracing::debug!(container = %self.spec.id, ?signal, ?sent, "signalled");
+        if signal == StopSignal::Kill
+            && let Some(pid_namespace) = &self.pid_namespace
+        {
+            pid_namespace.kill();
+        }
+    }
+
+    /// Returns false if it is not paused.
+    fn kill_if_paused(&self, disk: &dyn Disk) -> bool {
+        let paused = self.pause.as_ref().zip(self.pid_namespace.as_ref());
+        paused
+            .inspect(|(pause, namespace)| pause.kill(disk, namespace))
+            .is_some()
+    }
+}
+
+impl ProcessRuntime {
+    /// A runtime that keeps its journal and the containers' output in `directory`. Changes nothing yet.
+    pub fn new(host: Host, directory: &Path) -> Self {
+        Self {
+            shared: Arc::new(Shared {
+                lease: LeaseDeadline::new(&host),
+                host,
+                journal_path: directory.join("containers.journal"),
+                logs_root: directory.join("logs"),
+                volumes: Arc::new(Volumes::new(directory.join("volumes"))),
+                leads_session: false,
+                recovered: OnceLock::new(),
+                runs: RunTable::new(),
+                awaited_children: AwaitedChildren::default(),
+            }),
+        }
+    }
+
+    /// The same for a process that leads its own session (setsid(2)) and starts nothing but containers. Through
+    /// that session the next start finds everything that is left, even what was never recorded.
+    pub fn in_session_of_its_own(host: Host, directory: &Path) -> Self {
+        let mut runtime = Self::new(host, directory);
+        if let Some(shared) = Arc::get_mut(&mut runtime.shared) {
+            shared.leads_session = true;
+        }
+        runtime
+    }
+
+    /// Why containers have no PID namespaces of their own; `None` if they have.
+    pub(crate) fn shared_processes(&self) -> Option<String> {
+        self.shared.recovered.get()?.isolation.shared_processes.clone()
+    }
+}
+
+impl Backend for ProcessRuntime {
+    fn journal(&self) -> Option<&Journal> {
+        self.shared.runs.journal()
+    }
+
+    async fn wait_for_starts(&self) {
+        self.shared.runs.wait_for_starts().await;
+    }
+
+    fn is_idle(&self) -> bool {
+        self.shared.runs.is_idle()
+    }
+
+    fn extend_lease_since_boot(&self, until: Duration) {
+        lease_enforcement::extend(&self.shared, until);
+    }
+
+    fn resume_since_boot(&self, id: &ContainerId, lease_end: Duration) {
+        lease_enforcement::resume(&self.shared, id, lease_end);
+    }
+
+    fn containers(&self) -> Inventory {
+        self.shared.runs.inventory()
+    }
+}
+
+impl Runtime for ProcessRuntime {
+    async fn recover(&self, events: mpsc::Sender<RuntimeEvent>) -> Result<Recovery, RuntimeError> {
+        let shared = &self.shared;
+        let host = &shared.host;
+        standard_streams::raise_open_files_limit();
+        escaped_processes::become_subreaper();
+        ignored_signals::stop_ignoring(&*host.disk);
+        bosun_host::spawn(orphans::reap(host.clone(), shared.awaited_children.clone()));
+        let directory = shared.journal_path.parent().unwrap_or(Path::new(""));
+        let created = host.disk.create_directory(directory);
+        created.map_err(|source| RuntimeError::File {
+            path: directory.display().to_string(),
+            source,
+        })?;
+        let (journal, previous_writer) = Journal::read(host, &shared.journal_path, &boot_id(&*host.disk))?;
+        let owner = directory_identity(host, directory)?;
+        // First, because frozen processes may not die of the signals below.
+        Freezer::remove_leftover(&*host.disk, &owner).await;
+        let inventory = recovery::recover(host, &journal, previous_writer, &shared.logs_root).await;
+        journal.begin(shared.session())?;
+        let launchers = Launchers::new(host)
+            .map_err(|error| RuntimeError::Unfit(format!("cannot start a thread: {error}")))?;
+        let cgroups = Cgroups::find(&*host.disk, &owner);
+        cgroups.remove_leftover(&*host.disk, &owner).await;
+        shared.runs.report_to(journal, events)?;
+        let isolation = Isolation::find(host);
+        let mounts_volumes = isolation.mounts_volumes();
+        let recovered = Recovered {
+            launchers,
+            owner,
+            cgroups,
+            isolation,
+        };
+        if shared.recovered.set(recovered).is_err() {
+            return Err(RuntimeError::Unfit("the runtime is in use already".to_owned()));
+        }
+        lease_enforcement::enforce(shared);
+        bosun_host::spawn(name_mounts::keep(Arc::downgrade(shared)));
+        Ok(Recovery {
+            version: format!("process://{}", env!("CARGO_PKG_VERSION")),
+            has_images: false,
+            mounts_volumes,
+            inventory,
+        })
+    }
+
+    fn start(&self, mut spec: ContainerSpec) {
+        let shared = Arc::clone(&self.shared);
+        spec.environment.push((
+            escaped_processes::MARK.to_owned(),
+            shared.mark_of(&spec.id).into(),
+        ));
+        if shared.runs.request(&spec.id, Fence::new(LeaseTerms::of(&spec))) {
+            bosun_host::spawn(lifecycle::run(shared, spec));
+        }
+    }
+
+    fn extend_lease(&self, until: Instant) {
+        lease_enforcement::extend(
+            &self.shared,
+            lease_enforcement::since_boot(&*self.shared.host.clock, until),
+        );
+    }
+
+    fn signal(&self, id: &ContainerId, signal: StopSignal) {
+        lease_enforcement::signal(&self.shared, id, signal);
+    }
+
+    fn resume(&self, id: &ContainerId, lease_end: Instant) {
+        self.resume_since_boot(
+            id,
+            lease_enforcement::since_boot(&*self.shared.host.clock, lease_end),
+        );
+    }
+
+    fn clean_up(&self, what: Cleanup) {
+        let shared = &self.shared;
+        match what {
+            Cleanup::AllButOutput(pod_uid) => {
+                lease_enforcement::kill_paused(shared, &pod_uid);
+                if let Some(journal) = shared.runs.journal() {
+                    journal.finished(&pod_uid);
+                }
+                shared.volumes.remove_in_background(&shared.host, &pod_uid);
+            }
+            Cleanup::Pod(pod_uid) => shared.remove(&pod_uid),
+            Cleanup::AllPodsExcept(kept) => {
+                for pod_uid in shared.known_pods().difference(&kept) {
+                    shared.remove(pod_uid);
+                }
+            }
+            Cleanup::UnusedImages => {}
+        }
+    }
+
+    async fn logs(&self, request: LogRequest) -> Result<LogStream, StreamError> {
+        let shared = &self.shared;
+        let id = request.find_run(|| shared.last_run(&request.pod_uid, &request.container))?;
+        let progress = shared
+            .runs
+            .with_running(&id, |running| running.container.progress.clone());
+        let follow = progress.map(Follow::Notified);
+        let path = run_path(&shared.logs_root, &id);
+        Ok(logs::read(&shared.host.disk, path, follow, &request))
+    }
+
+    async fn connect(&self, request: StreamRequest) -> Result<Exec, StreamError> {
+        match request {
+            StreamRequest::Exec(request) => exec::run(&self.shared, request).await,
+            StreamRequest::Attach { id, stdin } => attach::attach(self, &id, stdin),
+        }
+    }
+
+    async fn usage(&self) -> Option<Vec<(ContainerId, Usage)>> {
+        let pid = |container: &ProcessContainer| container.pid.as_raw_nonzero().get();
+        let pids = self
+            .shared
+            .runs
+            .map_running(|id, container| (id.clone(), pid(container)));
+        measure(&self.shared.host, pids).await
+    }
+
+    /// Only its output: what a host process writes outside its volumes cannot be told from other files of the node.
+    fn disk_usage(&self, id: &ContainerId) -> impl Future<Output = Option<u64>> + Send {
+        std::future::ready(Some(logs::run_bytes(
+            &*self.shared.host.disk,
+            &self.shared.logs_root,
+            id,
+        )))
+    }
+
+    async fn stop_all(&self) {
+        let shared = &self.shared;
+        let send = |container: &ProcessContainer, signal| container.signal(&*shared.host.disk, signal);
+        if shared.runs.stop_all(send).await {
+            shared.volumes.unmount_all(&*shared.host.disk);
+        }
+    }
+}
+
+impl Shared {
+    /// This process as the leader of its session, if it was started to be one.
+    fn session(&self) -> Option<SessionMark> {
+        let pid = getpid().as_raw_nonzero().get();
+        let stat = process_stat(&*self.host.disk, pid).filter(|_| self.leads_session)?;
+        (stat.session == pid).then_some(SessionMark {
+            pid,
+            ticks: stat.start_ticks,
+        })
+    }
+
+    /// The mark that tells the processes of a run from all others.
+    fn mark_of(&self, id: &ContainerId) -> PathBuf {
+        run_path(&self.logs_root, id)
+    }
+
+    fn last_run(&self, pod_uid: &str, container: &str) -> Option<u32> {
+        self.host
+            .disk
+            .list(&logs::pod_directory(&self.logs_root, pod_uid))
+            .ok()?
+            .iter()
+            .filter_map(|name| logs::run_of(name, container))
+            .max()
+    }
+
+    /// Removes what is left of a pod: now, or as soon as its last container has ended.
+    fn remove(&self, pod_uid: &Arc<str>) {
+        if !self.runs.request_removal(pod_uid) {
+            return;
+        }
+        if let Some(journal) = self.runs.journal() {
+            journal.removed(pod_uid);
+        }
+        let directory = logs::pod_directory(&self.logs_root, pod_uid);
+        if let Err(error) = self.host.disk.remove_directory(&directory) {
+            tracing::warn!(path = %directory.display(), %error, "cannot remove the output of a deleted pod");
+        }
+        self.volumes.remove_in_background(&self.host, pod_uid);
+    }
+
+    /// All pods of which the runtime has anything.
+    fn known_pods(&self) -> BTreeSet<Arc<str>> {
+        let disk = &*self.host.disk;
+        let outputs = disk.list(&self.logs_root).unwrap_or_default();
+        let volumes = self.volumes.pods(disk);
+        let mut known = self.runs.recorded_pods();
+        known.extend(outputs.into_iter().chain(volumes).map(Arc::from));
+        known
+    }
+}

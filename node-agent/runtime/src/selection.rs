@@ -1,0 +1,210 @@
+//! Which runtimes exist, and which one a node uses when none is configured.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+use std::str::FromStr;
+use std::time::Duration;
+
+use bosun_host::Host;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use tokio::time::timeout;
+
+use crate::containerd::{self, Containerd};
+use crate::docker::{self, Docker};
+use crate::engine::Engine;
+use crate::error::EngineError;
+use crate::error::RuntimeError;
+
+/// The file in the data directory that stores which runtime it uses.
+const RECORD: &str = "runtime";
+/// When choosing automatically, skip an engine that does not report its version within this time.
+const ANSWER_MAX: Duration = Duration::from_secs(3);
+
+/// What runs containers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RuntimeKind {
+    /// The node itself: containers are processes with its files.
+    Process,
+    /// containerd, by its socket.
+    Containerd(PathBuf),
+    /// Docker, by its socket.
+    Docker(PathBuf),
+}
+
+impl RuntimeKind {
+    /// The prefix of versions and container IDs.
+    pub fn name(&self) -> &'static str {
+        match self {
+            Self::Process => "process",
+            Self::Containerd(_) => "containerd",
+            Self::Docker(_) => "docker",
+        }
+    }
+
+    /// The engines at their usual sockets.
+    pub fn usual_engines() -> [Self; 2] {
+        [
+            Self::Containerd(containerd::SOCKET.into()),
+            Self::Docker(docker::SOCKET.into()),
+        ]
+    }
+
+    /// Removes what tells the engine about the node's bridge. Does nothing if the engine does not answer.
+    pub async fn leave_pod_network(&self, host: &Host) -> Result<(), RuntimeError> {
+        // Only containers need the data directory.
+        let directory = Path::new("");
+        let removed = match self {
+            _ if !self.answers(host, directory).await => Ok(()),
+            Self::Process => Ok(()),
+            Self::Containerd(socket) => {
+                containerd::cni::remove(&Containerd::new(host.clone(), socket.clone(), directory)).await
+            }
+            Self::Docker(socket) => docker::network::remove(&Docker::new(host.clone(), socket.clone())).await,
+        };
+        removed.map_err(|error| RuntimeError::Unfit(error.into_message()))
+    }
+
+    /// Whether an engine of this kind answers.
+    pub(crate) async fn answers(&self, host: &Host, directory: &Path) -> bool {
+        self.version(host, directory).await.is_ok()
+    }
+
+    /// The version of the engine. The error says why it cannot be used.
+    async fn version(&self, host: &Host, directory: &Path) -> Result<String, String> {
+        let version = async {
+            match self {
+                Self::Process => Err(EngineError::Refused("it is no engine".to_owned())),
+                Self::Containerd(socket) => {
+                    let engine = Containerd::new(host.clone(), socket.clone(), directory);
+                    engine.version().await
+                }
+                Self::Docker(socket) => Docker::new(host.clone(), socket.clone()).version().await,
+            }
+        };
+        match timeout(ANSWER_MAX, version).await {
+            Ok(answer) => answer.map_err(EngineError::into_message),
+            Err(_) => Err(format!(
+                "{self} does not answer within {} s",
+                ANSWER_MAX.as_secs()
+            )),
+        }
+    }
+}
+
+/// `NAME` or `NAME=SOCKET`.
+impl fmt::Display for RuntimeKind {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Process => formatter.write_str(self.name()),
+            Self::Containerd(socket) | Self::Docker(socket) => {
+                write!(formatter, "{}={}", self.name(), socket.display())
+            }
+        }
+    }
+}
+
+impl FromStr for RuntimeKind {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (name, socket) = match text.split_once('=') {
+            Some((name, socket)) => (name, Some(socket)),
+            None => (text, None),
+        };
+        let at = |usual: &str| PathBuf::from(socket.unwrap_or(usual));
+        match name {
+            "process" if socket.is_none() => Ok(Self::Process),
+            "containerd" => Ok(Self::Containerd(at(containerd::SOCKET))),
+            "docker" => Ok(Self::Docker(at(docker::SOCKET))),
+            _ => Err("use process, containerd or docker; an engine may be followed by =SOCKET".to_owned()),
+        }
+    }
+}
+
+/// The selected runtime and the reason for it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RuntimeChoice {
+    /// The runtime.
+    pub kind: RuntimeKind,
+    /// Shown in the agent's log.
+    pub reason: String,
+}
+
+/// Selects the runtime of a data directory: the one it used before, else the first engine that answers, else
+/// processes.
+pub fn choose_runtime<'a>(host: &'a Host, directory: &'a Path) -> BoxFuture<'a, RuntimeChoice> {
+    recorded_or_answering(host, directory).boxed()
+}
+
+async fn recorded_or_answering(host: &Host, directory: &Path) -> RuntimeChoice {
+    let recorded = host.disk.read(&directory.join(RECORD)).unwrap_or_default();
+    if let Ok(kind) = String::from_utf8_lossy(&recorded).trim().parse() {
+        let reason = format!(
+            "as before; remove {} to choose again",
+            directory.join(RECORD).display()
+        );
+        return RuntimeChoice { kind, reason };
+    }
+    let mut problems = Vec::new();
+    for kind in RuntimeKind::usual_engines() {
+        match kind.version(host, directory).await {
+            Ok(version) => {
+                let reason = format!("{version} answers");
+                return RuntimeChoice { kind, reason };
+            }
+            Err(problem) => problems.push(problem),
+        }
+    }
+    RuntimeChoice {
+        kind: RuntimeKind::Process,
+        reason: format!("no container engine can be used: {}", problems.join("; ")),
+    }
+}
+
+/// Stores the runtime of a data directory for the next [`choose_runtime`].
+pub fn remember_runtime(host: &Host, directory: &Path, kind: &RuntimeKind) -> std::io::Result<()> {
+    host.disk.create_directory(directory)?;
+    let path = directory.join(RECORD);
+    let text = kind.to_string();
+    if host.disk.read(&path).is_ok_and(|known| known == text.as_bytes()) {
+        return Ok(());
+    }
+    host.disk.write_atomically(&path, text.as_bytes())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use bosun_host_testing::Pipes;
+
+    use super::*;
+
+    /// The reason was that no engine answers, while containerd answered without its CRI plugin.
+    #[tokio::test]
+    async fn an_engine_that_cannot_be_used_is_named() {
+        let network = Arc::new(Pipes::default());
+        let (_reporter, other_service) = tonic_health::server::health_reporter();
+        let serving = tonic::transport::Server::builder().add_service(other_service);
+        tokio::spawn(serving.serve_with_incoming(network.serve(containerd::SOCKET)));
+        let host = Host {
+            network,
+            ..Host::system()
+        };
+        let choice = choose_runtime(&host, Path::new("/nonexistent")).await;
+        assert_eq!(choice.kind, RuntimeKind::Process);
+        assert!(choice.reason.contains("disabled_plugins"), "{}", choice.reason);
+    }
+
+    #[test]
+    fn a_runtime_is_read_as_it_is_written() {
+        for text in ["process", "containerd=/b.sock", "docker=/a.sock"] {
+            assert_eq!(text.parse::<RuntimeKind>().unwrap().to_string(), text);
+        }
+        assert_eq!("docker".parse(), Ok(RuntimeKind::Docker(docker::SOCKET.into())));
+        for wrong in ["", "process=/a", "podman"] {
+            assert!(wrong.parse::<RuntimeKind>().is_err(), "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,345 @@
+//! The runtime that agents use. It forwards every request to the supervisor, which holds the containers.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use bosun_host::Host;
+use bosun_proto::supervisor::from_agent::Request;
+use bosun_proto::supervisor::hello::Purpose;
+use bosun_proto::supervisor::{
+    AttachQuery, DiskQuery, FreeImages, HealthQuery, ResumeContainer, Retain, SignalContainer, StopAll,
+    UsageQuery,
+};
+use parking_lot::{Mutex, MutexGuard};
+use tokio::sync::{mpsc, watch};
+use tokio::task::AbortHandle;
+use tokio::time::{Instant, timeout};
+
+use super::connect::{self, StartSupervisor};
+use super::message_stream::MessageStream;
+use super::{
+    ABILITIES, OTHER_BYTES, PAUSES, POD_FIELDS, health, logs, messages, prepare, session, streams, usage,
+};
+use crate::container::{ContainerId, ContainerSpec, Recovery, RuntimeEvent, StopSignal};
+use crate::containerd::{check_name_servers, has_pod_networks};
+use crate::error::{RuntimeError, StreamError};
+use crate::exit::Ended;
+use crate::interface::{Cleanup, Runtime};
+use crate::lease_enforcement;
+use crate::linux::orphans;
+use crate::linux::usage::Usage;
+use crate::logs::{LogRequest, LogStream};
+use crate::prepare::{Preparation, PrepareError, Prepared};
+use crate::run_table::{STOP_GRACE, STOP_KILL_MAX};
+use crate::selection::RuntimeKind;
+use crate::streams::{Exec, StreamRequest};
+
+/// How much longer than the containers the supervisor may take to confirm that all have stopped.
+const STOPPED_MAX: Duration = Duration::from_secs(2);
+/// The error of a command that an older supervisor would not understand.
+const ONLY_UTF8: &str = "the supervisor of this node's containers is older than the agent and supports only commands that are valid UTF-8; \
+                         drain the node and restart its agent without --keep-pods, which replaces the supervisor";
+
+/// How long containers may run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lifetime {
+    /// Until they exit or are stopped, even without an agent.
+    TheirOwn,
+    /// At most as long as the agent.
+    WithAgent,
+}
+
+/// The runtime of an agent whose containers are held by a supervisor. If the supervisor dies, requests are sent to the
+/// next one.
+pub struct SupervisedRuntime {
+    shared: Arc<Shared>,
+    requests: mpsc::UnboundedSender<Request>,
+    /// Taken by [`Runtime::recover`].
+    queue: Mutex<Option<mpsc::UnboundedReceiver<Request>>>,
+    session: OnceLock<AbortHandle>,
+}
+
+/// What the runtime and its session share.
+pub(super) struct Shared {
+    pub(super) host: Host,
+    pub(super) directory: PathBuf,
+    pub(super) start: StartSupervisor,
+    pub(super) lifetime: Lifetime,
+    /// Every container that was requested and has not ended.
+    pub(super) requested: Mutex<BTreeMap<ContainerId, RequestedContainer>>,
+    /// Until when fenced containers may run, as time since boot.
+    pub(super) lease: watch::Sender<Option<Duration>>,
+    /// The abilities of the supervisor.
+    pub(super) abilities: AtomicU32,
+    /// The runtime that the supervisor uses.
+    pub(super) kind: RuntimeKind,
+    /// [`Runtime::stop_all`] was called.
+    pub(super) stopping: AtomicBool,
+    /// All containers have stopped.
+    pub(super) stopped: watch::Sender<bool>,
+}
+
+/// What must be repeated to a new supervisor.
+#[derive(Clone, Debug, Default)]
+pub(super) struct RequestedContainer {
+    /// Until the container is known to have started.
+    pub(super) spec: Option<ContainerSpec>,
+    /// The strongest signal so far.
+    pub(super) signal: Option<StopSignal>,
+}
+
+impl Shared {
+    pub(super) fn requested(&self) -> MutexGuard<'_, BTreeMap<ContainerId, RequestedContainer>> {
+        self.requested.lock()
+    }
+}
+
+impl SupervisedRuntime {
+    /// A runtime that uses the supervisor of `directory`. Changes nothing yet. Calls `start` if there is no
+    /// supervisor.
+    pub fn new(
+        host: Host,
+        directory: &Path,
+        kind: &RuntimeKind,
+        start: StartSupervisor,
+        lifetime: Lifetime,
+    ) -> Self {
+        // Unbounded, but at most one start and two signals wait for each container, and one removal for each pod. A
+        // request to resume is repeated once a second.
+        let (requests, queue) = mpsc::unbounded_channel();
+        Self {
+            shared: Arc::new(Shared {
+                host,
+                directory: directory.to_owned(),
+                start,
+                lifetime,
+                requested: Mutex::default(),
+                lease: watch::Sender::new(None),
+                abilities: AtomicU32::new(0),
+                kind: kind.clone(),
+                stopping: AtomicBool::new(false),
+                stopped: watch::Sender::new(false),
+            }),
+            requests,
+            queue: Mutex::new(Some(queue)),
+            session: OnceLock::new(),
+        }
+    }
+
+    /// Opens a connection for one request.
+    async fn open(&self, purpose: Purpose) -> Result<MessageStream, StreamError> {
+        let stream = connect::open(&self.shared.host, &self.shared.directory, purpose).await;
+        stream.map_err(|error| {
+            StreamError::Failed(format!(
+                "cannot connect to the supervisor of this node's containers: {error}"
+            ))
+        })
+    }
+
+    fn send(&self, request: Request) {
+        if self.requests.send(request).is_err() {
+            tracing::debug!("request to a runtime that has stopped");
+        }
+    }
+}
+
+impl Drop for SupervisedRuntime {
+    fn drop(&mut self) {
+        if let Some(session) = self.session.get() {
+            session.abort();
+        }
+    }
+}
+
+impl Runtime for SupervisedRuntime {
+    async fn recover(&self, events: mpsc::Sender<RuntimeEvent>) -> Result<Recovery, RuntimeError> {
+        let shared = &self.shared;
+        let queue = self.queue.lock().take();
+        let queue = queue.ok_or_else(|| RuntimeError::Unfit("the runtime is in use already".to_owned()))?;
+        orphans::reap_if_init(&shared.host);
+        let end_with_agent = shared.lifetime == Lifetime::WithAgent;
+        let take_over = || connect::take_over(&shared.host, &shared.directory, &shared.start, end_with_agent);
+        let mut connection = take_over().await?;
+        let theirs = connection.runtime.split_once("://").map_or("", |(name, _)| name);
+        if theirs != shared.kind.name() {
+            return Err(RuntimeError::OtherRuntime {
+                theirs: theirs.to_owned(),
+                ours: shared.kind.name().to_owned(),
+            });
+        }
+        // Containers in an engine keep running without a supervisor. A new supervisor can only recover them if the
+        // engine answers.
+        if connection.abilities < ABILITIES && shared.kind.answers(&shared.host, &shared.directory).await {
+            tracing::info!(
+                supervisor = connection.pid,
+                "replacing a supervisor that is older than the agent"
+            );
+            connection.end().await;
+            connection = take_over().await?;
+        }
+        tracing::info!(
+            supervisor = connection.pid,
+            runtime = connection.runtime,
+            "connected to the supervisor of this node's containers"
+        );
+        if let RuntimeKind::Containerd(socket) = &shared.kind {
+            bosun_host::spawn(check_name_servers(shared.host.clone(), socket.clone()));
+        }
+        shared.abilities.store(connection.abilities, Ordering::Relaxed);
+        let recovery = Recovery {
+            version: connection.runtime.clone(),
+            has_images: shared.kind != RuntimeKind::Process,
+            mounts_volumes: connection.mounts_volumes,
+            inventory: connection.inventory.clone(),
+        };
+        for (id, state) in &recovery.inventory.containers {
+            if state.is_alive() {
+                shared
+                    .requested()
+                    .insert(id.clone(), RequestedContainer::default());
+            }
+        }
+        let session = bosun_host::spawn(session::run(Arc::clone(shared), connection, queue, events));
+        if self.session.set(session.abort_handle()).is_err() {
+            unreachable!("the queue can be taken only once");
+        }
+        Ok(recovery)
+    }
+
+    async fn prepare(&self, preparation: Preparation) -> Result<Prepared, PrepareError> {
+        let purpose = Purpose::Prepare(prepare::encode_query(preparation));
+        prepare::read(
+            self.open(purpose)
+                .await
+                .map_err(|error| PrepareError::Other(error.to_string()))?,
+        )
+        .await
+    }
+
+    fn start(&self, spec: ContainerSpec) {
+        let start = messages::encode_start(&spec);
+        let container = RequestedContainer {
+            spec: Some(spec.clone()),
+            signal: None,
+        };
+        self.shared.requested().insert(spec.id, container);
+        self.send(Request::Start(start));
+    }
+
+    fn signal(&self, id: &ContainerId, signal: StopSignal) {
+        if let Some(container) = self.shared.requested().get_mut(id) {
+            container.signal = Some(signal);
+        }
+        self.send(Request::Signal(SignalContainer {
+            id: Some(messages::encode_id(id)),
+            kill: signal == StopSignal::Kill,
+        }));
+    }
+
+    fn extend_lease(&self, until: Instant) {
+        let until = lease_enforcement::since_boot(&*self.shared.host.clock, until);
+        self.shared.lease.send_replace(Some(until));
+    }
+
+    fn resume(&self, id: &ContainerId, lease_end: Instant) {
+        if self.shared.abilities.load(Ordering::Relaxed) < PAUSES {
+            return;
+        }
+        let lease_end = lease_enforcement::since_boot(&*self.shared.host.clock, lease_end);
+        self.send(Request::Resume(ResumeContainer {
+            id: Some(messages::encode_id(id)),
+            lease_until: u64::try_from(lease_end.as_nanos()).unwrap_or(u64::MAX),
+        }));
+    }
+
+    fn clean_up(&self, what: Cleanup) {
+        self.send(match what {
+            Cleanup::AllButOutput(pod_uid) => Request::Finish(pod_uid.to_string()),
+            Cleanup::Pod(pod_uid) => Request::Remove(pod_uid.to_string()),
+            Cleanup::AllPodsExcept(kept) => Request::Retain(Retain {
+                pod_uids: kept.iter().map(ToString::to_string).collect(),
+            }),
+            Cleanup::UnusedImages => Request::FreeImages(FreeImages {}),
+        });
+    }
+
+    async fn stop_all(&self) {
+        if self.session.get().is_none() {
+            return;
+        }
+        let mut stopped = self.shared.stopped.subscribe();
+        self.shared.stopping.store(true, Ordering::SeqCst);
+        self.send(Request::StopAll(StopAll {}));
+        let stop_timeout = STOP_GRACE + STOP_KILL_MAX + STOPPED_MAX;
+        if timeout(stop_timeout, stopped.wait_for(|stopped| *stopped))
+            .await
+            .is_err()
+        {
+            tracing::error!(
+                "the supervisor did not confirm that its containers have stopped; some may still run"
+            );
+        }
+    }
+
+    async fn logs(&self, request: LogRequest) -> Result<LogStream, StreamError> {
+        let purpose = Purpose::Logs(messages::encode_log_request(&request));
+        logs::read(self.open(purpose).await?).await
+    }
+
+    async fn connect(&self, request: StreamRequest) -> Result<Exec, StreamError> {
+        let purpose = match request {
+            StreamRequest::Exec(request) => {
+                let query = messages::encode_exec_request(request);
+                let abilities = self.shared.abilities.load(Ordering::Relaxed);
+                if abilities < OTHER_BYTES && !messages::are_utf8(&query.command) {
+                    return Err(StreamError::Failed(ONLY_UTF8.to_owned()));
+                }
+                Purpose::Exec(query)
+            }
+            StreamRequest::Attach { id, stdin } => Purpose::Attach(AttachQuery {
+                id: Some(messages::encode_id(&id)),
+                stdin,
+            }),
+        };
+        streams::connect(self.open(purpose).await?).await
+    }
+
+    async fn isolates_pods(&self) -> bool {
+        let shared = &self.shared;
+        match &shared.kind {
+            RuntimeKind::Process => false,
+            RuntimeKind::Docker(_) => true,
+            RuntimeKind::Containerd(socket) => {
+                has_pod_networks(&shared.host, socket, &shared.directory).await
+            }
+        }
+    }
+
+    async fn usage(&self) -> Option<Vec<(ContainerId, Usage)>> {
+        usage::read(self.open(Purpose::Usage(UsageQuery {})).await.ok()?).await
+    }
+
+    async fn disk_usage(&self, id: &ContainerId) -> Option<u64> {
+        if self.shared.abilities.load(Ordering::Relaxed) < POD_FIELDS {
+            return None;
+        }
+        let id = Some(messages::encode_id(id));
+        usage::read_disk(self.open(Purpose::Disk(DiskQuery { id })).await.ok()?).await
+    }
+
+    async fn problem(&self) -> Option<String> {
+        match self.open(Purpose::Health(HealthQuery {})).await {
+            Ok(stream) => health::read(stream).await,
+            Err(problem) => Some(problem.to_string()),
+        }
+    }
+}
+
+/// The exit of a container that no supervisor knows any more.
+pub(super) fn lost(host: &Host) -> Ended {
+    let why = "the record of the container was lost together with its supervisor";
+    Ended::unknown(why, None, host.clock.wall())
+}

@@ -1,0 +1,339 @@
+//! The agent's session with the supervisor: sends requests, receives events, notices when the supervisor does not
+//! answer, and goes on with another supervisor when this one exits.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bosun_proto::Backoff;
+use bosun_proto::supervisor::from_agent::Request;
+use bosun_proto::supervisor::from_supervisor::Event;
+use bosun_proto::supervisor::{
+    FromAgent, FromSupervisor, Propagation, SignalContainer, StartContainer, StopAll,
+};
+use prost::Message as _;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::client::{Lifetime, RequestedContainer, Shared, lost};
+use super::connect::{self, SupervisorConnection};
+use super::message_stream::{MESSAGE_BYTES_MAX, MessageStream, WAITING_BYTES_MAX};
+use super::{DEVICES, OTHER_BYTES, POD_FIELDS, messages};
+use crate::container::{ContainerId, RunState, RuntimeEvent, StopSignal};
+use crate::exit::StartError;
+
+/// Log an error if the supervisor does not answer for this long.
+const ANSWER_MAX: Duration = Duration::from_secs(3);
+/// The least time between two checks whether it answers. Without it, each short container would cost two more messages.
+const PING_INTERVAL: Duration = Duration::from_secs(1);
+/// The longest start request, in bytes. A few times what the kernel accepts as command and environment, which
+/// reports that itself.
+const START_BYTES_MAX: usize = MESSAGE_BYTES_MAX / 2;
+/// The pauses between attempts to connect to a supervisor.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(5));
+
+/// Why a session ended.
+enum SessionEnd {
+    /// All containers have stopped, as asked for.
+    Stopped,
+    /// The runtime was dropped.
+    Dropped,
+    Lost(io::Error),
+}
+
+/// Keeps a session open until everything has stopped.
+pub(super) async fn run(
+    shared: Arc<Shared>,
+    mut connection: SupervisorConnection,
+    mut requests: mpsc::UnboundedReceiver<Request>,
+    events: mpsc::Sender<RuntimeEvent>,
+) {
+    loop {
+        match exchange(&shared, &mut connection, &mut requests, &events).await {
+            SessionEnd::Stopped => {
+                shared.stopped.send_replace(true);
+                return;
+            }
+            SessionEnd::Dropped => return,
+            SessionEnd::Lost(error) => {
+                tracing::error!(
+                    supervisor = connection.pid,
+                    %error,
+                    "lost the supervisor of this node's containers; starting another one"
+                );
+            }
+        }
+        connection = connect_again(&shared).await;
+        shared.abilities.store(connection.abilities, Ordering::Relaxed);
+        tracing::info!(
+            supervisor = connection.pid,
+            "connected to the supervisor of this node's containers"
+        );
+        catch_up(&shared, &mut connection, &events).await;
+    }
+}
+
+async fn connect_again(shared: &Shared) -> SupervisorConnection {
+    let mut backoff = BACKOFF;
+    loop {
+        let end_with_agent = shared.lifetime == Lifetime::WithAgent;
+        match connect::take_over(&shared.host, &shared.directory, &shared.start, end_with_agent).await {
+            Ok(connection) => return connection,
+            Err(error) => {
+                tracing::error!(%error, "cannot connect to a supervisor, so this node cannot run containers; retrying");
+            }
+        }
+        sleep(backoff.next()).await;
+    }
+}
+
+/// Compares the requested containers with those that the supervisor has.
+async fn catch_up(
+    shared: &Shared,
+    connection: &mut SupervisorConnection,
+    events: &mpsc::Sender<RuntimeEvent>,
+) {
+    put_lease(shared, &mut connection.stream);
+    let states: BTreeMap<ContainerId, RunState> = std::mem::take(&mut connection.inventory.containers)
+        .into_iter()
+        .collect();
+    let requested = shared.requested().clone();
+    for (id, RequestedContainer { spec, signal }) in requested {
+        let state = match (states.get(&id), &spec) {
+            (Some(state), _) => state.clone(),
+            // It was never started. Or its supervisor died before recording it, and then the container was killed.
+            (None, Some(spec)) => {
+                let start = Request::Start(messages::encode_start(spec));
+                send(
+                    shared,
+                    &mut connection.stream,
+                    connection.abilities,
+                    events,
+                    start,
+                )
+                .await;
+                continue;
+            }
+            (None, None) => RunState::Ended(lost(&shared.host)),
+        };
+        if let Some(signal) = signal.filter(|_| state.is_alive()) {
+            let kill = signal == StopSignal::Kill;
+            let id = Some(messages::encode_id(&id));
+            put(
+                &mut connection.stream,
+                Request::Signal(SignalContainer { id, kill }),
+            );
+        }
+        report(shared, events, id, state).await;
+    }
+    if shared.stopping.load(Ordering::SeqCst) {
+        put(&mut connection.stream, Request::StopAll(StopAll {}));
+    }
+}
+
+/// Checks that the supervisor answers.
+#[derive(Default)]
+struct Pings {
+    sent: u64,
+    last_sent_at: Option<Instant>,
+    /// When the answer is due.
+    due: Option<Instant>,
+    warned: bool,
+}
+
+impl Pings {
+    /// Sends one ping at a time, and only together with other requests. There is one with each heartbeat: the extension
+    /// of the lease.
+    fn send(&mut self, stream: &mut MessageStream) {
+        let now = Instant::now();
+        let is_early = self.last_sent_at.is_some_and(|last| now < last + PING_INTERVAL);
+        if self.due.is_none() && !is_early {
+            self.sent += 1;
+            self.last_sent_at = Some(now);
+            self.due = Some(now + ANSWER_MAX);
+            put(stream, Request::Ping(self.sent));
+        }
+    }
+
+    fn answered(&mut self, pid: i32) {
+        self.due = None;
+        if std::mem::take(&mut self.warned) {
+            tracing::info!(
+                supervisor = pid,
+                "the supervisor of this node's containers answers again"
+            );
+        }
+    }
+}
+
+async fn exchange(
+    shared: &Shared,
+    connection: &mut SupervisorConnection,
+    requests: &mut mpsc::UnboundedReceiver<Request>,
+    events: &mpsc::Sender<RuntimeEvent>,
+) -> SessionEnd {
+    let mut lease = shared.lease.subscribe();
+    // A receiver does not report the value that was set before it subscribed.
+    lease.mark_changed();
+    let mut pings = Pings::default();
+    let abilities = connection.abilities;
+    let stream = &mut connection.stream;
+    loop {
+        // While a supervisor stops its containers, it does not answer.
+        let is_silent = pings.warned || shared.stopping.load(Ordering::SeqCst);
+        let warn_at = pings.due.filter(|_| !is_silent);
+        tokio::select! {
+            request = requests.recv(), if stream.waiting() < WAITING_BYTES_MAX => {
+                let Some(request) = request else {
+                    return SessionEnd::Dropped;
+                };
+                // A start that depends on the lease must not arrive before it.
+                if matches!(lease.has_changed(), Ok(true)) {
+                    lease.mark_unchanged();
+                    put_lease(shared, stream);
+                }
+                send(shared, stream, abilities, events, request).await;
+                while stream.waiting() < WAITING_BYTES_MAX
+                    && let Ok(request) = requests.try_recv()
+                {
+                    if matches!(lease.has_changed(), Ok(true)) {
+                        lease.mark_unchanged();
+                        put_lease(shared, stream);
+                    }
+                    send(shared, stream, abilities, events, request).await;
+                }
+                pings.send(stream);
+            }
+            Ok(()) = lease.changed() => {
+                put_lease(shared, stream);
+                pings.send(stream);
+            }
+            event = stream.get::<FromSupervisor>() => match event {
+                Ok(Some(FromSupervisor { event })) => match event {
+                    Some(Event::State(state)) => {
+                        if let Some((id, state)) = messages::decode_state(state) {
+                            report(shared, events, id, state).await;
+                        }
+                    }
+                    Some(Event::Pong(number)) if number == pings.sent => pings.answered(connection.pid),
+                    Some(Event::AllStopped(_)) if shared.stopping.load(Ordering::SeqCst) => return SessionEnd::Stopped,
+                    Some(Event::AllStopped(_)) => {
+                        return SessionEnd::Lost(io::Error::other("another program asked it to stop, with all its containers"));
+                    }
+                    Some(Event::Pong(_) | Event::Inventory(_)) | None => {}
+                },
+                Ok(None) => return SessionEnd::Lost(io::ErrorKind::UnexpectedEof.into()),
+                Err(error) => return SessionEnd::Lost(error),
+            },
+            () = sleep_until(warn_at.unwrap_or_else(Instant::now)), if warn_at.is_some() => {
+                pings.warned = true;
+                tracing::error!(
+                    supervisor = connection.pid,
+                    seconds = ANSWER_MAX.as_secs(),
+                    "the supervisor of this node's containers does not answer, so no container can be started or stopped; if the \
+                     process is suspended, resume it with kill -CONT; if it hangs, end it with kill -KILL, which also ends \
+                     the containers"
+                );
+            }
+        }
+    }
+}
+
+/// Sends a request. If it cannot be carried out, reports that to the agent instead.
+async fn send(
+    shared: &Shared,
+    stream: &mut MessageStream,
+    abilities: u32,
+    events: &mpsc::Sender<RuntimeEvent>,
+    request: Request,
+) {
+    if let Request::Start(start) = &request
+        && let Some(obstacle) = obstacle(start, abilities)
+    {
+        let ended = StartError::new(obstacle.to_owned()).into_ended(shared.host.clock.wall());
+        let id = messages::decode_id(start.id.clone());
+        report(shared, events, id, RunState::Ended(ended)).await;
+        return;
+    }
+    // It starts anyway, as it did before the upgrade.
+    if let Request::Start(start) = &request
+        && abilities < POD_FIELDS
+        && has_pod_fields(start)
+    {
+        tracing::warn!(
+            container = %messages::decode_id(start.id.clone()),
+            "the supervisor is older than the agent and ignores hostAliases, mountPropagation and the groups of host processes; \
+             drain the node and restart its agent without --keep-pods, which replaces the supervisor"
+        );
+    }
+    put(stream, request);
+}
+
+/// Whether a start request has something that needs [`POD_FIELDS`].
+fn has_pod_fields(start: &StartContainer) -> bool {
+    !start.host_aliases.is_empty()
+        || start
+            .mounts
+            .iter()
+            .any(|mount| mount.propagation() == Propagation::Bidirectional)
+        || start
+            .rights
+            .as_ref()
+            .is_some_and(|rights| !rights.groups.is_empty())
+}
+
+/// Why this start request cannot be sent.
+fn obstacle(start: &StartContainer, abilities: u32) -> Option<&'static str> {
+    let values = start.environment.iter().map(|variable| &variable.value);
+    if start.encoded_len() > START_BYTES_MAX {
+        Some("command, args and env are together longer than the kernel accepts")
+    } else if abilities < DEVICES && !start.devices.is_empty() {
+        Some(
+            "the supervisor of this node's containers is older than the agent and cannot add devices; restart the agent while \
+             the container engine runs, which replaces the supervisor",
+        )
+    } else if abilities < OTHER_BYTES && !messages::are_utf8(start.command.iter().chain(values)) {
+        Some(
+            "the supervisor of this node's containers is older than the agent and supports only arguments and environment \
+             variables that are valid UTF-8; drain the node and restart its agent without --keep-pods, which replaces the \
+             supervisor",
+        )
+    } else {
+        None
+    }
+}
+
+/// Reports the state of a container to the agent.
+async fn report(shared: &Shared, events: &mpsc::Sender<RuntimeEvent>, id: ContainerId, state: RunState) {
+    if state.is_alive()
+        && let Some(container) = shared.requested().get_mut(&id)
+    {
+        container.spec = None;
+    }
+    let event = match state {
+        RunState::Running { started_at: at } => RuntimeEvent::Started { id, at },
+        RunState::Paused { started_at, at } => RuntimeEvent::Paused { id, started_at, at },
+        RunState::Ended(ended) => {
+            shared.requested().remove(&id);
+            RuntimeEvent::Ended { id, ended }
+        }
+    };
+    if events.send(event).await.is_err() {
+        tracing::debug!("the agent is stopping and receives no more events");
+    }
+}
+
+fn put(stream: &mut MessageStream, request: Request) {
+    stream.put(&FromAgent {
+        request: Some(request),
+    });
+}
+
+fn put_lease(shared: &Shared, stream: &mut MessageStream) {
+    if let Some(until) = *shared.lease.borrow() {
+        let nanoseconds = u64::try_from(until.as_nanos()).unwrap_or(u64::MAX);
+        put(stream, Request::LeaseUntil(nanoseconds));
+    }
+}

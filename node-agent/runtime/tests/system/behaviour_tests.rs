@@ -1,0 +1,117 @@
+//! Runs the checks of behaviour with each runtime.
+
+use bosun_runtime_testing::behaviour::Rig;
+use bosun_runtime_testing::{checks, unprivileged_checks};
+
+/// The checks for each way to pause containers.
+macro_rules! pause_checks {
+    ($rig:expr) => {
+        checks!($rig;
+            pause_tests::only_a_timely_request_under_a_lease_ends_a_pause,
+            pause_tests::commands_are_paused_with_their_container,
+            pause_tests::a_paused_container_is_killed_without_running_again,
+            pause_tests::a_node_that_stops_kills_paused_containers,
+            pause_tests::the_paused_containers_of_a_finished_pod_are_killed,
+            pause_tests::the_delay_and_the_pause_limit_hold_without_an_agent,
+            pause_tests::paused_containers_after_the_death_of_their_supervisor,
+        );
+    };
+}
+
+/// The checks for which the process runtime needs mounts, control groups or other users.
+macro_rules! privileged_checks {
+    ($rig:expr) => {
+        checks!($rig;
+            pause_tests::a_process_without_a_pid_namespace_is_killed_and_says_why,
+            container_tests::too_much_memory_ends_a_container,
+            container_tests::a_container_cannot_fork_without_end,
+            container_tests::environment_directory_user_and_host_name_are_set,
+            container_tests::volumes_are_shared_and_may_be_read_only,
+            container_tests::termination_messages_are_reported,
+            container_tests::nothing_is_left_of_a_pod_that_is_removed,
+            container_tests::nothing_stays_mounted_when_a_node_stops,
+            security_tests::the_group_of_the_volumes_may_read_them,
+            propagation_tests::the_root_of_the_node_can_be_mounted,
+            propagation_tests::later_mounts_of_the_node_reach_a_container,
+            propagation_tests::mounts_of_a_container_reach_its_pod_and_keep_their_files,
+            network_tests::host_aliases_are_added_to_the_hosts_file,
+        );
+    };
+}
+
+/// The checks of what only container engines have, such as images and sandboxes.
+macro_rules! engine_checks {
+    ($rig:expr) => {
+        checks!($rig;
+            pause_tests::a_container_whose_lease_expired_without_a_supervisor_is_killed,
+            pause_tests::a_frozen_container_without_a_record_is_killed,
+            container_tests::containers_get_the_stop_signal_of_their_image,
+            container_tests::a_missing_image_has_its_own_error,
+            container_tests::an_artifact_that_is_not_an_image_is_an_error,
+            container_tests::unused_images_that_were_pulled_for_pods_are_removed,
+            container_tests::a_private_image_is_pulled_with_a_login,
+            security_tests::security_options_are_applied,
+            security_tests::a_privileged_container_may_open_the_settings_of_the_kernel,
+            survival_tests::a_container_is_killed_if_its_sandbox_is_stopped,
+            network_tests::containers_of_a_pod_share_memory,
+        );
+    };
+}
+
+mod process {
+    use super::*;
+
+    unprivileged_checks!(Rig::privileged("process"));
+    privileged_checks!(Rig::privileged("process"));
+    pause_checks!(Rig::privileged("process"));
+    checks!(Rig::privileged("process");
+        network_tests::a_pod_without_a_network_of_its_own_has_no_address,
+    );
+}
+
+mod docker {
+    use super::*;
+
+    unprivileged_checks!(Rig::privileged("docker"));
+    privileged_checks!(Rig::privileged("docker"));
+    pause_checks!(Rig::privileged("docker"));
+    engine_checks!(Rig::privileged("docker"));
+    checks!(Rig::privileged("docker");
+        network_tests::containers_of_a_pod_share_a_network,
+    );
+}
+
+mod containerd {
+    use super::*;
+
+    unprivileged_checks!(Rig::privileged("containerd"));
+    privileged_checks!(Rig::privileged("containerd"));
+    pause_checks!(Rig::privileged("containerd"));
+    engine_checks!(Rig::privileged("containerd"));
+    checks!(Rig::privileged("containerd");
+        network_tests::a_pod_without_a_network_of_its_own_has_no_address,
+    );
+}
+
+// The other ways to pause processes.
+mod process_with_cgroup_v1 {
+    use super::*;
+
+    pause_checks!(Rig::privileged("process_with_cgroup_v1"));
+}
+
+mod process_without_cgroups {
+    use super::*;
+
+    pause_checks!(Rig::privileged("process_without_cgroups"));
+}
+
+/// This containerd runs in another network and could not reach the registry, which other checks need.
+mod containerd_with_networks {
+    use super::*;
+
+    checks!(Rig::privileged("containerd_with_networks");
+        network_tests::containers_of_a_pod_share_a_network,
+        network_tests::host_aliases_are_added_to_the_hosts_file,
+    );
+}

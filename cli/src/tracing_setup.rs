@@ -47,7 +47,18 @@ fn filter_of(directives: &str) -> Result<Targets, ParseError> {
     if !directives.iter().any(|part| part.starts_with(RAFT_LIBRARY)) {
         directives.push(NO_RAFT_LIBRARY);
     }
-    directives.join(",").parse()
+    // These come first, so that a directive which names the runtimes' crate overrides them.
+    let mut all: Vec<String> = directives.iter().copied().filter_map(for_runtimes).collect();
+    all.extend(directives.into_iter().map(str::to_owned));
+    all.join(",").parse()
+}
+
+/// What a directive for the agent means for its runtimes, which are a crate of their own. `None` if it does not cover them.
+fn for_runtimes(directive: &str) -> Option<String> {
+    let rest = directive.strip_prefix("bosun_node_agent")?;
+    let covers = rest.is_empty() || rest.starts_with('=') || rest.starts_with("::linux");
+    let rest = rest.strip_prefix("::runtime").or(covers.then_some(rest))?;
+    Some(format!("bosun_runtime{rest}"))
 }
 
 /// Servers, agents and supervisors tell what they do; tools only what is wrong.
@@ -75,6 +86,21 @@ mod tests {
         assert!(filter.would_enable("tonic", &Level::WARN));
         assert!(!filter.would_enable("tonic", &Level::INFO));
         assert!(!filter.would_enable("openraft::core", &Level::ERROR));
+    }
+
+    #[test]
+    fn directives_for_the_agent_cover_its_runtimes() {
+        for (directives, expected) in [
+            ("warn,bosun=debug", true),
+            ("warn,bosun_node_agent=debug", true),
+            ("warn,bosun_node_agent::runtime::docker=debug", true),
+            ("warn,bosun_node_agent::session=debug", false),
+            ("bosun_runtime=warn,bosun_node_agent=debug", false),
+        ] {
+            let filter = filter_of(directives).expect("it is well formed");
+            let is_logged = filter.would_enable("bosun_runtime::docker", &Level::DEBUG);
+            assert_eq!(is_logged, expected, "{directives}");
+        }
     }
 
     /// Otherwise one dead server would fill the disk of the leader.

@@ -68,7 +68,7 @@ const NETWORK_PLUGINS: &str = "/usr/lib/cni";
 const NETWORKS: &str = "cni/bosun.conflist";
 
 /// Where Docker listens.
-pub const DOCKER_SOCKET: &str = "/fake.sock";
+pub const DOCKER_SOCKET: &str = "/var/run/docker.sock";
 
 /// The runtime of this name, and the image to use. Panics if the machine lacks the runtime, and says what to install.
 pub fn require(kind: &str) -> (RuntimeKind, &'static str) {

@@ -4,8 +4,8 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
 use crate::manifests::{WAIT, job, replica_set};
+use crate::ordinary_user::start_without_root;
 use crate::program::{TestDirectory, spin, text};
-use crate::unprivileged::start_without_root;
 
 /// Asserts that no process, mount or temporary file of this directory is left.
 #[track_caller]

@@ -4,8 +4,8 @@ use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
 use crate::manifests::{job, pod, replica_set, seeing_processes, wait_for};
+use crate::node::{Node, SAY_PROCESS};
 use crate::program::spin;
-use crate::supervisor::{Node, SAY_PROCESS};
 
 /// Since when the node is ready without a break.
 fn ready_since(node: &Node) -> Value {

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::manifests::{WAIT, pod};
-use crate::supervisor::Node;
+use crate::node::Node;
 
 const OPTION: &str = "--resource example.com/dongle=red,green";
 

@@ -7,7 +7,6 @@ use std::os::fd::OwnedFd;
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::thread;
-use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 use rustix::pty::{OpenptFlags, grantpt, ioctl_tiocgptpeer, openpt, unlockpt};
@@ -15,21 +14,10 @@ use rustix::termios::{LocalModes, Winsize, tcgetattr, tcsetwinsize};
 use serde_json::json;
 
 use crate::cluster::Cluster;
-use crate::manifests::{WAIT, job, pod, seeing_processes};
-use crate::program::{spin, text};
-
-/// How long a verb may take. Far more than any needs.
-const DEADLINE: Duration = Duration::from_mins(2);
+use crate::manifests::{WAIT, job, pod};
+use crate::program::{DEADLINE, finish, spin, text};
 
 impl Cluster {
-    /// A pod that waits, called `p`.
-    pub(crate) fn with_pod() -> Self {
-        let cluster = Self::up();
-        cluster.apply(seeing_processes(pod("p", WAIT)));
-        cluster.wait("pod/p", "condition=Ready");
-        cluster
-    }
-
     /// A verb with words that may have spaces in them.
     fn verb(&self, words: &[&str]) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_bosun"));
@@ -60,21 +48,6 @@ impl Cluster {
             text(output.stderr),
         )
     }
-}
-
-/// Gives a program its input and waits for its end.
-#[track_caller]
-pub(crate) fn finish(mut child: Child, input: Vec<u8>) -> Output {
-    let pid = Pid::from_child(&child);
-    let stdin = child.stdin.take();
-    thread::spawn(move || drop(stdin.map(|mut stdin| stdin.write_all(&input))));
-    let (sender, output) = channel();
-    thread::spawn(move || sender.send(child.wait_with_output()));
-    if let Ok(output) = output.recv_timeout(DEADLINE) {
-        return output.expect("a child can be waited for");
-    }
-    kill_process(pid, Signal::KILL).expect("it runs");
-    panic!("it takes too long");
 }
 
 /// Whether a process is over.

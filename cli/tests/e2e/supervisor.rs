@@ -1,87 +1,16 @@
 //! Containers, their supervisor and the agent, each killed in turn: what docs/design/fencing.md and `bosun agent --help` say of it.
 
-use std::path::Path;
-use std::process::Command;
-
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::cluster::Cluster;
 use crate::manifests::{WAIT, job, pod, seeing_processes, wait_for};
-use crate::program::{Program, TestDirectory, spin};
-
-/// A server, and one agent that can be killed without it.
-pub(crate) struct Node {
-    agent: Option<Program>,
-    pub(crate) cluster: Cluster,
-}
+use crate::node::{Node, SAY_PROCESS, number_in, process_in};
+use crate::program::{TestDirectory, spin};
 
 impl Node {
-    pub(crate) fn start(options: &str) -> Self {
-        Self::start_in(Cluster::of_server_alone(), options)
-    }
-
-    pub(crate) fn start_in(cluster: Cluster, options: &str) -> Self {
-        let mut node = Self { agent: None, cluster };
-        node.start_agent(options);
-        node
-    }
-
-    pub(crate) fn start_agent(&mut self, options: &str) {
-        let directory = self.cluster.place.path("agent");
-        let line = format!(
-            "agent --network relay --runtime process --node-name node-1 --data-dir {} {options}",
-            directory.display()
-        );
-        self.agent = Some(self.cluster.begin(&line));
-    }
-
-    pub(crate) fn kill_agent(&mut self) {
-        let agent = self.agent.take().expect("it runs");
-        agent.signal(Signal::KILL);
-        assert_eq!(agent.end().code, None);
-    }
-
-    fn kill_supervisor(&self) {
-        let process = number_in(&self.cluster.place.path("agent/supervisor.pid"));
-        let process = Pid::from_raw(process).expect("the number of a process");
-        kill_process(process, Signal::KILL).expect("it runs");
-    }
-
-    /// The process of a pod whose script begins with [`SAY_PROCESS`].
-    pub(crate) fn process_of(&self, pod: &str) -> i32 {
-        process_in(&self.cluster.wait_line(pod, "process "))
-    }
-
     fn container_of(&self, pod: &str) -> Value {
         self.cluster.get(&format!("pod/{pod}"))["status"]["containerStatuses"][0].clone()
     }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        // Gently, so that it ends the containers.
-        if let Some(agent) = self.agent.take() {
-            agent.signal(Signal::TERM);
-            let output = agent.end();
-            assert!(std::thread::panicking() || output.code == Some(0), "{output:#?}");
-        }
-    }
-}
-
-/// Shell that prints the number of its process. $$ stands for one $ in a container's command.
-pub(crate) const SAY_PROCESS: &str = "echo process $$$$";
-
-fn process_in(line: &str) -> i32 {
-    let number = line.trim().rsplit(' ').next();
-    number
-        .and_then(|number| number.parse().ok())
-        .unwrap_or_else(|| panic!("no number of a process in {line:?}"))
-}
-
-fn number_in(file: &Path) -> i32 {
-    let text = std::fs::read_to_string(file).expect("a file with a number");
-    text.trim().parse().expect("a number")
 }
 
 /// Whether a process runs; one that only waits for its parent to look does not.
@@ -89,22 +18,6 @@ fn runs(process: i32) -> bool {
     let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).unwrap_or_default();
     let state = stat.rsplit_once(") ").map(|(_, rest)| rest);
     state.is_some_and(|state| !state.starts_with(['Z', 'X']))
-}
-
-/// Whether a process runs whose command names this.
-fn somebody_runs(command: &str) -> bool {
-    let processes = std::fs::read_dir("/proc").expect("/proc").flatten();
-    let commands =
-        processes.filter_map(|process| std::fs::read_to_string(process.path().join("cmdline")).ok());
-    commands.into_iter().any(|line| line.contains(command))
-}
-
-/// Whether this machine lets containers have processes of their own.
-pub(crate) fn can_separate_processes() -> bool {
-    let tried = Command::new("unshare")
-        .args(["--mount", "--pid", "--fork", "--mount-proc", "true"])
-        .output();
-    tried.is_ok_and(|tried| tried.status.success())
 }
 
 #[test]
@@ -181,16 +94,10 @@ fn what_lost_its_supervisor_is_ended_and_told_and_never_runs_twice() {
     assert!(!first.into_iter().any(runs), "the first containers live");
     let second = node.process_of("serving");
 
-    // Nobody is left to end what sees the processes of the node, until there is an agent again. All else ends by itself.
-    let mark = node.cluster.place.path("mark").display().to_string();
-    node.cluster.apply(pod("by-itself", &format!(": {mark}; {WAIT}")));
-    node.cluster.wait("pod/by-itself", "condition=Ready");
+    // Nobody is left to end what sees the processes of the node, until there is an agent again.
     node.kill_agent();
     node.kill_supervisor();
     assert!(runs(second));
-    if can_separate_processes() {
-        spin("a container ends with its supervisor", || !somebody_runs(&mark));
-    }
     node.start_agent("");
     spin("the second container ends", || !runs(second));
 }

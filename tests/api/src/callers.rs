@@ -1,5 +1,5 @@
 //! Whom a server on loopback answers: its owner, without credentials and without a proxy in between. Other users of the
-//! machine are in `cli/tests/e2e/unprivileged.rs`.
+//! machine are in `cli/tests/system/unprivileged.rs`.
 
 use bosun_proto::Kind;
 use bosun_proto::api::ListRequest;

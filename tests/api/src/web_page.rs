@@ -1,13 +1,9 @@
 //! The web page: its files, the sessions of browsers on other machines, and watches over WebSockets.
 
-use std::path::Path;
-use std::process::Command;
-
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bosun_client::Client;
 use bosun_host::Host;
-use bosun_host_testing::skipped;
 use bosun_proto::meta_v1::DeleteOptions;
 use bosun_proto::{Key, Kind};
 use futures::StreamExt;
@@ -209,42 +205,4 @@ async fn a_terminal_has_the_rights_of_the_session_and_only_on_the_own_page() {
         assert_eq!(answer.code, code, "{header:?}: {answer:?}");
     }
     server.stop().await;
-}
-
-/// Next runs, retries, what needs attention, and the colours of output.
-#[test]
-fn the_page_works_out_the_right_things() {
-    if !Command::new("node")
-        .arg("--version")
-        .output()
-        .is_ok_and(|output| output.status.success())
-    {
-        skipped("there is no Node.js (Debian: nodejs)");
-        return;
-    }
-    let disk = Host::system().disk;
-    let directory = tempfile::tempdir().expect("a temporary directory");
-    let place = |name: &str| directory.path().join(name);
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../control-plane/server/src/ui/page");
-    for name in disk.list(&page).expect("the files of the page") {
-        let content = disk.read(&page.join(&name)).expect("a file");
-        disk.write_atomically(&place(&name), &content).expect("a copy");
-    }
-    // Older versions of Node.js take files for modules only if this says so.
-    for (name, content) in [
-        ("package.json", r#"{"type": "module"}"#),
-        ("tests.mjs", include_str!("web_page_tests.mjs")),
-    ] {
-        disk.write_atomically(&place(name), content.as_bytes())
-            .expect("it is written");
-    }
-    let output = Command::new("node")
-        .arg(place("tests.mjs"))
-        .output()
-        .expect("it runs");
-    assert!(
-        output.stdout.ends_with(b"all done\n"),
-        "{}",
-        String::from_utf8_lossy(&output.stderr)
-    );
 }

@@ -1,4 +1,4 @@
-//! What the table should have. `cli/tests/network/` sends packets through it.
+//! What the table should have. `cli/tests/system/network/` sends packets through it.
 
 use bosun_proto::network::{TCP, record_key};
 use bosun_proto::networking_v1::NetworkPolicy;

@@ -229,13 +229,13 @@ mod tests {
         assert_eq!(identify(ALICE, Err(io::Error::other("why"))), "why");
     }
 
-    /// Who connects to `listen` by the address `ip`, as the listener sees it; `None` if the machine has no such address.
-    async fn identity(listen: &str, ip: &str) -> Option<PeerIdentity> {
+    /// Who connects to `listen` by the address `ip`, as the listener sees it.
+    async fn identity(listen: &str, ip: &str) -> PeerIdentity {
         let network = Host::system().network;
-        let listener = network.listen(listen.parse().unwrap()).await.ok()?;
+        let listener = network.listen(listen.parse().unwrap()).await.unwrap();
         let address = format!("{ip}:{}", listener.address().port());
-        let _client = network.connect(&address).await.ok()?;
-        Some(listener.accept().await.unwrap().peer().identity.clone())
+        let _client = network.connect(&address).await.unwrap();
+        listener.accept().await.unwrap().peer().identity.clone()
     }
 
     #[tokio::test]
@@ -245,16 +245,7 @@ mod tests {
             is_own: true,
         };
         for (listen, ip) in [("127.0.0.1:0", "127.0.0.1"), ("0.0.0.0:0", "127.0.0.3")] {
-            assert_eq!(identity(listen, ip).await.as_ref(), Some(&own), "{listen} {ip}");
-        }
-        // Some machines have no IPv6.
-        for (listen, ip) in [
-            ("[::1]:0", "[::1]"),
-            ("[::]:0", "127.0.0.1"),
-            ("127.0.0.1:0", "[::ffff:127.0.0.1]"),
-        ] {
-            let identity = identity(listen, ip).await;
-            assert!(identity.is_none_or(|identity| identity == own), "{listen} {ip}");
+            assert_eq!(identity(listen, ip).await, own, "{listen} {ip}");
         }
     }
 
@@ -264,24 +255,15 @@ mod tests {
             uid: geteuid().as_raw(),
             is_own: true,
         };
-        for listen in ["127.0.0.1:0", "[::1]:0"] {
-            // Some machines have no IPv6.
-            let Ok(listener) = TcpListener::bind(listen).await else {
-                continue;
-            };
-            let near = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
-            let identify = || OwnUser::current().identify_server(&near);
-            assert_eq!(identify().unwrap(), own, "{listen}: it has not accepted yet");
-            let (far, _) = listener.accept().await.unwrap();
-            assert_eq!(identify().unwrap(), own, "{listen}");
-            drop(far);
-            let closed = identify().unwrap_err();
-            assert_eq!(
-                closed.kind(),
-                io::ErrorKind::ConnectionAborted,
-                "{listen}: {closed}"
-            );
-        }
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let near = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let identify = || OwnUser::current().identify_server(&near);
+        assert_eq!(identify().unwrap(), own, "it has not accepted yet");
+        let (far, _) = listener.accept().await.unwrap();
+        assert_eq!(identify().unwrap(), own);
+        drop(far);
+        let closed = identify().unwrap_err();
+        assert_eq!(closed.kind(), io::ErrorKind::ConnectionAborted, "{closed}");
     }
 
     #[tokio::test]

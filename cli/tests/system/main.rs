@@ -1,0 +1,28 @@
+//! System tests: `bosun` with root, namespaces, container engines, a browser or the clients of Kubernetes. A test fails if the machine
+//! lacks what it needs, and says how to provide that. `cargo test --workspace --test system` runs them.
+#![cfg(test)]
+#![expect(
+    clippy::disallowed_methods,
+    reason = "these tests are about real processes, files and sockets"
+)]
+
+mod chaos;
+mod connections;
+mod cp;
+mod fencing;
+mod full_disks;
+mod ipv6;
+mod kubectl;
+mod needs;
+mod network;
+mod pressure;
+mod python;
+mod small_disk;
+mod unprivileged;
+mod web_page;
+mod web_page_tab;
+
+#[path = "../support/mod.rs"]
+mod support;
+
+use support::{cluster, manifests, node, ordinary_user, program};

@@ -1,0 +1,277 @@
+//! The web page in a real browser, with a cluster behind it.
+
+use std::process::Command;
+
+use serde_json::{Value, json};
+
+use crate::cluster::Cluster;
+use crate::manifests::{WAIT, cron_job, deployment, job, pod, replica_set};
+use crate::program::{Program, TestDirectory, text};
+use crate::web_page_tab::Tab;
+
+/// The names of the browser in Debian and elsewhere.
+const BROWSERS: [&str; 3] = ["chromium", "chromium-browser", "google-chrome"];
+
+#[test]
+fn a_browser_shows_which_job_has_failed_and_why() {
+    let browser = browser();
+    let cluster = Cluster::up();
+    cluster.apply(job("import", "echo 'no table <b>orders</b>'; exit 3"));
+    cluster.wait("job/import", "condition=Failed");
+    let mut tab = overview(browser, &cluster);
+    // The markup in the output has to be shown as text.
+    let reason = ["import", "exit code 3", "no table <b>orders</b>"];
+    tab.shows(&reason);
+    let page = tab.evaluate("document.body.innerHTML").to_string();
+    assert!(page.contains("attention"), "{page}");
+    tab.go("#/jobs/default/import")
+        .shows(&["Attempts", "Retry"])
+        .shows(&reason);
+}
+
+#[test]
+fn the_queue_shows_who_waits_and_leads_to_the_job() {
+    let browser = browser();
+    let cluster = Cluster::up();
+    let mut tab = overview(browser, &cluster);
+    let mut huge = job("huge", "true");
+    huge["spec"]["template"]["spec"]["containers"][0]["resources"] = json!({"requests": {"cpu": "999"}});
+    cluster.apply(huge);
+    tab.click("Queue")
+        .shows(&["Shares", "999 cpu", "Insufficient cpu"]);
+    tab.click("huge").shows(&["Suspend"]);
+}
+
+#[test]
+fn the_page_opens_in_the_namespace_of_the_command() {
+    let browser = browser();
+    let cluster = Cluster::up();
+    let address = cluster.ok("ui -n kube-system --no-browser");
+    let mut tab = Tab::open(browser, &cluster.place, address.trim());
+    assert_eq!(
+        tab.evaluate("localStorage.getItem('bosun-namespace') + location.search"),
+        "kube-system"
+    );
+}
+
+#[test]
+fn a_handler_that_returns_false_does_not_cancel_a_key() {
+    let browser = browser();
+    let dom = include_str!("../../../control-plane/server/src/ui/page/dom.js");
+    let script = "
+        let calls = 0;
+        render(document.body, h('input', {onkeydown: () => ++calls < 0}));
+        const key = new KeyboardEvent('keydown', {cancelable: true});
+        document.querySelector('input').dispatchEvent(key);
+        document.title = `calls: ${calls}, cancelled: ${key.defaultPrevented}`;";
+    let place = TestDirectory::new();
+    let html = format!("<script type=module>{dom}{script}</script>");
+    let address = format!("file://{}", place.file("key.html", html));
+    let page = loaded_page(browser, &place, &address);
+    assert!(page.contains("calls: 1, cancelled: false"), "{page}");
+}
+
+#[test]
+fn workloads_and_claims_have_pages_with_manifest_command_and_changes() {
+    let browser = browser();
+    let cluster = Cluster::up();
+    let claim = json!({
+        "metadata": {"name": "data"},
+        "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "10Mi"}}},
+    });
+    let mut tab = overview(browser, &cluster);
+    for (kind, name) in [
+        ("StatefulSet", "db"),
+        ("DaemonSet", "disks"),
+        ("Deployment", "web"),
+    ] {
+        let singular = kind.to_lowercase();
+        let object = format!("{singular}/{name}");
+        for version in ["first", "<b>second</b>"] {
+            let mut manifest = deployment(name, 1, version);
+            manifest["kind"] = json!(kind);
+            let spec = manifest["spec"].as_object_mut().expect("an object");
+            spec.remove("replicas");
+            if kind == "StatefulSet" {
+                spec.insert("volumeClaimTemplates".into(), json!([claim]));
+            }
+            cluster.apply(manifest);
+            cluster.ok(&format!("rollout status {object}"));
+        }
+        let address = cluster.ok(&format!("ui {object} --no-browser"));
+        assert!(
+            address.contains(&format!("#/{singular}s/default/{name}")),
+            "{address}"
+        );
+        tab.click(&format!("{kind}s"))
+            .shows(&["1 of 1 ready"])
+            .click(name);
+        tab.shows(&[
+            "echo serving",
+            r#"containers[main].env[VERSION].value first "<b>second</b>""#,
+        ]);
+        tab.click("Manifest");
+        tab.shows(&[
+            &format!("kind: {kind}"),
+            &format!("bosun get {object} -n default -o yaml"),
+        ]);
+        tab.click("Go back");
+        tab.shows(&[r#"env[VERSION].value "<b>second</b>" first"#]);
+    }
+    tab.click("Claims").click("data-db-0");
+    tab.shows(&["Bound", "10Mi", "its data is deleted", "db-0 Running"]);
+}
+
+#[test]
+fn a_service_shows_its_backends() {
+    let browser = browser();
+    let cluster = Cluster::with_pod();
+    cluster.ok("label pod p app=web");
+    let spec = json!({"clusterIP": "None", "selector": {"app": "web"}, "ports": [{"port": 80}]});
+    cluster.apply(json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "web"}, "spec": spec}));
+    cluster.apply("{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: closed}}");
+    let mut tab = overview(browser, &cluster);
+    tab.click("Services")
+        .shows(&["1 of 1 ready", "closed"])
+        .click("web");
+    tab.shows(&["web.default.svc.cluster.local", "127.0.0.1 Ready 80/TCP p"]);
+}
+
+#[test]
+fn a_job_that_cannot_be_scheduled_says_so_on_every_page() {
+    let browser = browser();
+    let cluster = Cluster::up();
+    let mut huge = cron_job("huge", "0 0 29 2 *", "true");
+    let template = &mut huge["spec"]["jobTemplate"]["spec"]["template"];
+    template["spec"]["containers"][0]["resources"] = json!({"requests": {"cpu": "5000"}});
+    cluster.apply(huge);
+    cluster.apply(job("import", "exit 3"));
+    let mut tab = overview(browser, &cluster);
+    tab.shows(&["1 CronJob: 1 not run yet", "import Job in default failed"]);
+    tab.click("CronJobs").shows(&["huge default No run yet"]);
+    tab.click("huge").click("Run now").shows(&["Unschedulable"]);
+    for place in ["#/cronjobs", "#/jobs", "#/"] {
+        let shown = tab.go(place).shows(&["Unschedulable"]).text();
+        assert!(!shown.contains("Starting"), "{place}: {shown}");
+    }
+    tab.shows(&["1 CronJob: 1 cannot start"]);
+}
+
+#[test]
+fn a_pod_shows_its_usage_and_has_a_terminal_in_a_browser_with_a_link() {
+    let browser = browser();
+    let cluster = Cluster::up();
+    let mut manifest = pod("tools", WAIT);
+    manifest["spec"]["containers"][0]["resources"] = json!({"requests": {"memory": "24Mi"}});
+    cluster.apply(manifest);
+    let told = cluster.ok(&format!("ui --link --address {}", cluster.address()));
+    let link = told.split_whitespace().find(|word| word.contains("#link="));
+    let mut tab = Tab::open(browser, &cluster.place, link.expect("a link"));
+    tab.shows(&["Sign out"]).go("#/pods/default/tools");
+    tab.shows(&["It has written nothing yet."]);
+    tab.click("Open a shell in main").shows(&["Ctrl+C"]);
+    tab.type_line(r"printf '<i>%d</i>xx\b\b\033[K!\n' $((6 * 7))");
+    tab.shows(&["<i>42</i>!"]);
+    tab.type_line("exit 3").shows(&["exit code 3"]);
+    tab.shows(&["iB requests 24 MiB, no limit"]);
+}
+
+#[test]
+fn a_silent_container_is_not_loading() {
+    let browser = browser();
+    let cluster = Cluster::up();
+    cluster.apply(pod("silent", WAIT));
+    cluster.wait("pod/silent", "condition=Ready");
+    let mut tab = overview(browser, &cluster);
+    tab.go("#/pods/default/silent")
+        .shows(&["It has written nothing yet."]);
+}
+
+#[test]
+fn a_drain_asks_before_a_pod_is_lost_and_waits_for_budgets() {
+    let browser = browser();
+    let cluster = Cluster::up();
+    let mut lone = pod("lone", &format!("trap 'exit 0' TERM; {WAIT}"));
+    lone["spec"]["containers"][0]["resources"] = json!({"requests": {"cpu": "250m"}});
+    cluster.apply(lone);
+    cluster.apply(replica_set("web", 1));
+    cluster.apply(json!({
+        "apiVersion": "policy/v1",
+        "kind": "PodDisruptionBudget",
+        "metadata": {"name": "keep-web"},
+        "spec": {"minAvailable": 1, "selector": {"matchLabels": {"app": "web"}}},
+    }));
+    cluster.wait_field("replicaset/web", ".status.readyReplicas", "1");
+    cluster.wait("pod/lone", "condition=Ready");
+    let mut tab = overview(browser, &cluster);
+    tab.go("#/nodes/node-1");
+    tab.shows(&["Processors requested 0.25 of", "lone default"]);
+    tab.click("Drain…")
+        .shows(&["no controller recreates: default/lone"]);
+    // Without the check mark, the dialog stays.
+    tab.click("Drain").shows(&["Drain node-1?"]);
+    tab.click("Delete the pods").click("Drain");
+    tab.shows(&["Cordoned", "1 pod left: default/web-", "keep-web"]);
+    cluster.ok("delete poddisruptionbudget keep-web");
+    tab.shows(&["node-1 is drained", "No pod is here"]);
+}
+
+#[test]
+fn no_label_of_a_timeline_covers_another() {
+    let browser = browser();
+    let cluster = Cluster::of_server_alone();
+    let mut tab = overview(browser, &cluster);
+    let script = "(async () => {
+        const files = ['dom', 'format', 'timeline'].map((name) => import(`/ui/${name}.js`));
+        const [{render}, {learnTime}, {rangeChoice, timeline}] = await Promise.all(files);
+        const place = document.body.appendChild(Object.assign(document.createElement('div'), {className: 'page'}));
+        const wrong = [];
+        for (const [range, minutes] of [['hour', 1], ['day', 11]]) {
+            for (let step = 0; step < 20; step += 1) {
+                learnTime(new Date(2026, 5, 3, 3, step * minutes).toString());
+                render(place, timeline([], {jobs: []}, [], rangeChoice(range).range(), false));
+                const boxes = [...place.querySelectorAll('.track > *')].map((label) => label.getBoundingClientRect());
+                const shown = boxes.filter(({width}) => width > 0).sort((a, b) => a.left - b.left);
+                const overlaps = shown.some((box, index) => index > 0 && box.left < shown[index - 1].right);
+                if (overlaps || shown.length < 4) wrong.push(place.innerText);
+            }
+        }
+        place.remove();
+        return wrong;
+    })()";
+    for width in [360, 770, 900, 1110, 1400] {
+        tab.set_width(width);
+        assert_eq!(tab.evaluate(script), Value::Array(Vec::new()), "{width} px");
+    }
+}
+
+fn overview(browser: &str, cluster: &Cluster) -> Tab {
+    Tab::open(
+        browser,
+        &cluster.place,
+        &format!("http://{}/ui/", cluster.address()),
+    )
+}
+
+/// The name of the installed browser.
+fn browser() -> &'static str {
+    let is_there = |name: &&str| Command::new(name).arg("--version").output().is_ok();
+    let found = BROWSERS.into_iter().find(is_there);
+    found.expect("this test needs a browser: install the Debian package chromium")
+}
+
+/// The HTML of a page after its scripts have run.
+fn loaded_page(browser: &str, place: &TestDirectory, address: &str) -> String {
+    let mut command = Command::new(browser);
+    let profile = format!("--user-data-dir={}", text(&place.path("browser")));
+    command
+        .args([
+            "--headless=new",
+            "--no-sandbox",
+            "--disable-gpu",
+            // This time stands still until a response begins, but runs while its body comes, as that of a log does.
+            "--virtual-time-budget=300000",
+        ])
+        .args([&*profile, "--dump-dom", address]);
+    Program::start(command, address, "").end().succeeded()
+}

@@ -1,6 +1,7 @@
 //! What released versions have stored opens whole. Each folder of `cli/tests/released/` was written by the program of that commit: a
 //! server's data directory, and the objects that it listed, one list a line. The key of the backup protects nothing else.
 
+use std::ops::RangeInclusive;
 use std::process::Command;
 
 use serde_json::Value;
@@ -68,7 +69,7 @@ fn assert_contains(opened: &Value, stored: &Value, path: &str) {
 
 #[test]
 fn the_data_directories_of_all_releases_open() {
-    for release in ["6b23446", "5a823d95"] {
+    for release in ["6b23446", "5a823d95", "d392794e"] {
         let cluster = open(release);
         assert_has_objects_of(&cluster, release);
         let output = cluster.ok("logs job/broken -n shop");
@@ -76,20 +77,69 @@ fn the_data_directories_of_all_releases_open() {
     }
 }
 
-#[test]
-fn the_runs_that_5a823d95_has_recorded_stay_readable() {
-    let cluster = open("5a823d95");
+/// The CronJob `ticks` has run every 5 s in this range of Unix times. Only its last Job still exists.
+fn assert_has_runs(release: &str, times: RangeInclusive<u64>) {
+    let cluster = open(release);
     let runs = cluster.ok("history cronjob/ticks --limit 0 -o name");
-    for due in (1_798_363_608..=1_798_363_643).step_by(5) {
+    for due in times.step_by(5) {
         assert!(runs.contains(&format!("ticks-{due}")), "{runs}");
         assert!(cluster.ok(&format!("logs job/ticks-{due}")).contains("tick"));
     }
 }
 
 #[test]
+fn the_runs_that_5a823d95_has_recorded_stay_readable() {
+    assert_has_runs("5a823d95", 1_798_363_608..=1_798_363_643);
+}
+
+#[test]
+fn the_runs_that_d392794e_has_recorded_stay_readable() {
+    assert_has_runs("d392794e", 1_798_644_077..=1_798_644_092);
+}
+
+fn assert_backup_is_restored(release: &str) {
+    let options = format!("--restore {RELEASED}/{release}/backup --lease 1s --lost-after 3s");
+    assert_has_objects_of(&Cluster::of_server_with(&options), release);
+}
+
+#[test]
 fn a_backup_of_5a823d95_is_restored() {
-    let cluster = Cluster::of_server_with(&format!(
-        "--restore {RELEASED}/5a823d95/backup --lease 1s --lost-after 3s"
-    ));
-    assert_has_objects_of(&cluster, "5a823d95");
+    assert_backup_is_restored("5a823d95");
+}
+
+#[test]
+fn a_backup_of_d392794e_is_restored() {
+    assert_backup_is_restored("d392794e");
+}
+
+#[test]
+fn services_and_the_quota_of_d392794e_keep_what_they_have_allocated() {
+    let cluster = open("d392794e");
+    for (spec, taken) in [
+        ("type: NodePort, ports: [{port: 80, nodePort: 30080}]", "30080"),
+        ("clusterIP: 10.96.71.254, ports: [{port: 80}]", "10.96.71.254"),
+    ] {
+        let service =
+            format!("{{apiVersion: v1, kind: Service, metadata: {{name: second}}, spec: {{{spec}}}}}");
+        cluster
+            .pipe("apply -f -", service)
+            .refused(&[taken, "is already allocated"]);
+    }
+    cluster.wait_field("quota/team -n shop", ".status.used.pods", "2");
+}
+
+#[test]
+fn the_failed_run_of_a_pipeline_of_d392794e_goes_on() {
+    let cluster = open("d392794e");
+    let runs = cluster.ok("history pipeline/extract --failed");
+    assert!(runs.contains("failed: load; skipped: report"), "{runs}");
+    assert_eq!(
+        cluster.ok("logs job/load-t750bf037"),
+        "the database does not answer\n"
+    );
+    let retried = cluster.ok("retry job/load-t750bf037");
+    assert!(
+        retried.contains("the run extract-t750bf037 goes on with load, report"),
+        "{retried}"
+    );
 }

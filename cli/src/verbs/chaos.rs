@@ -12,7 +12,7 @@ use crate::signals::{Stop, hung_up};
 use crate::verbs::shared_options::ManifestFiles;
 use anyhow::{Context as _, Result, anyhow};
 use bosun_chaos::trial::{CHOICES, Choice, Finding, Moment, Plan, Report, Status, Trial};
-use bosun_chaos::{Cluster, Layout, Needs, Network, remove_directory};
+use bosun_local_cluster::{Cluster, Layout, Needs, Network, remove_directory};
 use clap::Args as ClapArgs;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use std::os::unix::fs::DirBuilderExt;

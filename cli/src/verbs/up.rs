@@ -12,7 +12,7 @@ use crate::host_names::{self, parse_host_name};
 use crate::output::terminal::print_line;
 use crate::signals::Stop;
 use anyhow::Result;
-use bosun_chaos::Layout;
+use bosun_local_cluster::Layout;
 use bosun_node_agent::ResourceOption;
 use bosun_node_agent::runtime::supervisor::Lifetime;
 use clap::Args as ClapArgs;

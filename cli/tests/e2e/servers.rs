@@ -2,23 +2,23 @@
 //! after all were killed.
 
 use std::collections::BTreeMap;
-use std::net::TcpListener;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use bosun_local_cluster::{Cluster, Layout, Machine, Processes, Supervision};
 use rustix::process::Signal;
 
 use crate::manifests::{WAIT, pod};
-use crate::program::{Output, Program, TestDirectory, text};
+use crate::program::{Output, TestDirectory, spin, text};
 
 /// How long a change of the servers may take. Far more than any needs.
 const DEADLINE: Duration = Duration::from_mins(1);
 
+const NAMES: [&str; 3] = ["server-1", "server-2", "server-3"];
+
 struct Servers {
-    /// Further options of each server.
-    options: &'static str,
+    cluster: Cluster,
     place: TestDirectory,
-    addresses: BTreeMap<&'static str, String>,
-    running: BTreeMap<&'static str, Program>,
 }
 
 impl Servers {
@@ -26,53 +26,60 @@ impl Servers {
         Self::form_with("")
     }
 
-    fn form_with(options: &'static str) -> Self {
-        let names = ["a", "b", "c"];
-        // All at once, so that they differ.
-        let free = names.map(|_| TcpListener::bind("127.0.0.1:0").expect("a free port"));
-        let address = |listener: &TcpListener| listener.local_addr().expect("an address").to_string();
-        let addresses = names.into_iter().zip(free.iter().map(address)).collect();
-        drop(free);
-        let mut servers = Self {
-            options,
-            place: TestDirectory::new(),
-            addresses,
-            running: BTreeMap::new(),
+    /// With further options for each server.
+    fn form_with(options: &str) -> Self {
+        let place = TestDirectory::new();
+        let layout = Layout {
+            nodes: 0,
+            server_options: options.split_whitespace().map(str::to_owned).collect(),
+            has_keyring: false,
+            supervision: Supervision::Foreground,
+            ..Layout::new(env!("CARGO_BIN_EXE_bosun"), &place.path(""))
         };
-        for name in names {
-            servers.start(name);
-        }
-        servers.until_voters("a b c");
+        let cluster = layout.start(None).expect("the servers start");
+        let servers = Self { cluster, place };
+        servers.until_all_vote();
         servers
     }
 
     fn list(&self) -> String {
-        self.addresses.values().cloned().collect::<Vec<_>>().join(",")
+        self.cluster.addresses.join(",")
     }
 
-    fn directory(&self, name: &str) -> std::path::PathBuf {
-        self.place.path(&format!("server-{name}"))
+    fn machine(&mut self, name: &str) -> &mut dyn Machine {
+        let found = self.cluster.machines().find(|machine| machine.name() == name);
+        &mut **found.expect("a server of this name")
     }
 
-    fn line(&self, name: &str) -> String {
-        format!(
-            "server --name {name} --listen {} --servers {} --data-dir {} {}",
-            self.addresses[name],
-            self.list(),
-            text(&self.directory(name)),
-            self.options
-        )
+    fn processes(&mut self, name: &str) -> &Processes {
+        self.machine(name).processes().expect("it is a process")
     }
 
-    fn start(&mut self, name: &'static str) {
-        let program = self.place.start(&self.line(name));
-        self.running.insert(name, program);
+    fn directory(&mut self, name: &str) -> PathBuf {
+        self.processes(name).data()
+    }
+
+    fn start(&mut self, name: &str) {
+        self.machine(name).start().expect("it starts");
     }
 
     fn kill_9(&mut self, name: &str) {
-        let program = self.running.remove(name).expect("it runs");
-        program.signal(Signal::KILL);
-        assert_eq!(program.end().code, None);
+        assert!(self.machine(name).pid().is_some(), "{}", self.cluster.log_ends());
+        self.machine(name).kill().expect("it is killed");
+    }
+
+    /// Waits until a server ends by itself. Returns what it has logged since its last such end.
+    fn end(&mut self, name: &str) -> Output {
+        spin("the end of the server", || self.machine(name).pid().is_none());
+        let server = self.processes(name);
+        let stderr = std::fs::read_to_string(server.log()).expect("its log");
+        std::fs::remove_file(server.log()).expect("its log");
+        Output {
+            line: name.to_owned(),
+            stdout: String::new(),
+            stderr,
+            code: server.exit_status.and_then(|status| status.code()),
+        }
     }
 
     /// Runs a verb against all of them.
@@ -97,14 +104,13 @@ impl Servers {
         }
     }
 
-    /// Waits until these servers vote and answer, and no others are there.
+    /// Waits until all servers vote and answer, and no others are there.
     #[track_caller]
-    fn until_voters(&self, names: &str) {
-        let wanted: Vec<&str> = names.split_whitespace().collect();
-        self.until(names, || {
+    fn until_all_vote(&self) {
+        self.until("all vote", || {
             let table = self.table();
             let voting = |row: &Vec<String>| row[3] != "learner" && row[4] == "now";
-            table.keys().map(String::as_str).eq(wanted.iter().copied()) && table.values().all(voting)
+            table.keys().map(String::as_str).eq(NAMES) && table.values().all(voting)
         });
     }
 
@@ -113,8 +119,8 @@ impl Servers {
         let mut leader = None;
         self.until("one leads", || {
             let table = self.table();
-            let leads = |name: &&&str| table.get(**name).is_some_and(|row| row[3] == "leader");
-            leader = self.addresses.keys().find(leads).copied();
+            let leads = |name: &&str| table.get(*name).is_some_and(|row| row[3] == "leader");
+            leader = NAMES.into_iter().find(leads);
             leader.is_some()
         });
         leader.expect("it was awaited")
@@ -123,15 +129,18 @@ impl Servers {
     /// Waits until all that run answer with the same namespaces, these among them.
     #[track_caller]
     fn until_equal(&self, names: &[&str]) {
-        let read = |name: &&str| {
-            let address = Some(self.addresses[*name].as_str());
+        let read = |address: &String| {
             self.place
-                .start_with("get namespaces -o json", address, "")
+                .start_with("get namespaces -o json", Some(address), "")
                 .end()
                 .stdout
         };
+        let servers = self.cluster.servers.iter().zip(&self.cluster.addresses);
+        let running: Vec<&String> = servers
+            .filter_map(|(server, address)| server.processes()?.process().map(|_| address))
+            .collect();
         self.until("the same state everywhere", || {
-            let states: Vec<String> = self.running.keys().map(read).collect();
+            let states: Vec<String> = running.iter().copied().map(read).collect();
             let complete = |state: &String| names.iter().all(|name| state.contains(&format!("\"{name}\"")));
             states.windows(2).all(|pair| pair[0] == pair[1]) && states.iter().all(complete)
         });
@@ -165,16 +174,16 @@ fn three_servers_lose_one_replace_it_and_survive_a_kill_of_all() {
     servers.until("a new number", || {
         servers.table().get(victim).is_some_and(|row| row[1] != number)
     });
-    servers.until_voters("a b c");
+    servers.until_all_vote();
     servers.until_equal(&["before", "with-two"]);
 
-    for name in ["a", "b", "c"] {
+    for name in NAMES {
         servers.kill_9(name);
     }
-    for name in ["a", "b", "c"] {
+    for name in NAMES {
         servers.start(name);
     }
-    servers.until_voters("a b c");
+    servers.until_all_vote();
     servers.write("after");
     servers.until_equal(&["before", "with-two", "after"]);
 }
@@ -189,7 +198,7 @@ fn the_last_of_three_goes_on_alone() {
         .bosun("servers recover")
         .refused(&["has a leader and works"]);
     let survivor = servers.leader();
-    for name in ["a", "b", "c"].into_iter().filter(|name| *name != survivor) {
+    for name in NAMES.into_iter().filter(|name| *name != survivor) {
         servers.kill_9(name);
     }
     servers.until("people are told what is wrong", || {
@@ -215,12 +224,10 @@ fn a_server_is_removed_and_joins_anew() {
     let mut servers = Servers::form();
     let leader = servers.leader();
     servers.bosun(&format!("servers remove {leader}")).succeeded();
-    let ended = servers.running.remove(leader).expect("it ran").end();
+    let ended = servers.end(leader);
     ended.refused(&["was removed from the cluster", "move its data directory"]);
-    servers
-        .place
-        .bosun(&servers.line(leader))
-        .refused(&["was removed from the cluster"]);
+    servers.start(leader);
+    servers.end(leader).refused(&["was removed from the cluster"]);
     servers.write("with-two");
     servers
         .bosun("servers remove nobody")
@@ -228,7 +235,7 @@ fn a_server_is_removed_and_joins_anew() {
 
     std::fs::remove_dir_all(servers.directory(leader)).expect("its directory");
     servers.start(leader);
-    servers.until_voters("a b c");
+    servers.until_all_vote();
     servers.until_equal(&["with-two"]);
 
     // On a busy machine it may just not have answered for a moment.
@@ -238,17 +245,19 @@ fn a_server_is_removed_and_joins_anew() {
     servers.until("it leads", || servers.leader() == leader);
 
     // Its directory is its own.
-    let other = servers.place.bosun(&format!(
+    let other = format!(
         "server --name other --listen 127.0.0.1:0 --data-dir {}",
         text(&servers.directory(leader))
-    ));
-    other.refused(&["in use by another bosun process"]);
+    );
+    servers
+        .place
+        .bosun(&other)
+        .refused(&["in use by another bosun process"]);
     servers.kill_9(leader);
-    let other = servers.place.bosun(&format!(
-        "server --name other --listen 127.0.0.1:0 --data-dir {}",
-        text(&servers.directory(leader))
-    ));
-    other.refused(&["--name other", &format!("belongs to server {leader}")]);
+    servers
+        .place
+        .bosun(&other)
+        .refused(&["--name other", &format!("belongs to server {leader}")]);
 }
 
 #[test]
@@ -264,7 +273,7 @@ fn each_server_leads_to_the_pods_of_an_agent() {
     servers
         .bosun("wait pod/p --for=condition=Ready --timeout=60s")
         .succeeded();
-    for address in servers.addresses.values() {
+    for address in &servers.cluster.addresses {
         let exec = servers
             .place
             .start_with("exec -i p -- cat", Some(address), "said to each");

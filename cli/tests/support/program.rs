@@ -7,6 +7,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use bosun_local_cluster::Process;
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
@@ -161,7 +162,7 @@ impl Output {
 
 /// A program that runs. Killed when dropped.
 pub(crate) struct Program {
-    child: Child,
+    child: Process,
     line: String,
     lines: Receiver<(Stream, String)>,
     limit: Instant,
@@ -181,7 +182,7 @@ impl Program {
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped());
-        let mut child = command.spawn().expect("bosun starts");
+        let mut child = Process::spawn(&mut command).expect("bosun starts");
         let mut stdin = child.stdin.take().expect("it was asked for");
         let input = input.to_owned();
         // A program that ends before it has read everything is no failure of the test.
@@ -243,7 +244,7 @@ impl Program {
     }
 
     pub(crate) fn signal(&self, signal: Signal) {
-        kill_process(Pid::from_child(&self.child), signal).expect("it is not waited for yet");
+        self.child.signal(signal).expect("it is not waited for yet");
     }
 
     /// Waits for its end.
@@ -259,14 +260,6 @@ impl Program {
             stderr: std::mem::take(&mut self.stderr),
             code: status.code(),
         }
-    }
-}
-
-impl Drop for Program {
-    fn drop(&mut self) {
-        // Either may say that it has ended already.
-        drop(self.child.kill());
-        drop(self.child.wait());
     }
 }
 

@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use bosun_local_cluster::{Cluster, Machine};
 use tokio::time::sleep;
 
-use crate::cluster::Cluster;
 use crate::faults::VOTE_MAX;
-use crate::machine::Machine;
 
 /// How far a disk goes back.
 const COPY_AGE: Duration = Duration::from_secs(3);

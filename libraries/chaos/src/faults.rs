@@ -3,14 +3,11 @@
 use std::time::Duration;
 
 use anyhow::{Result, bail};
+use bosun_local_cluster::{Cluster, Machine, Needs, OFF_MAX_SECONDS, Processes, SlowDisk};
 use tokio::time::{Instant, sleep};
 
-use crate::cluster::Cluster;
 use crate::disk_damage::{self, DiskDamage};
-use crate::machine::{Machine, Needs};
 use crate::random::Random;
-use crate::slow_disk::SlowDisk;
-use crate::wall_clock;
 
 /// How long a server that was replaced or killed before may take until it votes.
 pub(crate) const VOTE_MAX: Duration = Duration::from_mins(1);
@@ -287,17 +284,15 @@ impl Faults {
                 node.unplug();
             }
             Fault::SlowServer => {
-                let place = cluster.servers[server]
-                    .processes()
-                    .and_then(|server| server.place.as_ref());
-                place.map_or(Ok(()), crate::network::Holder::slow)?;
+                let server = cluster.servers[server].processes();
+                server.map_or(Ok(()), Processes::slow_links)?;
             }
             Fault::FullDisk => cluster.on_small_disk("cat /dev/zero > filler || true")?,
             Fault::SlowDisks => return self.slow_disks(cluster, server, length).await,
             Fault::DamageDisk(damage) => disk_damage::damage(cluster, server, damage).await?,
             Fault::ReplaceServer => replace(cluster, server).await?,
             Fault::MisdateLeader => {
-                let seconds = i64::try_from(1 + self.random.below(wall_clock::OFF_MAX_SECONDS))?;
+                let seconds = i64::try_from(1 + self.random.below(OFF_MAX_SECONDS))?;
                 let ahead = if self.random.below(2) == 0 {
                     seconds
                 } else {
@@ -381,11 +376,8 @@ fn cut(cluster: &Cluster, server: usize, direction: Direction) -> Result<()> {
 
 /// From now on nothing of what `other` sends arrives at `machine`.
 fn deafen(machine: &dyn Machine, other: &dyn Machine) -> Result<()> {
-    match (
-        machine.processes().and_then(|machine| machine.place.as_ref()),
-        other.processes(),
-    ) {
-        (Some(place), Some(other)) => place.deafen(other.address),
+    match (machine.processes(), other.processes()) {
+        (Some(machine), Some(other)) => machine.deafen(other),
         _ => Ok(()),
     }
 }

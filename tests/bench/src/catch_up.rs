@@ -31,7 +31,7 @@ pub(crate) async fn measure(megabytes_of_state: usize) -> anyhow::Result<()> {
     let client = servers.client()?;
     let leader = servers.leader().await?;
     let away = (leader + 1) % 3;
-    servers.kill_server(away);
+    servers.kill_server(away)?;
     fill(&client, megabytes_of_state * 1_000_000 / OBJECT_BYTES).await?;
     let alone = write_until(&client, "before", async {
         tokio::time::sleep(Duration::from_secs(2)).await;

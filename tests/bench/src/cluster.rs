@@ -2,32 +2,23 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use bosun_client::{Client, Query};
 use bosun_host::Host;
 use bosun_proto::Kind;
-use bosun_proto::core_v1::Node;
 use bosun_proto::meta_v1::DeleteOptions;
-use tempfile::TempDir;
 
-use crate::process::{Process, free_addresses, program};
-use crate::servers::awaited;
+use crate::process::resident_bytes;
+use crate::servers::{PODS_MAX, Servers, awaited, process_of, words};
 
-/// More than any load here puts on the node at once.
-const PODS_MAX: &str = "1000";
-/// How long the cluster may take to come up.
-const START_MAX: Duration = Duration::from_secs(20);
 /// How long a node may take to remove the containers of pods that are gone.
 const REMOVAL: Duration = Duration::from_secs(3);
 
 /// A running cluster; ends when dropped.
 pub(crate) struct Cluster {
-    server: Process,
-    agent: Process,
-    address: String,
+    servers: Servers,
     /// A client of it.
     pub(crate) client: Client,
-    _directory: TempDir,
 }
 
 impl Cluster {
@@ -38,58 +29,29 @@ impl Cluster {
 
     /// One whose containers this runtime runs, as `bosun agent --runtime` takes it.
     pub(crate) async fn start_with(runtime: &str) -> anyhow::Result<Self> {
-        let program = program()?;
-        let directory = tempfile::tempdir().context("a temporary directory")?;
-        let host = Host::system();
-        let listen = free_addresses(&host, 1).await?.remove(0);
-        let data = |name: &str| directory.path().join(name).display().to_string();
-        let server = Process::start(
-            program.as_os_str(),
-            &["server", "--data-dir", &data("server"), "--listen", &listen],
-        )?;
-        let agent_arguments = [
-            "agent",
-            // An engine would start the network of pods, and change the routes of this machine.
-            if runtime == "process" {
-                "--network=auto"
-            } else {
-                "--network=relay"
-            },
-            "--runtime",
-            runtime,
-            "--node-name",
-            "bench",
-            "--data-dir",
-            &data("agent"),
-            "--max-pods",
-            PODS_MAX,
-        ];
-        let agent = Process::start(
-            program.as_os_str(),
-            &[&agent_arguments[..], &["--server", &listen]].concat(),
-        )?;
-        let client = Client::new(&host, std::slice::from_ref(&listen))?;
-        let cluster = Self {
-            server,
-            agent,
-            address: listen,
-            client,
-            _directory: directory,
-        };
-        tokio::time::timeout(START_MAX, cluster.node_is_ready())
-            .await
-            .with_context(|| format!("the node was not ready within {START_MAX:?}"))??;
-        Ok(cluster)
+        let mut servers = Servers::start_with(|layout| {
+            (layout.servers, layout.nodes) = (1, 1);
+            layout.agent_options = words(&format!("--runtime {runtime} --max-pods {PODS_MAX}"));
+            if runtime != "process" {
+                // An engine would start the network of pods, and change the routes of this machine.
+                layout.pod_network = "relay";
+            }
+        })
+        .await?;
+        servers.machines.ready().await?;
+        let client = Client::new(&Host::system(), &servers.machines.addresses)?;
+        Ok(Self { servers, client })
     }
 
     /// Where the server listens.
     pub(crate) fn address(&self) -> &str {
-        &self.address
+        &self.servers.machines.addresses[0]
     }
 
     /// Resident memory of server and agent, in bytes.
     pub(crate) fn resident_bytes(&self) -> anyhow::Result<(u64, u64)> {
-        Ok((self.server.resident_bytes()?, self.agent.resident_bytes()?))
+        let agent = process_of(&*self.servers.machines.nodes[0])?;
+        Ok((resident_bytes(self.servers.process(0)?)?, resident_bytes(agent)?))
     }
 
     /// Removes all Jobs with their pods, and waits until the node has removed the containers: an engine would keep them.
@@ -109,25 +71,5 @@ impl Cluster {
         .await?;
         tokio::time::sleep(REMOVAL).await;
         Ok(())
-    }
-
-    async fn node_is_ready(&self) -> anyhow::Result<()> {
-        loop {
-            let nodes = self
-                .client
-                .list_as::<Node>(Query::new(Kind::Node, ""))
-                .await
-                .unwrap_or_default();
-            let is_ready = |node: &Node| {
-                let conditions = node.status.iter().flat_map(|status| &status.conditions);
-                conditions
-                    .into_iter()
-                    .any(|condition| condition.r#type == "Ready" && condition.status == "True")
-            };
-            if nodes.iter().any(|node| is_ready(node)) {
-                return Ok(());
-            }
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
     }
 }

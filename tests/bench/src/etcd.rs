@@ -1,18 +1,20 @@
 //! Three members of etcd beside us, and as much of its protocol as a put takes.
 
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
 use bosun_client::endpoint;
 use bosun_host::Host;
+use bosun_local_cluster::Process;
 use tempfile::TempDir;
 use tonic::client::Grpc;
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::Channel;
 use tonic_prost::ProstCodec;
 
-use crate::process::{Process, free_addresses};
+use crate::process::{free_addresses, processor_time, resident_bytes, spawn};
 use crate::servers::awaited;
 
 /// The members' data may grow to so many bytes; the default is too little for a long run.
@@ -58,10 +60,7 @@ pub(crate) struct Etcd {
 impl Etcd {
     /// Whether the program is there, and which version.
     pub(crate) fn version() -> Option<String> {
-        let output = std::process::Command::new("etcd")
-            .arg("--version")
-            .output()
-            .ok()?;
+        let output = Command::new("etcd").arg("--version").output().ok()?;
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         text.lines()
             .next()?
@@ -73,7 +72,7 @@ impl Etcd {
     pub(crate) async fn start() -> anyhow::Result<Self> {
         let host = Host::system();
         let directory = tempfile::tempdir().context("a temporary directory")?;
-        let addresses = free_addresses(&host, 6).await?;
+        let addresses = free_addresses(6)?;
         let (clients, peers) = addresses.split_at(3);
         let cluster: Vec<_> = (0..3).map(|i| format!("m{i}=http://{}", peers[i])).collect();
         let cluster = cluster.join(",");
@@ -98,7 +97,10 @@ impl Etcd {
                 .iter()
                 .flat_map(|(name, value)| [*name, *value])
                 .collect();
-            members.push(Process::start("etcd".as_ref(), &arguments)?);
+            let mut etcd = Command::new("etcd");
+            members.push(spawn(
+                etcd.args(arguments).stdin(Stdio::null()).stdout(Stdio::null()),
+            )?);
         }
         let etcd = Self {
             host,
@@ -138,12 +140,12 @@ impl Etcd {
 
     /// Resident memory of each member, in bytes.
     pub(crate) fn resident_bytes(&self) -> anyhow::Result<Vec<u64>> {
-        self.members.iter().map(Process::resident_bytes).collect()
+        self.members.iter().map(resident_bytes).collect()
     }
 
     /// How long processors have worked for all members.
     pub(crate) fn processor_time(&self) -> anyhow::Result<Duration> {
-        self.members.iter().map(Process::processor_time).sum()
+        self.members.iter().map(processor_time).sum()
     }
 }
 

@@ -22,7 +22,7 @@ pub(crate) async fn measure(trials: usize) -> anyhow::Result<()> {
             .create(&event(&format!("before-{trial}"), ""), false)
             .await?;
         let start = Instant::now();
-        servers.kill_server(leader);
+        servers.kill_server(leader)?;
         times.push(first_write(&client, trial, start).await?);
         servers.start_server(leader)?;
         servers.whole().await?;

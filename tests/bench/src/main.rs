@@ -113,6 +113,7 @@ enum What {
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
+    process::raise_open_files_limit()?;
     let what = Args::parse().what;
     // `scale` reads what its agents print.
     if !matches!(what, What::Agents(_)) {

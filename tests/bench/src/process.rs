@@ -1,79 +1,44 @@
-//! Programs as processes of their own, ended when dropped.
+//! Finds the program to measure, runs tools, and reads what a process has used.
 
-use std::collections::BTreeSet;
-use std::ffi::OsStr;
-use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
-use bosun_host::Host;
-use rustix::process::{Pid, Signal, kill_process};
+use bosun_local_cluster::Process;
+use rustix::process::{Resource, getrlimit, setrlimit};
 
-/// A running process; killed when dropped.
-pub(crate) struct Process(Child);
-
-impl Process {
-    /// Starts a program, with what it prints thrown away and its errors shown.
-    pub(crate) fn start<A: AsRef<OsStr>>(program: &OsStr, arguments: &[A]) -> anyhow::Result<Self> {
-        let mut command = Command::new(program);
-        Self::spawn(command.args(arguments).stdin(Stdio::null()).stdout(Stdio::null()))
-    }
-
-    /// Starts a command, with its errors shown.
-    pub(crate) fn spawn(command: &mut Command) -> anyhow::Result<Self> {
-        let log = std::env::var_os("BOSUN_LOG").unwrap_or("error".into());
-        let child = command.env("BOSUN_LOG", log).spawn();
-        let child = child.with_context(|| format!("cannot start {}", command.get_program().display()))?;
-        Ok(Self(child))
-    }
-
-    /// Its input and output, if the command had pipes for them. They can be taken once.
-    pub(crate) fn take_pipes(&mut self) -> Option<(ChildStdin, ChildStdout)> {
-        self.0.stdin.take().zip(self.0.stdout.take())
-    }
-
-    /// Stops it (SIGSTOP). Its connections stay open and nobody answers, as when its machine has lost power.
-    pub(crate) fn freeze(&self) -> anyhow::Result<()> {
-        kill_process(Pid::from_child(&self.0), Signal::STOP).context("cannot stop a process")
-    }
-
-    /// Ends it at once (SIGKILL), and waits until it is gone.
-    pub(crate) fn kill(mut self) {
-        self.end();
-    }
-
-    /// Resident memory in bytes, as the kernel counts it.
-    pub(crate) fn resident_bytes(&self) -> anyhow::Result<u64> {
-        resident_bytes_of(&self.0.id().to_string())
-    }
-
-    /// How long processors have worked for it since its start. Source: proc(5), fields 14 and 15 of `/proc/PID/stat`.
-    pub(crate) fn processor_time(&self) -> anyhow::Result<Duration> {
-        let path = format!("/proc/{}/stat", self.0.id());
-        let stat = std::fs::read_to_string(&path).with_context(|| path.clone())?;
-        // Field 2 is the name of the program in brackets, which may contain spaces.
-        let (_, fields) = stat
-            .rsplit_once(')')
-            .with_context(|| format!("{path} has no name"))?;
-        let times = fields.split_whitespace().skip(11).take(2);
-        let ticks: u64 = times.filter_map(|time| time.parse::<u64>().ok()).sum();
-        let ticks_per_second = rustix::param::clock_ticks_per_second();
-        Ok(Duration::from_millis(ticks * 1000 / ticks_per_second))
-    }
-
-    fn end(&mut self) {
-        // It may have ended by itself; either way nothing is left of it.
-        drop(self.0.kill());
-        drop(self.0.wait());
-    }
+/// Starts a command, with its errors shown.
+pub(crate) fn spawn(command: &mut Command) -> anyhow::Result<Process> {
+    let log = std::env::var_os("BOSUN_LOG").unwrap_or("error".into());
+    let process = Process::spawn(command.env("BOSUN_LOG", log));
+    process.with_context(|| format!("cannot start {}", command.get_program().display()))
 }
 
-impl Drop for Process {
-    fn drop(&mut self) {
-        self.end();
-    }
+/// Raises the soft limit of open files to the hard limit, for this process and its children. Each connection holds a file.
+pub(crate) fn raise_open_files_limit() -> anyhow::Result<()> {
+    let mut limit = getrlimit(Resource::Nofile);
+    limit.current = limit.maximum;
+    setrlimit(Resource::Nofile, limit).context("cannot raise the limit of open files")
+}
+
+/// Resident memory in bytes, as the kernel counts it.
+pub(crate) fn resident_bytes(process: &Process) -> anyhow::Result<u64> {
+    resident_bytes_of(&process.id().to_string())
+}
+
+/// The CPU time of a process since its start. Source: proc(5), fields 14 and 15 of `/proc/PID/stat`.
+pub(crate) fn processor_time(process: &Process) -> anyhow::Result<Duration> {
+    let path = format!("/proc/{}/stat", process.id());
+    let stat = std::fs::read_to_string(&path).with_context(|| path.clone())?;
+    // Field 2 is the name of the program in brackets, which may contain spaces.
+    let (_, fields) = stat
+        .rsplit_once(')')
+        .with_context(|| format!("{path} has no name"))?;
+    let times = fields.split_whitespace().skip(11).take(2);
+    let ticks: u64 = times.filter_map(|time| time.parse::<u64>().ok()).sum();
+    let ticks_per_second = rustix::param::clock_ticks_per_second();
+    Ok(Duration::from_millis(ticks * 1000 / ticks_per_second))
 }
 
 /// Runs a command to its end, which must be a good one.
@@ -111,15 +76,9 @@ pub(crate) fn program() -> anyhow::Result<PathBuf> {
     Ok(beside)
 }
 
-/// So many different addresses on loopback that nobody listens on. A killed server finds its port free again, even if thousands of agents have
-/// connected meanwhile: Linux gives other ports to connections than to listeners, as long as it can (`inet_csk_find_open_port`).
-pub(crate) async fn free_addresses(host: &Host, count: usize) -> anyhow::Result<Vec<String>> {
-    let mut listeners = Vec::new();
-    for _ in 0..count {
-        listeners.push(host.network.listen(SocketAddr::from(([127, 0, 0, 1], 0))).await?);
-    }
-    let addresses: BTreeSet<_> = listeners.iter().map(|listener| listener.address()).collect();
-    Ok(addresses.iter().map(ToString::to_string).collect())
+/// So many different addresses on loopback that nobody listens on.
+pub(crate) fn free_addresses(count: u8) -> anyhow::Result<Vec<String>> {
+    bosun_local_cluster::free_addresses(([127, 0, 0, 1], 0).into(), count)
 }
 
 /// Resident memory in bytes of a process by its number, or of this one (`self`).

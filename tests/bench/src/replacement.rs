@@ -6,13 +6,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 use bosun_client::{Client, Query};
+use bosun_local_cluster::is_ready;
 use bosun_proto::core_v1::Node;
 use bosun_proto::meta_v1::DeleteOptions;
 use bosun_proto::{Key, Kind, Object};
 
 use crate::lasting_pods::{self, FENCED, KEPT, run_on, running, until};
-use crate::process::Process;
-use crate::servers::{Servers, awaited};
+use crate::servers::{Servers, awaited, words};
 use crate::statistics::Sorted;
 
 const NODES: usize = 3;
@@ -53,21 +53,21 @@ struct Times {
 
 struct Bench {
     servers: Servers,
-    nodes: Vec<Option<Process>>,
     client: Client,
 }
 
 impl Bench {
     async fn start() -> anyhow::Result<Self> {
-        let servers = Servers::start().await?;
-        let nodes = (0..NODES).map(|node| servers.start_node(&name(node)).map(Some));
-        let nodes = nodes.collect::<anyhow::Result<_>>()?;
+        // The agent is the first process of a PID namespace, so killing it kills all that it has started in the same instant.
+        let mut unshare = words("unshare --pid --fork --kill-child --mount-proc");
+        if !rustix::process::geteuid().is_root() {
+            unshare.extend(words("--user --map-root-user"));
+        }
+        let nodes = u8::try_from(NODES)?;
+        let servers =
+            Servers::start_with(|layout| (layout.nodes, layout.agent_wrapper) = (nodes, unshare)).await?;
         let client = servers.client()?;
-        Ok(Self {
-            servers,
-            nodes,
-            client,
-        })
+        Ok(Self { servers, client })
     }
 
     async fn trial(&mut self, with_leader: bool) -> anyhow::Result<Times> {
@@ -83,11 +83,10 @@ impl Bench {
 
         let victim = most_loaded(pods.known())?;
         let leader = self.servers.leader().await?;
-        let node = self.nodes[victim].take().context("the victim runs")?;
         let start = Instant::now();
-        node.kill();
+        self.servers.machines.nodes[victim].kill()?;
         if with_leader {
-            self.servers.kill_server(leader);
+            self.servers.kill_server(leader)?;
         }
         let is_alive = |node: &str| node != name(victim);
         run_on(&mut pods, KEPT, PODS, is_alive).await?;
@@ -107,7 +106,7 @@ impl Bench {
         if with_leader {
             self.servers.start_server(leader)?;
         }
-        self.nodes[victim] = Some(self.servers.start_node(&name(victim))?);
+        self.servers.machines.nodes[victim].start()?;
         until(&mut pods, BTreeMap::is_empty)
             .await
             .context("the end of the pods")?;
@@ -117,13 +116,8 @@ impl Bench {
     async fn nodes_are_ready(&self) -> anyhow::Result<()> {
         awaited("the nodes were not ready", async || {
             let nodes = self.client.list_as::<Node>(Query::new(Kind::Node, "")).await?;
-            let fit = |node: &Node| {
-                let conditions = node.status.iter().flat_map(|status| &status.conditions);
-                let is_ready = conditions
-                    .into_iter()
-                    .any(|condition| condition.r#type == "Ready" && condition.status == "True");
-                is_ready && node.spec.as_ref().is_none_or(|spec| spec.taints.is_empty())
-            };
+            let fit =
+                |node: &Node| is_ready(node) && node.spec.as_ref().is_none_or(|spec| spec.taints.is_empty());
             let ready = nodes.iter().filter(|node| fit(node)).count();
             if ready < NODES {
                 bail!("{ready} of {NODES} are");

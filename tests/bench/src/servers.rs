@@ -1,16 +1,16 @@
-//! The servers of a cluster as processes of their own, with fresh data directories, and nodes that can be killed as a whole.
+//! A cluster of processes with fresh data directories, and what measurements ask of its servers.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context, bail};
 use bosun_client::{Client, RetryTimeout, ServerEntry};
 use bosun_host::Host;
 use bosun_identity::InvitationText;
+use bosun_local_cluster::{Cluster, Layout, Machine, Process, Processes, Supervision};
 use tempfile::TempDir;
 
-use crate::keyring::{NewKeyring, with_tls};
-use crate::process::{Process, free_addresses, program};
+use crate::keyring::{invite_nodes, with_tls};
+use crate::process::{processor_time, program, resident_bytes};
 
 /// How long anything may take to come up.
 const START_MAX: Duration = Duration::from_secs(30);
@@ -23,7 +23,7 @@ const HEARD_MAX: Duration = Duration::from_secs(1);
 /// Under full load, a restarted server needs long to read its log and to catch up.
 const IN_STEP_MAX: Duration = Duration::from_mins(3);
 /// More than any load here puts on a node at once.
-const PODS_MAX: &str = "1000";
+pub(crate) const PODS_MAX: &str = "1000";
 
 /// How the servers, agents and clients of a cluster talk to each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,132 +34,62 @@ pub(crate) enum Protection {
     Keyring,
 }
 
-/// Which processes get the processors first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Priority {
-    /// All get the same share.
-    Equal,
-    /// Servers get a tenth of the share of others. So agents that share a machine with them can do their work in time, as on machines
-    /// of their own.
-    ServersLast,
-}
-
-/// The servers of a cluster; those that run end when dropped.
+/// The servers of a cluster, and its nodes if it has any. All end when dropped.
 pub(crate) struct Servers {
-    program: PathBuf,
-    priority: Priority,
+    /// The processes and their addresses.
+    pub(crate) machines: Cluster,
     /// This machine, as clients of the servers see it.
     host: Host,
-    /// Where each listens.
-    pub(crate) addresses: Vec<String>,
-    /// Those that run.
-    processes: Vec<Option<Process>>,
-    keyring: Option<NewKeyring>,
-    directory: TempDir,
+    /// What lets nodes in, if the servers have a keyring.
+    pub(crate) invitation: Option<InvitationText>,
+    _directory: TempDir,
 }
 
 impl Servers {
     /// Starts three that speak plain text, and waits until all of them vote.
     pub(crate) async fn start() -> anyhow::Result<Self> {
-        Self::start_with(3, Protection::PlainText, Priority::Equal).await
+        Self::start_with(|_| {}).await
     }
 
-    /// Starts so many and waits until all of them vote.
-    pub(crate) async fn start_with(
-        count: usize,
-        protection: Protection,
-        priority: Priority,
-    ) -> anyhow::Result<Self> {
-        let (program, mut host) = (program()?, Host::system());
-        let addresses = free_addresses(&host, count).await?;
+    /// The same after a change of the layout. Without one, there is neither a node nor a keyring.
+    pub(crate) async fn start_with(change: impl FnOnce(&mut Layout)) -> anyhow::Result<Self> {
         let directory = tempfile::tempdir().context("a temporary directory")?;
-        let keyring = match protection {
-            Protection::PlainText => None,
-            Protection::Keyring => {
-                let keyring = NewKeyring::create(&program, directory.path(), &addresses)?;
-                host = with_tls(host, &keyring.invitation, None)?;
-                Some(keyring)
-            }
+        let mut layout = Layout {
+            nodes: 0,
+            agent_options: words(&format!("--runtime process --max-pods {PODS_MAX}")),
+            pod_network: "auto",
+            has_keyring: false,
+            supervision: Supervision::ForegroundWithErrors,
+            ..Layout::new(program()?, directory.path())
         };
-        let mut servers = Self {
-            program,
-            priority,
-            host,
-            addresses,
-            processes: (0..count).map(|_| None).collect(),
-            keyring,
-            directory,
-        };
-        for server in 0..count {
-            servers.start_server(server)?;
+        change(&mut layout);
+        let machines = layout.clone().start(None)?;
+        let (mut host, mut invitation) = (Host::system(), None);
+        if layout.has_keyring {
+            host = with_tls(
+                host,
+                invitation.insert(invite_nodes(&layout, &machines.addresses)?),
+                None,
+            )?;
         }
+        let servers = Self {
+            machines,
+            host,
+            invitation,
+            _directory: directory,
+        };
         servers.whole().await?;
         Ok(servers)
     }
 
-    /// What lets nodes in, if the servers have a keyring.
-    pub(crate) fn invitation(&self) -> Option<&InvitationText> {
-        self.keyring.as_ref().map(|keyring| &keyring.invitation)
-    }
-
     /// Starts a server that does not run, with the data it had.
     pub(crate) fn start_server(&mut self, server: usize) -> anyhow::Result<()> {
-        let name = format!("server-{}", server + 1);
-        let data = self.data_directory(&name);
-        let (listen, servers) = (&self.addresses[server], self.addresses.join(","));
-        let mut arguments = vec!["server", "--name", &name, "--data-dir", &data, "--listen", listen];
-        if self.addresses.len() > 1 {
-            arguments.extend(["--servers", &servers]);
-        }
-        let keys = self
-            .keyring
-            .as_ref()
-            .map(|keyring| keyring.file.display().to_string());
-        if let Some(keys) = &keys {
-            arguments.extend(["--keys", keys]);
-        }
-        let program = self.program.display().to_string();
-        let process = match self.priority {
-            Priority::Equal => Process::start(program.as_ref(), &arguments),
-            Priority::ServersLast => {
-                let words = [&["-n", "10", program.as_str()][..], &arguments[..]].concat();
-                Process::start("nice".as_ref(), &words)
-            }
-        };
-        self.processes[server] = Some(process?);
-        Ok(())
+        self.machines.servers[server].start()
     }
 
     /// Kills a server and waits until its process is gone.
-    pub(crate) fn kill_server(&mut self, server: usize) {
-        if let Some(process) = self.processes[server].take() {
-            process.kill();
-        }
-    }
-
-    /// Starts a node as a machine of its own, with the data it had: the agent is the first process of a process namespace,
-    /// so that killing it kills all that it started, in the same instant.
-    pub(crate) fn start_node(&self, name: &str) -> anyhow::Result<Process> {
-        let data = self.data_directory(name);
-        let servers = self.addresses.join(",");
-        let mut arguments = vec!["--pid", "--fork", "--kill-child", "--mount-proc"];
-        if !rustix::process::geteuid().is_root() {
-            arguments.extend(["--user", "--map-root-user"]);
-        }
-        arguments.push("--");
-        let program = self.program.display().to_string();
-        arguments.push(&program);
-        arguments.extend([
-            "agent",
-            "--node-name",
-            name,
-            "--data-dir",
-            &data,
-            "--runtime",
-            "process",
-        ]);
-        arguments.extend(["--max-pods", PODS_MAX, "--server", &servers]);
-        Process::start("unshare".as_ref(), &arguments)
+    pub(crate) fn kill_server(&mut self, server: usize) -> anyhow::Result<()> {
+        self.machines.servers[server].kill()
     }
 
     /// A client that knows all servers and outlasts a failover.
@@ -169,7 +99,7 @@ impl Servers {
 
     /// The same, but it begins with this server.
     pub(crate) fn client_from(&self, server: usize) -> anyhow::Result<Client> {
-        let mut addresses = self.addresses.clone();
+        let mut addresses = self.machines.addresses.clone();
         addresses.rotate_left(server);
         let client = Client::new(&self.host, &addresses)?;
         Ok(client.with_retry_timeout(RetryTimeout(RETRY_TIMEOUT)))
@@ -178,7 +108,7 @@ impl Servers {
     /// Which server leads.
     pub(crate) async fn leader(&self) -> anyhow::Result<usize> {
         awaited("no server leads", async || {
-            for server in 0..self.addresses.len() {
+            for server in 0..self.machines.addresses.len() {
                 if self.leads(server).await? {
                     return Ok(server);
                 }
@@ -190,22 +120,17 @@ impl Servers {
 
     /// The process of a server that runs.
     pub(crate) fn process(&self, server: usize) -> anyhow::Result<&Process> {
-        let process = self.processes[server].as_ref();
-        process.with_context(|| format!("server {} does not run", server + 1))
+        process_of(&*self.machines.servers[server])
     }
 
     /// Resident memory of each server, in bytes.
     pub(crate) fn resident_bytes(&self) -> anyhow::Result<Vec<u64>> {
-        self.processes
-            .iter()
-            .flatten()
-            .map(Process::resident_bytes)
-            .collect()
+        self.running().map(resident_bytes).collect()
     }
 
     /// How long processors have worked for all servers that run.
     pub(crate) fn processor_time(&self) -> anyhow::Result<Duration> {
-        self.processes.iter().flatten().map(Process::processor_time).sum()
+        self.running().map(processor_time).sum()
     }
 
     /// Waits until all vote, are heard and have what the leader has.
@@ -217,7 +142,7 @@ impl Servers {
         awaited_within(IN_STEP_MAX, "the servers did not get in step", async || {
             let leader = self.leader().await?;
             let listed = self.client_of(leader)?.servers().await?;
-            if listed.servers.iter().filter(in_step).count() < self.addresses.len() {
+            if listed.servers.iter().filter(in_step).count() < self.machines.addresses.len() {
                 bail!("they are {:?}", listed.servers);
             }
             Ok(())
@@ -226,7 +151,7 @@ impl Servers {
     }
 
     async fn leads(&self, server: usize) -> anyhow::Result<bool> {
-        if self.processes[server].is_none() {
+        if self.process(server).is_err() {
             return Ok(false);
         }
         let state = self.client_of(server)?.server_state().await;
@@ -235,13 +160,27 @@ impl Servers {
 
     /// A client of this server alone.
     fn client_of(&self, server: usize) -> anyhow::Result<Client> {
-        let address = std::slice::from_ref(&self.addresses[server]);
+        let address = std::slice::from_ref(&self.machines.addresses[server]);
         Ok(Client::new(&self.host, address)?)
     }
 
-    fn data_directory(&self, name: &str) -> String {
-        self.directory.path().join(name).display().to_string()
+    fn running(&self) -> impl Iterator<Item = &Process> {
+        self.machines
+            .servers
+            .iter()
+            .filter_map(|server| server.processes()?.process())
     }
+}
+
+/// The process of a server or an agent that runs.
+pub(crate) fn process_of(machine: &dyn Machine) -> anyhow::Result<&Process> {
+    let process = machine.processes().and_then(Processes::process);
+    process.with_context(|| format!("{} does not run", machine.name()))
+}
+
+/// The words of a command line.
+pub(crate) fn words(line: &str) -> Vec<String> {
+    line.split_whitespace().map(str::to_owned).collect()
 }
 
 /// Looks again and again until the look succeeds.

@@ -166,7 +166,7 @@ impl Store for Servers {
     }
 
     fn addresses(&self) -> &[String] {
-        &self.addresses
+        &self.machines.addresses
     }
 
     async fn leader(&self) -> anyhow::Result<usize> {

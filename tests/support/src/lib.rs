@@ -1,5 +1,4 @@
 //! What tests of several crates share.
 
 pub mod generated_page;
-pub mod lab;
 pub mod linearizability;

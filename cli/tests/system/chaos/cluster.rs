@@ -4,7 +4,7 @@ use std::ops::{Deref, DerefMut};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
-use bosun_chaos::{Layout, Machine, Needs, Network};
+use bosun_local_cluster::{Layout, Machine, Needs, Network};
 
 use crate::chaos::container::{Compose, RECORDS};
 use crate::chaos::login;
@@ -16,7 +16,7 @@ pub(crate) const NODES: usize = 3;
 
 /// The machines of a run.
 pub(crate) struct Cluster {
-    machines: bosun_chaos::Cluster,
+    machines: bosun_local_cluster::Cluster,
     /// Outlives its containers.
     compose: Option<Compose>,
     directory: PathBuf,
@@ -66,7 +66,12 @@ impl Cluster {
             .collect();
         let host = login::log_in(&compose.invite(&addresses)?, &addresses)?;
         Ok(Self {
-            machines: bosun_chaos::Cluster::new(machines(&servers)?, machines(&nodes)?, addresses, host),
+            machines: bosun_local_cluster::Cluster::new(
+                machines(&servers)?,
+                machines(&nodes)?,
+                addresses,
+                host,
+            ),
             compose: Some(compose),
             directory: directory.to_owned(),
         })
@@ -95,7 +100,7 @@ impl Cluster {
 }
 
 impl Deref for Cluster {
-    type Target = bosun_chaos::Cluster;
+    type Target = bosun_local_cluster::Cluster;
 
     fn deref(&self) -> &Self::Target {
         &self.machines

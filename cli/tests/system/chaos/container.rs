@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, bail, ensure};
-use bosun_chaos::{Machine, Needs, run_tool as run};
+use bosun_local_cluster::{Machine, Needs, run_tool as run};
 
 use crate::chaos::settings;
 

@@ -1,6 +1,7 @@
 //! The faults that users can choose, with their names and how the timeline tells them.
 
-use crate::cluster::Cluster;
+use bosun_local_cluster::Cluster;
+
 use crate::faults::{Fault, PlannedFault};
 
 /// A kind of fault that users can choose.

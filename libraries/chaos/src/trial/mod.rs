@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use bosun_client::{Client, Query, Step};
+use bosun_local_cluster::{Cluster, now_ms, process_table, uptime_seconds};
 use bosun_proto::api::FindJobRecordsRequest;
 use bosun_proto::{Kind, Time};
 use parking_lot::{Mutex, MutexGuard};
@@ -27,10 +28,8 @@ pub use choices::{CHOICES, Choice};
 use history::History;
 pub use report::{Finding, Moment, Report, Status};
 
-use crate::cluster::{Cluster, uptime_seconds};
 use crate::faults::Faults;
 use crate::random::Random;
-use crate::{now_ms, process_table};
 
 /// The pause between two looks at the processes.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);

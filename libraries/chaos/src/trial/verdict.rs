@@ -7,6 +7,7 @@ use bosun_core::kinds::cron_job::{self, SCHEDULED_ANNOTATION};
 use bosun_core::kinds::job::node_losses::lost_pods;
 use bosun_core::kinds::job::{self, JobOutcome};
 use bosun_core::kinds::{pod, service};
+use bosun_local_cluster::Awakening;
 use bosun_proto::batch_v1::{CronJob, Job};
 use bosun_proto::core_v1::{Pod, Service};
 use bosun_proto::records_v1::JobRecord;
@@ -14,7 +15,6 @@ use bosun_proto::{Object, Resource as _, Time, node_loss};
 
 use super::history::{History, Seen};
 use super::report::{Finding, Status};
-use crate::cluster::Awakening;
 
 /// For how long a workload has to be whole at the end, if one of its containers has crashed.
 const STABLE_SECONDS: f64 = 30.0;

@@ -1,13 +1,13 @@
 //! The verdict on made-up histories, above all on those that a working Bosun never has.
 
 use bosun_client::{Change, ChangeKind};
+use bosun_local_cluster::Awakening;
 use bosun_proto::{Object, Time};
 use serde_json::{Value, json};
 
 use super::history::History;
 use super::report::{Report, Status};
 use super::verdict::findings;
-use crate::cluster::Awakening;
 
 const END: &str = "2027-01-01T00:03:30Z";
 

@@ -6,11 +6,11 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
+use bosun_local_cluster::lab::Lab;
 use bosun_proto::Resource;
 use bosun_proto::node::node_agents_client::NodeAgentsClient;
 use bosun_proto::node::session_event::Event;
 use bosun_proto::node::{JoinRequest, JoinResponse, LastingSessionRequest, SessionEvent, SessionOrigin};
-use bosun_tests::lab::Lab;
 use serde_json::json;
 use tokio::task::JoinSet;
 use tonic::Streaming;

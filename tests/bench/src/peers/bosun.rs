@@ -1,7 +1,5 @@
 //! Starts Bosun for the comparison: once with a real agent, and once with agents that run nothing.
 
-use bosun_host::Host;
-
 use super::api::Api;
 use super::programs::Programs;
 use super::{Settings, jobs, print_idle_memory, print_task_times};
@@ -9,7 +7,7 @@ use crate::process::{free_addresses, program};
 
 /// Prints the idle memory and the times of tasks, with one agent that runs processes.
 pub(super) async fn measure_tasks(programs: &mut Programs, settings: &Settings) -> anyhow::Result<()> {
-    let address = start_server(programs).await?;
+    let address = start_server(programs)?;
     let arguments = [
         "agent".to_owned(),
         "--runtime=process".to_owned(),
@@ -31,7 +29,7 @@ pub(super) async fn measure_tasks(programs: &mut Programs, settings: &Settings) 
 /// A node of Bosun is ready only while its agent is connected, so the agents of `scale` stand in for the nodes. They start no processes, but
 /// they receive their pods and report them as running. Kubernetes has no kubelets here, and is spared that work.
 pub(super) async fn measure_binding(programs: &mut Programs, settings: &Settings) -> anyhow::Result<()> {
-    let address = start_server(programs).await?;
+    let address = start_server(programs)?;
     let arguments = [
         "agents".to_owned(),
         "--prefix=node-".to_owned(),
@@ -43,8 +41,8 @@ pub(super) async fn measure_binding(programs: &mut Programs, settings: &Settings
 }
 
 /// Starts a server and returns its address.
-async fn start_server(programs: &mut Programs) -> anyhow::Result<String> {
-    let address = free_addresses(&Host::system(), 1).await?.remove(0);
+fn start_server(programs: &mut Programs) -> anyhow::Result<String> {
+    let address = free_addresses(1)?.remove(0);
     let arguments = [
         "server".to_owned(),
         format!("--listen={address}"),

@@ -33,7 +33,7 @@ const SERVICE_ACCOUNT: &str = "/api/v1/namespaces/default/serviceaccounts/defaul
 /// Prints the idle memory, and the time to create and bind pods.
 pub(super) async fn measure(programs: &mut Programs, settings: &Settings) -> anyhow::Result<()> {
     let host = Host::system();
-    let addresses = free_addresses(&host, 3).await?;
+    let addresses = free_addresses(3)?;
     let (address, etcd, etcd_peer) = (&addresses[0], &addresses[1], &addresses[2]);
     let token = host.entropy.uuid().to_string();
     start_etcd(programs, etcd, etcd_peer)?;

@@ -4,7 +4,6 @@ use std::net::SocketAddr;
 use std::time::Instant;
 
 use anyhow::ensure;
-use bosun_host::Host;
 use serde_json::{Value, json};
 
 use super::api::Api;
@@ -25,7 +24,7 @@ const TASK_SIZE: u64 = 100;
 /// Prints the idle memory and the times of tasks.
 pub(super) async fn measure(programs: &mut Programs, settings: &Settings) -> anyhow::Result<()> {
     let mut ports = Vec::new();
-    for address in free_addresses(&Host::system(), 4).await? {
+    for address in free_addresses(4)? {
         ports.push(address.parse::<SocketAddr>()?.port());
     }
     let (http, rpc, serf, client_http) = (ports[0], ports[1], ports[2], ports[3]);

@@ -6,11 +6,12 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use anyhow::Context;
+use bosun_local_cluster::Process;
 use rustix::mount::{UnmountFlags, unmount};
 use rustix::process::{Pid, Signal, WaitOptions, getpid, kill_process, set_child_subreaper, waitpid};
 use tempfile::TempDir;
 
-use crate::process::Process;
+use crate::process::{resident_bytes, spawn};
 
 /// How many lines of each log an error shows.
 const LOG_LINES_MAX: usize = 5;
@@ -66,8 +67,7 @@ impl Programs {
             .envs(["HOME", "TMPDIR"].map(|variable| (variable, self.directory.path())));
         // The agents of `scale` end when their input closes, so the input is a pipe that stays open.
         command.stdin(Stdio::piped()).stdout(log.try_clone()?).stderr(log);
-        self.processes
-            .push((name.to_owned(), Process::spawn(&mut command)?));
+        self.processes.push((name.to_owned(), spawn(&mut command)?));
         Ok(())
     }
 
@@ -75,7 +75,7 @@ impl Programs {
     pub(super) fn resident_bytes(&self) -> anyhow::Result<Vec<(&str, u64)>> {
         let processes = self.processes.iter();
         processes
-            .map(|(name, process)| Ok((name.as_str(), process.resident_bytes()?)))
+            .map(|(name, process)| Ok((name.as_str(), resident_bytes(process)?)))
             .collect()
     }
 

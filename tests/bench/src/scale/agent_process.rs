@@ -5,10 +5,11 @@ use std::process::{ChildStdin, Command, Stdio};
 use std::sync::Arc;
 
 use anyhow::Context;
+use bosun_local_cluster::Process;
 use parking_lot::{Mutex, MutexGuard};
 
 use super::agents::{Contact, INVITATION, Report};
-use crate::process::Process;
+use crate::process::spawn;
 use crate::servers::Servers;
 
 /// The nodes of one process; they die with it.
@@ -26,15 +27,16 @@ impl AgentProcess {
         let mut command = Command::new(std::env::current_exe()?);
         command
             .args(["agents", "--prefix", prefix, "--count", &count.to_string()])
-            .args(["--servers", &servers.addresses.join(",")])
+            .args(["--servers", &servers.machines.addresses.join(",")])
             .stdin(Stdio::piped())
             .stdout(Stdio::piped());
-        match servers.invitation() {
+        match servers.invitation.as_ref() {
             Some(invitation) => command.env(INVITATION, invitation.to_string()),
             None => command.env_remove(INVITATION),
         };
-        let mut process = Process::spawn(&mut command)?;
-        let (stdin, stdout) = process.take_pipes().context("the agents have no pipes")?;
+        let mut process = spawn(&mut command)?;
+        let pipes = process.stdin.take().zip(process.stdout.take());
+        let (stdin, stdout) = pipes.context("the agents have no pipes")?;
         let reported = Arc::new(Mutex::new(Report::default()));
         let sum = Arc::clone(&reported);
         std::thread::spawn(move || {
@@ -69,7 +71,7 @@ impl AgentProcess {
 
     /// Kills all agents in the same instant.
     pub(super) fn kill(self) {
-        self.process.kill();
+        drop(self.process);
     }
 }
 

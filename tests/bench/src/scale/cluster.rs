@@ -16,7 +16,7 @@ use super::agent_process::AgentProcess;
 use super::agents::REPORT_INTERVAL;
 use super::health::Health;
 use super::node_watch::NodeWatch;
-use crate::servers::{Priority, Protection, Servers, awaited_within};
+use crate::servers::{Protection, Servers, awaited_within, words};
 
 /// How many connections the clients share.
 const CONNECTIONS: usize = 6;
@@ -74,12 +74,18 @@ impl ScaleCluster {
     /// Starts the servers, then all agents at once. Also returns how long it took from then on until all nodes were Ready.
     pub(super) async fn start(
         nodes: usize,
-        servers: usize,
+        servers: u8,
         protection: Protection,
     ) -> anyhow::Result<(Self, Duration)> {
         check_open_files(nodes)?;
-        let servers = Servers::start_with(servers, protection, Priority::ServersLast).await?;
-        let clients = (0..CONNECTIONS).map(|number| servers.client_from(number % servers.addresses.len()));
+        let servers = Servers::start_with(|layout| {
+            (layout.servers, layout.has_keyring) = (servers, protection == Protection::Keyring);
+            // Servers get a tenth of the CPU share of agents, which can then do their work in time, as on machines of their own.
+            layout.server_wrapper = words("nice -n 10");
+        })
+        .await?;
+        let clients =
+            (0..CONNECTIONS).map(|number| servers.client_from(number % servers.machines.addresses.len()));
         let clients = clients.collect::<anyhow::Result<Vec<_>>>()?;
         let doomed = nodes / DOOMED_PART;
         let watch = NodeWatch::start(clients[0].clone());
@@ -131,8 +137,8 @@ impl ScaleCluster {
         let clock = Host::system().clock;
         let failed_at = clock.since_boot();
         match failure {
-            Failure::Crash => self.servers.kill_server(server),
-            Failure::Hang => self.servers.process(server)?.freeze()?,
+            Failure::Crash => self.servers.kill_server(server)?,
+            Failure::Hang => self.servers.machines.servers[server].pause_program(),
         }
         let dead_nodes = match self.doomed {
             Some(_) => 0,
@@ -145,7 +151,7 @@ impl ScaleCluster {
         sleep(watched).await;
         let back_at = heard_at.max(self.latest_session_begun());
         // Also if agents are missing: the next phases are measured with all servers.
-        self.servers.kill_server(server);
+        self.servers.kill_server(server)?;
         self.servers.start_server(server)?;
         self.servers.whole().await?;
         heard.map(|()| back_at.saturating_sub(failed_at))
@@ -265,7 +271,7 @@ pub(super) fn is_doomed(node: &str) -> bool {
 fn check_open_files(nodes: usize) -> anyhow::Result<()> {
     let agents = u64::try_from(nodes - nodes / DOOMED_PART)?;
     let needed = agents * CONNECTIONS_PER_AGENT + OTHER_FILES;
-    // This process raises its soft limit when it looks for free ports, and the agents inherit that.
+    // This process raises its soft limit when it starts, and the agents inherit that.
     let maximum = getrlimit(Resource::Nofile).maximum.unwrap_or(u64::MAX);
     ensure!(
         maximum >= needed,

@@ -34,7 +34,7 @@ pub(super) async fn under_load(cluster: &mut ScaleCluster, failure: Failure) -> 
     let leader = replace(cluster, first, failure).await?;
     // The server that has just come back has no agents.
     let spared = [first, cluster.servers.leader().await?];
-    let second = (0..cluster.servers.addresses.len()).find(|server| !spared.contains(server));
+    let second = (0..cluster.servers.machines.addresses.len()).find(|server| !spared.contains(server));
     let follower = replace(cluster, second.context("there is no third server")?, failure).await?;
     Ok(Figures::from([(figure, format!("{leader:.2?}; {follower:.2?}"))]))
 }

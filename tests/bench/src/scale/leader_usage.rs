@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::ensure;
 
+use crate::process::{processor_time, resident_bytes};
 use crate::servers::Servers;
 
 /// The work of the leader from one moment on.
@@ -21,7 +22,7 @@ impl LeaderUsage {
         Ok(Self {
             leader,
             begun: Instant::now(),
-            before: servers.process(leader)?.processor_time()?,
+            before: processor_time(servers.process(leader)?)?,
         })
     }
 
@@ -30,7 +31,7 @@ impl LeaderUsage {
     /// # Errors
     /// When another server leads by now.
     pub(super) async fn worked(&self, servers: &Servers) -> anyhow::Result<Duration> {
-        let now = servers.process(self.leader)?.processor_time()?;
+        let now = processor_time(servers.process(self.leader)?)?;
         ensure!(servers.leader().await? == self.leader, "the leader has changed");
         Ok(now.saturating_sub(self.before))
     }
@@ -46,6 +47,6 @@ impl LeaderUsage {
 
     /// Its resident memory, in bytes.
     pub(super) fn resident_bytes(&self, servers: &Servers) -> anyhow::Result<u64> {
-        servers.process(self.leader)?.resident_bytes()
+        resident_bytes(servers.process(self.leader)?)
     }
 }

@@ -180,7 +180,7 @@ async fn measure_round(round: &Round, settings: &Settings, results: &mut Results
     } else {
         Protection::Keyring
     };
-    let starting = ScaleCluster::start(nodes, settings.servers.into(), protection);
+    let starting = ScaleCluster::start(nodes, settings.servers, protection);
     let (mut cluster, took) = match Box::pin(starting).await {
         Ok(started) => started,
         Err(error) => {

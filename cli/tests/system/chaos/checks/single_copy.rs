@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::{Context, Result};
-use bosun_chaos::Awakening;
+use bosun_local_cluster::Awakening;
 
 use super::Findings;
 

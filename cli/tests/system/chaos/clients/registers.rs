@@ -6,8 +6,9 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use bosun_chaos::{Random, now_ms};
+use bosun_chaos::Random;
 use bosun_client::{ApiError, Client, PatchKind, Written};
+use bosun_local_cluster::now_ms;
 use bosun_proto::{Key, Kind, Object, meta_v1};
 use bosun_tests::linearizability::{Answer, Call, History, Value};
 use serde_json::json;

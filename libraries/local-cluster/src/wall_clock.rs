@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use anyhow::{Context, Result};
 
 /// How far a wall clock is put wrong at most, in seconds.
-pub(crate) const OFF_MAX_SECONDS: usize = 15;
+pub const OFF_MAX_SECONDS: usize = 15;
 /// For how long the library goes by what it has read of the file, in seconds.
 const READ_AGAIN_SECONDS: usize = 1;
 

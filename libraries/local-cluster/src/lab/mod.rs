@@ -1,11 +1,6 @@
 //! A cluster whose machines are Linux namespaces, for tests and benchmarks of the network. Its LAN is 192.0.2.0/24, and leads
 //! nowhere else. The routes and rules of the real machine stay as they are.
 
-#![expect(
-    clippy::disallowed_methods,
-    reason = "real machines need the real clock, files and sockets"
-)]
-
 mod load;
 mod machine;
 

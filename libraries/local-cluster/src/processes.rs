@@ -6,15 +6,17 @@ use std::fs::OpenOptions;
 use std::net::IpAddr;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use rustix::process::{Pid, Signal, kill_process};
 
+use crate::layout::Supervision;
 use crate::machine::{Machine, Needs};
 use crate::network::{Holder, run_tool};
-use crate::process_table::{self, Process};
+use crate::process::Process;
+use crate::process_table::{self, Entry};
 use crate::slow_disk::SlowDisk;
 use crate::wall_clock::WallClock;
 
@@ -28,19 +30,25 @@ pub struct Processes {
     pub(crate) name: String,
     pub(crate) address: IpAddr,
     /// Has its data directory. Its log is beside it.
-    pub(crate) directory: PathBuf,
+    pub directory: PathBuf,
     /// Its namespaces, if it has any.
     pub(crate) place: Option<Holder>,
     /// Absent where it is the system's.
     pub(crate) wall_clock: Option<WallClock>,
-    pub(crate) program: PathBuf,
+    /// The program `bosun`.
+    pub program: PathBuf,
+    /// The words before the program in its command line.
+    pub(crate) wrapper: Vec<String>,
     pub(crate) arguments: Vec<OsString>,
-    pub(crate) process: Option<Child>,
+    pub(crate) supervision: Supervision,
+    pub(crate) process: Option<Process>,
+    /// How its program has last ended by itself, once [`Machine::pid`] has noticed that.
+    pub exit_status: Option<ExitStatus>,
 }
 
 impl Processes {
     /// Where its program keeps its data.
-    pub(crate) fn data(&self) -> PathBuf {
+    pub fn data(&self) -> PathBuf {
         self.directory.join("data")
     }
 
@@ -59,8 +67,25 @@ impl Processes {
     pub fn signal(&self, signal: Signal) {
         if let Some(process) = &self.process {
             // It may have ended by itself; then nothing hears it.
-            kill_process(Pid::from_child(process), signal).unwrap_or_default();
+            process.signal(signal).unwrap_or_default();
         }
+    }
+
+    /// The process of its program, unless that was killed or its end was noticed.
+    pub fn process(&self) -> Option<&Process> {
+        self.process.as_ref()
+    }
+
+    /// From now on nothing that `other` sends arrives here, if this machine has links of its own.
+    pub fn deafen(&self, other: &Self) -> Result<()> {
+        self.place
+            .iter()
+            .try_for_each(|place| place.deafen(other.address))
+    }
+
+    /// Delays and drops packets that this machine sends, if it has links of its own.
+    pub fn slow_links(&self) -> Result<()> {
+        self.place.iter().try_for_each(Holder::slow)
     }
 
     fn command(&self, program: impl Into<OsString>) -> Command {
@@ -70,7 +95,7 @@ impl Processes {
         }
     }
 
-    fn all(&self) -> Vec<Process> {
+    fn all(&self) -> Vec<Entry> {
         process_table::below(&self.program, &self.directory)
     }
 }
@@ -94,27 +119,32 @@ impl Machine for Processes {
         if self.pid().is_some() {
             return Ok(());
         }
-        let wall_clock = self
+        let before = self
             .wall_clock
             .iter()
             .flat_map(WallClock::words)
+            .chain(self.wrapper.iter().cloned())
             .map(OsString::from);
-        let mut words: Vec<OsString> = wall_clock.chain([self.program.clone().into()]).collect();
+        let mut words: Vec<OsString> = before.chain([self.program.clone().into()]).collect();
         let log = OpenOptions::new().create(true).append(true).open(self.log())?;
-        let process = self
-            .command(words.remove(0))
+        let mut command = self.command(words.remove(0));
+        command
             .args(words)
             .args(&self.arguments)
             .env_remove("BOSUN_SERVER")
             .env_remove("BOSUN_INVITATION")
             .env("HOME", &self.directory)
-            // Ctrl-C in the terminal is for this process, which ends the machines in order.
-            .process_group(0)
             .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(log)
-            .spawn()
-            .with_context(|| format!("cannot start {}", self.name))?;
+            .stdout(Stdio::null());
+        match self.supervision {
+            Supervision::Background => command.stderr(log).process_group(0),
+            Supervision::Foreground => command.stderr(log),
+            Supervision::ForegroundWithErrors => command.env(
+                "BOSUN_LOG",
+                std::env::var_os("BOSUN_LOG").unwrap_or("error".into()),
+            ),
+        };
+        let process = Process::spawn(&mut command).with_context(|| format!("cannot start {}", self.name))?;
         self.process = Some(process);
         Ok(())
     }
@@ -125,7 +155,7 @@ impl Machine for Processes {
         for _ in 0..SWEEPS_MAX {
             self.freeze();
             let present = self.all();
-            groups.extend(present.iter().flat_map(Process::control_groups));
+            groups.extend(present.iter().flat_map(Entry::control_groups));
             send(&present, Signal::KILL);
             self.kill()?;
             for group in &groups {
@@ -187,9 +217,11 @@ impl Machine for Processes {
 
     /// A program that has ended by itself is noticed here.
     fn pid(&mut self) -> Option<u32> {
-        self.process
-            .take_if(|process| !matches!(process.try_wait(), Ok(None)));
-        self.process.as_ref().map(Child::id)
+        match self.process.as_mut()?.try_wait() {
+            Ok(None) => {}
+            ended => (self.process, self.exit_status) = (None, ended.ok().flatten()),
+        }
+        self.process.as_ref().map(|process| process.id())
     }
 }
 
@@ -200,7 +232,7 @@ impl Drop for Processes {
     }
 }
 
-fn send<'a>(processes: impl IntoIterator<Item = &'a Process>, signal: Signal) {
+fn send<'a>(processes: impl IntoIterator<Item = &'a Entry>, signal: Signal) {
     for pid in processes
         .into_iter()
         .filter_map(|process| Pid::from_raw(process.pid))

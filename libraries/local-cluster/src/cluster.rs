@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use bosun_client::{Client, Query, RetryTimeout, ServerState};
-use bosun_core::kinds::node;
 use bosun_host::Host;
 use bosun_proto::Kind;
 use bosun_proto::core_v1::Node;
@@ -96,7 +95,7 @@ impl Cluster {
                 .list_as::<Node>(Query::new(Kind::Node, ""))
                 .await
                 .unwrap_or_default();
-            if nodes.iter().filter(|node| node::is_ready(node)).count() >= self.nodes.len()
+            if nodes.iter().filter(|node| is_ready(node)).count() >= self.nodes.len()
                 && self.all_vote(Duration::ZERO).await
             {
                 return Ok(());
@@ -118,12 +117,7 @@ impl Cluster {
     }
 
     /// Puts the wall clock of a server wrong for a while.
-    pub(crate) async fn misdate(
-        &mut self,
-        server: usize,
-        ahead_seconds: i64,
-        length: Duration,
-    ) -> Result<()> {
+    pub async fn misdate(&mut self, server: usize, ahead_seconds: i64, length: Duration) -> Result<()> {
         let begin = now_ms();
         if let Some(wall_clock) = self.servers[server]
             .processes()
@@ -140,7 +134,7 @@ impl Cluster {
     /// Lets a node that stood still go on. Where this process can hold the containers back, it does so until Bosun has had the time to kill
     /// or pause the fenced ones, so that not even a busy machine lets one of them write a line. Without root, Bosun pauses by SIGSTOP, and a
     /// later SIGCONT from here would undo that.
-    pub(crate) async fn thaw(&mut self, node: usize) -> Result<()> {
+    pub async fn thaw(&mut self, node: usize) -> Result<()> {
         let begin = uptime_seconds()?;
         let holds_containers = self.can(Needs::Places);
         if !holds_containers {
@@ -264,6 +258,12 @@ impl Cluster {
     }
 }
 
+/// Whether the condition Ready of a node is true.
+pub fn is_ready(node: &Node) -> bool {
+    let mut conditions = node.status.iter().flat_map(|status| &status.conditions);
+    conditions.any(|condition| condition.r#type == "Ready" && condition.status == "True")
+}
+
 fn log_end(machine: &dyn Machine) -> String {
     let log = machine
         .processes()
@@ -274,7 +274,7 @@ fn log_end(machine: &dyn Machine) -> String {
 }
 
 /// The seconds since the machine was booted. Containers can read this clock too, and nobody sets it.
-pub(crate) fn uptime_seconds() -> Result<f64> {
+pub fn uptime_seconds() -> Result<f64> {
     let text = std::fs::read_to_string("/proc/uptime")?;
     let seconds = text.split(' ').next().unwrap_or_default();
     seconds

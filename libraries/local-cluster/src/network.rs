@@ -10,10 +10,12 @@ use std::io::{BufRead, BufReader};
 use std::net::{IpAddr, Ipv4Addr};
 use std::os::fd::AsFd;
 use std::os::unix::process::CommandExt;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, bail, ensure};
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
+
+use crate::process::Process;
 
 /// The network that all machines of a cluster are in. It reaches nothing else.
 pub struct Network {
@@ -61,20 +63,20 @@ impl Network {
 
 /// A process that does nothing but hold a network namespace and a mount namespace until this value is dropped.
 pub(crate) struct Holder {
-    process: Child,
+    process: Process,
 }
 
 impl Holder {
     fn start() -> Result<Self> {
         // It ends when its standard input does, which is when this process ends.
-        let mut process = Command::new("unshare")
+        let mut unshare = Command::new("unshare");
+        unshare
             .args(["--net", "--mount", "sh", "-c", "echo ready; exec cat"])
             .process_group(0)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .context("unshare")?;
+            .stderr(Stdio::piped());
+        let mut process = Process::spawn(&mut unshare).context("unshare")?;
         let stdout = process.stdout.take().expect("it was asked for");
         let mut line = String::new();
         BufReader::new(stdout).read_line(&mut line)?;
@@ -131,14 +133,6 @@ impl Holder {
     /// All links of this machine are whole and fast again.
     pub(crate) fn heal(&self) -> Result<()> {
         self.shell("nft flush set inet chaos deaf; tc qdisc del dev eth0 root 2>/dev/null || true")
-    }
-}
-
-impl Drop for Holder {
-    fn drop(&mut self) {
-        // Either may say that it has ended already.
-        drop(self.process.kill());
-        drop(self.process.wait());
     }
 }
 

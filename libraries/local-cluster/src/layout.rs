@@ -39,8 +39,29 @@ pub struct Layout {
     pub server_options: Vec<String>,
     /// More options of `bosun agent`.
     pub agent_options: Vec<String>,
+    /// The value of `bosun agent --network`.
+    pub pod_network: &'static str,
+    /// A command that runs each server, such as `nice`. It may be empty.
+    pub server_wrapper: Vec<String>,
+    /// A command that runs each agent, such as `unshare`. It may be empty.
+    pub agent_wrapper: Vec<String>,
+    /// The servers share a keyring: the file [`Layout::keys`], which is created if it is missing.
+    pub has_keyring: bool,
+    /// Where the programs log, and whether Ctrl-C reaches them.
+    pub supervision: Supervision,
     /// In a [`Network`], the servers get wall clocks of their own, and the last one gets a disk that can be filled.
     pub has_breakable_servers: bool,
+}
+
+/// How the programs of a cluster relate to the process that starts them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Supervision {
+    /// Each has its own process group and log file. Ctrl-C only reaches the starting process, which ends the machines in order.
+    Background,
+    /// Each has a log file. They share the process group of the starting process, so Ctrl-C ends them too.
+    Foreground,
+    /// They share the process group and the standard error of the starting process, and log only errors unless `BOSUN_LOG` is set.
+    ForegroundWithErrors,
 }
 
 impl Layout {
@@ -54,16 +75,26 @@ impl Layout {
             listen: (Ipv4Addr::LOCALHOST, 0).into(),
             server_options: Vec::new(),
             agent_options: ["--runtime", "process"].map(str::to_owned).into(),
+            pod_network: "relay",
+            server_wrapper: Vec::new(),
+            agent_wrapper: Vec::new(),
+            has_keyring: true,
+            supervision: Supervision::Background,
             has_breakable_servers: false,
         }
+    }
+
+    /// The file with the keyring of the servers.
+    pub fn keys(&self) -> PathBuf {
+        self.directory.join("keys")
     }
 
     /// Starts the machines, in the `network` or on loopback.
     pub fn start(mut self, network: Option<Network>) -> Result<Cluster> {
         // Processes are recognised by these paths.
         (self.program, self.directory) = (self.program.canonicalize()?, self.directory.canonicalize()?);
-        let (host, keys) = (Host::system(), self.directory.join("keys"));
-        if !keys.exists() {
+        let (host, keys) = (Host::system(), self.keys());
+        if self.has_keyring && !keys.exists() {
             Keyring::generate()?.write(&*host.disk, &keys)?;
         }
         let machines = |what: &str, count: u8, first: u8| -> Result<Vec<Processes>> {
@@ -75,34 +106,14 @@ impl Layout {
             machines("server", self.servers, 1)?,
             machines("node", self.nodes, FIRST_NODE)?,
         );
-        let addresses = match network {
+        let addresses: Vec<String> = match network {
             Some(_) => servers
                 .iter()
                 .map(|server| SocketAddr::new(server.address, PORT).to_string())
                 .collect(),
-            None => self.loopback_addresses()?,
+            None => free_addresses(self.listen, self.servers)?,
         };
-        // Nobody else is in the namespaces.
-        let common: Vec<_> = network
-            .iter()
-            .map(|_| "--insecure-plaintext".to_owned())
-            .collect();
-        let list = addresses.join(",");
-        for (server, address) in servers.iter_mut().zip(&addresses) {
-            let words = format!(
-                "server --name {} --listen {address} --servers {list}",
-                server.name
-            );
-            server.arguments = arguments(server, &words, &[&common, &self.server_options]);
-            server.arguments.extend(["--keys".into(), keys.clone().into()]);
-        }
-        for node in &mut nodes {
-            let words = format!(
-                "agent --network relay --node-name {} --address {} --server {list}",
-                node.name, node.address
-            );
-            node.arguments = arguments(node, &words, &[&common, &self.agent_options]);
-        }
+        self.write_command_lines(&mut servers, &mut nodes, &addresses, network.as_ref());
         if self.has_breakable_servers && network.is_some() {
             make_breakable(&mut servers)?;
         }
@@ -116,6 +127,40 @@ impl Layout {
         cluster.network = network;
         cluster.start_all()?;
         Ok(cluster)
+    }
+
+    fn write_command_lines(
+        &self,
+        servers: &mut [Processes],
+        nodes: &mut [Processes],
+        addresses: &[String],
+        network: Option<&Network>,
+    ) {
+        // Nobody else is in the namespaces.
+        let common: Vec<_> = network
+            .iter()
+            .map(|_| "--insecure-plaintext".to_owned())
+            .collect();
+        let list = addresses.join(",");
+        for (server, address) in servers.iter_mut().zip(addresses) {
+            let words = format!(
+                "server --name {} --listen {address} --servers {list}",
+                server.name
+            );
+            server.arguments = arguments(server, &words, &[&common, &self.server_options]);
+            server.wrapper.clone_from(&self.server_wrapper);
+            if self.has_keyring {
+                server.arguments.extend(["--keys".into(), self.keys().into()]);
+            }
+        }
+        for node in nodes {
+            let words = format!(
+                "agent --network {} --node-name {} --address {} --server {list}",
+                self.pod_network, node.name, node.address
+            );
+            node.arguments = arguments(node, &words, &[&common, &self.agent_options]);
+            node.wrapper.clone_from(&self.agent_wrapper);
+        }
     }
 
     fn machine(&self, network: Option<&Network>, name: String, number: u8) -> Result<Processes> {
@@ -135,32 +180,38 @@ impl Layout {
             wall_clock: None,
             program: self.program.clone(),
             arguments: Vec::new(),
+            wrapper: Vec::new(),
+            supervision: self.supervision,
             process: None,
+            exit_status: None,
         })
     }
+}
 
-    /// Listens at each address for a moment, so that one that is taken is named before anything starts.
-    fn loopback_addresses(&self) -> Result<Vec<String>> {
-        let mut listeners = Vec::new();
-        for index in 0..u16::from(self.servers) {
-            let port = if self.listen.port() == 0 {
-                0
-            } else {
-                self.listen.port().saturating_add(index)
-            };
-            let address = SocketAddr::new(self.listen.ip(), port);
-            let listener = TcpListener::bind(address);
-            listeners.push(
-                listener.with_context(|| {
-                    format!("cannot listen at {address}; choose other ports with --listen")
-                })?,
-            );
-        }
-        listeners
-            .iter()
-            .map(|listener| Ok(listener.local_addr()?.to_string()))
-            .collect()
+/// Addresses with consecutive ports from `first` on; with port 0, with different free ports. Listens at each for a moment, so that one
+/// that is taken is named before anything starts.
+///
+/// A killed server finds its port free again, even if thousands of agents have connected meanwhile: Linux gives other ports to
+/// connections than to listeners, as long as it can (`inet_csk_find_open_port`).
+pub fn free_addresses(first: SocketAddr, count: u8) -> Result<Vec<String>> {
+    let mut listeners = Vec::new();
+    for index in 0..u16::from(count) {
+        let port = if first.port() == 0 {
+            0
+        } else {
+            first.port().saturating_add(index)
+        };
+        let address = SocketAddr::new(first.ip(), port);
+        let listener = TcpListener::bind(address);
+        listeners.push(
+            listener
+                .with_context(|| format!("cannot listen at {address}; choose other ports with --listen"))?,
+        );
     }
+    listeners
+        .iter()
+        .map(|listener| Ok(listener.local_addr()?.to_string()))
+        .collect()
 }
 
 fn arguments(machine: &Processes, words: &str, options: &[&Vec<String>]) -> Vec<OsString> {

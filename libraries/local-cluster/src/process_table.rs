@@ -12,21 +12,21 @@ const CGROUPS: &str = "/sys/fs/cgroup";
 
 /// A process of a machine.
 #[derive(Clone, Debug)]
-pub(crate) struct Process {
+pub struct Entry {
     pub(crate) pid: i32,
     /// It is the server, the agent or the supervisor.
     pub(crate) is_bosun: bool,
     /// The output of its container, if it belongs to one.
-    pub(crate) output: Option<PathBuf>,
+    pub output: Option<PathBuf>,
     /// A signal has stopped it.
     is_stopped: bool,
 }
 
 /// The living processes that have their files below `directory`: those of `program`, containers, and all that these have started.
-pub(crate) fn below(program: &Path, directory: &Path) -> Vec<Process> {
+pub fn below(program: &Path, directory: &Path) -> Vec<Entry> {
     let entries = std::fs::read_dir("/proc").into_iter().flatten();
     let pids = entries.filter_map(|entry| entry.ok()?.file_name().to_str()?.parse::<i32>().ok());
-    let (mut found, mut children) = (Vec::new(), BTreeMap::<i32, Vec<Process>>::new());
+    let (mut found, mut children) = (Vec::new(), BTreeMap::<i32, Vec<Entry>>::new());
     for pid in pids.filter(|pid| pid.unsigned_abs() != std::process::id()) {
         let stat = String::from_utf8_lossy(&read(pid, "stat")).into_owned();
         // The name before them may have spaces and brackets.
@@ -42,7 +42,7 @@ pub(crate) fn below(program: &Path, directory: &Path) -> Vec<Process> {
         let mut variables = environment.split(|byte| *byte == 0);
         let output = variables.find_map(|variable| variable.strip_prefix(OUTPUT_VARIABLE).filter(is_inside));
         let is_program = executable(pid).trim_end_matches(" (deleted)") == program.as_os_str();
-        let process = Process {
+        let process = Entry {
             pid,
             is_bosun: is_program
                 && read(pid, "cmdline")
@@ -69,9 +69,9 @@ pub(crate) fn below(program: &Path, directory: &Path) -> Vec<Process> {
     found
 }
 
-impl Process {
+impl Entry {
     /// The uid of the pod for which it may be running instructions now.
-    pub(crate) fn running_pod(&self) -> Option<&str> {
+    pub fn running_pod(&self) -> Option<&str> {
         let uid = self.output.as_ref()?.parent()?.file_name()?.to_str()?;
         let is_frozen = |group: &PathBuf| {
             let says = |file, value: &str| {

@@ -25,7 +25,6 @@ mod devices;
 mod durability;
 mod http_endpoint;
 mod jobs;
-mod kube_rs;
 mod kustomize;
 mod notifications;
 mod outages;

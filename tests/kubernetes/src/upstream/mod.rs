@@ -1,8 +1,6 @@
 //! Compares our schema with upstream's. For JSON, the crate k8s-openapi gives an object of every kind in which every field is
-//! set. For the binary form, `upstream/fields.txt` lists the number and type of every field.
-#![expect(clippy::unwrap_used, reason = "a test")]
+//! set. For the binary form, `fields.txt` lists the number and type of every field.
 
-#[path = "upstream/full.rs"]
 mod full;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 /// The messages of Kubernetes 1.35 with their fields. Its first lines say where they are from.
-const UPSTREAM: &str = include_str!("upstream/fields.txt");
+const UPSTREAM: &str = include_str!("fields.txt");
 
 /// A message of k8s.io.api, one of its fields, and the number of this field.
 type Field = (&'static str, &'static str, i32);
@@ -235,7 +233,7 @@ fn every_field_has_upstreams_number_and_type() {
     }
     assert!(
         differences.is_empty(),
-        "fields in proto/proto/k8s and proto/tests/upstream/fields.txt differ; for a new package, run fields.py there:\n  {}",
+        "fields in proto/proto/k8s and tests/kubernetes/src/upstream/fields.txt differ; for a new package, run fields.py there:\n  {}",
         differences.join("\n  ")
     );
 }

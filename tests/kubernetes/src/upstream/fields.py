@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Writes fields.txt. The argument is the folder with the source of k8s-pb, from https://crates.io/crates/k8s-pb:
 
-    proto/tests/upstream/fields.py k8s-pb-0.9.0 > proto/tests/upstream/fields.txt
+    tests/kubernetes/src/upstream/fields.py k8s-pb-0.9.0 > tests/kubernetes/src/upstream/fields.txt
 
 Run it again when proto/proto/k8s gets a new package. For another release of k8s-pb, change the versions in HEAD.
 """
@@ -15,7 +15,7 @@ HEAD = """\
 # k8s-pb 0.9.0, which prost generated from Kubernetes' own generated.proto. Names are spelled as prost spells them, and packages
 # are named without "k8s.io.". Numbers in lists are never packed.
 """
-PACKAGES = Path(__file__).parents[2] / "proto/k8s/io"
+PACKAGES = Path(__file__).parents[4] / "proto/proto/k8s/io"
 
 
 def full_name(rust_path, package):

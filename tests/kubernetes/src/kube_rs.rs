@@ -36,7 +36,7 @@ fn data(map: &ConfigMap) -> Option<&str> {
 
 #[tokio::test]
 async fn kube_rs_creates_changes_and_deletes() {
-    let cluster = Cluster::up();
+    let cluster = Cluster::up().await;
     let maps: Api<ConfigMap> = Api::default_namespaced(client(&cluster));
     let created = maps
         .create(&PostParams::default(), &config_map("x", "1"))
@@ -93,7 +93,7 @@ async fn kube_rs_creates_changes_and_deletes() {
 
 #[tokio::test]
 async fn kube_rs_runs_a_job_and_reads_its_output() {
-    let cluster = Cluster::up();
+    let cluster = Cluster::up().await;
     let client = client(&cluster);
     let jobs: Api<Job> = Api::default_namespaced(client.clone());
     let container = json!({"name": "c", "image": "busybox", "command": ["sh", "-c", "echo one; echo two"]});
@@ -148,7 +148,7 @@ async fn with_pod(cluster: &Cluster) -> Api<Pod> {
 
 #[tokio::test]
 async fn kube_rs_talks_with_a_command() {
-    let cluster = Cluster::up();
+    let cluster = Cluster::up().await;
     let pods = with_pod(&cluster).await;
     let command = ["sh", "-c", "read word; echo heard $word; exit 3"];
     let asked = AttachParams::default().stdin(true);
@@ -169,7 +169,7 @@ async fn kube_rs_talks_with_a_command() {
 
 #[tokio::test]
 async fn kube_rs_reaches_a_port_of_a_pod() {
-    let cluster = Cluster::up();
+    let cluster = Cluster::up().await;
     let pods = with_pod(&cluster).await;
     // Pods share the network of their node, which is this machine.
     let server = TcpListener::bind("127.0.0.1:0").await.expect("a port");
@@ -203,7 +203,7 @@ fn own_maps() -> watcher::Config {
 
 #[tokio::test]
 async fn kube_rs_follows_changes() {
-    let cluster = Cluster::up();
+    let cluster = Cluster::up().await;
     let maps: Api<ConfigMap> = Api::default_namespaced(client(&cluster));
     maps.create(&PostParams::default(), &config_map("before", "1"))
         .await
@@ -227,7 +227,7 @@ async fn kube_rs_follows_changes() {
 
 #[tokio::test]
 async fn a_controller_of_kube_rs_does_its_work() {
-    let cluster = Cluster::up();
+    let cluster = Cluster::up().await;
     let maps: Api<ConfigMap> = Api::default_namespaced(client(&cluster));
     maps.create(&PostParams::default(), &config_map("x", "to do"))
         .await

@@ -28,7 +28,6 @@ mod jobs;
 mod kustomize;
 mod notifications;
 mod outages;
-mod pipelines;
 mod pod_streams;
 mod pods;
 mod queue;

@@ -15,6 +15,7 @@ mod ipv6;
 mod kubectl;
 mod needs;
 mod network;
+mod pipelines;
 mod pressure;
 mod python;
 mod small_disk;

@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
 use crate::manifests::cron_job;
+use crate::needs;
 use crate::program::spin;
 
 fn step(name: &str, after: &str, script: &str) -> Value {
@@ -15,6 +16,8 @@ fn step(name: &str, after: &str, script: &str) -> Value {
 
 #[test]
 fn a_past_run_fails_is_retried_and_is_not_run_twice() {
+    // The file for the result of a step is a mount.
+    needs::container_namespaces();
     let cluster = Cluster::up();
     let mut first = cron_job("first", "0 3 * * *", "echo 42 >$BOSUN_STEP_OUTPUT");
     first["spec"]["suspend"] = json!(true);

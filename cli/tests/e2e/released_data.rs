@@ -29,15 +29,20 @@ fn assert_has_objects_of(cluster: &Cluster, release: &str) {
     let lists = std::fs::read_to_string(format!("{RELEASED}/{release}/objects.jsonl")).expect("the lists");
     for line in lists.lines().filter(|line| !line.is_empty()) {
         let list: Value = serde_json::from_str(line).expect("a list");
-        for stored in list["items"].as_array().expect("its items") {
-            let word = |value: &Value| value.as_str().map(str::to_owned);
-            let kind = word(&stored["kind"]).or_else(|| Some(word(&list["kind"])?.replace("List", "")));
-            let (kind, name) = (
-                kind.expect("a kind"),
-                word(&stored["metadata"]["name"]).expect("a name"),
-            );
-            let namespace = word(&stored["metadata"]["namespace"]).unwrap_or_else(|| "default".to_owned());
-            let opened = cluster.get(&format!("{kind}/{name} -n {namespace}"));
+        let items = list["items"].as_array().expect("its items");
+        let Some(first) = items.first() else { continue };
+        let kind = first["kind"].as_str().or(list["kind"].as_str());
+        let kind = kind.expect("a kind").trim_end_matches("List");
+        let all = cluster.get(&format!("{kind} -A"));
+        for stored in items {
+            let name = format!("{kind}/{}", stored["metadata"]["name"]);
+            let is_same = |opened: &&Value| {
+                ["namespace", "name"]
+                    .iter()
+                    .all(|field| opened["metadata"][field] == stored["metadata"][field])
+            };
+            let opened = all["items"].as_array().expect("a list").iter().find(is_same);
+            let opened = opened.unwrap_or_else(|| panic!("{release}: {name} is lost"));
             let mut stored = stored.clone();
             stored.as_object_mut().expect("an object").remove("status");
             let metadata = stored["metadata"].as_object_mut().expect("its metadata");
@@ -45,7 +50,7 @@ fn assert_has_objects_of(cluster: &Cluster, release: &str) {
             if let Some(Value::Object(annotations)) = metadata.get_mut("annotations") {
                 annotations.remove("bosun.dev/schedule-since");
             }
-            assert_contains(&opened, &stored, &format!("{kind}/{name}"));
+            assert_contains(opened, &stored, &name);
         }
     }
 }

@@ -99,9 +99,10 @@ impl Servers {
     #[track_caller]
     fn until(&self, what: &str, mut holds: impl FnMut() -> bool) {
         let limit = Instant::now() + DEADLINE;
-        while !holds() {
+        spin(what, || {
             assert!(Instant::now() < limit, "in vain: {what}; {:#?}", self.table());
-        }
+            holds()
+        });
     }
 
     /// Waits until all servers vote and answer, and no others are there.

@@ -13,6 +13,9 @@ use tempfile::TempDir;
 
 /// How long any program may take altogether. Far more than any needs, so that a loaded machine changes no result.
 pub(crate) const DEADLINE: Duration = Duration::from_mins(2);
+/// The bounds of the pause between two polls.
+const PAUSE_MIN: Duration = Duration::from_millis(5);
+const PAUSE_MAX: Duration = Duration::from_millis(100);
 
 /// A directory of the test's own. Home and temporary directory of every program started in it lie inside.
 pub(crate) struct TestDirectory {
@@ -97,13 +100,18 @@ pub(crate) fn text(path: &Path) -> String {
     path.to_str().expect("the test's paths are text").to_owned()
 }
 
-/// Waits for what no program tells, such as the end of another process. Between two looks, the core is free for what is waited for.
+/// Waits for what no program tells, such as the end of another process. Each pause lasts about as long as the poll before it, so
+/// a poll that starts a program leaves CPU time for what the test waits for.
 #[track_caller]
 pub(crate) fn spin(what: &str, mut holds: impl FnMut() -> bool) {
     let limit = Instant::now() + DEADLINE;
-    while !holds() {
+    loop {
+        let begun = Instant::now();
+        if holds() {
+            return;
+        }
         assert!(Instant::now() < limit, "in vain: {what}");
-        thread::sleep(Duration::from_millis(5));
+        thread::sleep(begun.elapsed().clamp(PAUSE_MIN, PAUSE_MAX));
     }
 }
 

@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use differences::{Difference, Level};
+use futures::future::join_all;
 use tokio::time::Instant;
 
 use crate::server::TestServer;
@@ -19,8 +20,10 @@ use crate::server::TestServer;
 const SHOWN_MAX: usize = 30;
 /// How long a controller may take to write a status.
 const SETTLE_MAX: Duration = Duration::from_secs(10);
+/// How many dry runs are sent at the same time.
+const CONCURRENT_MAX: usize = 8;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn bosun_answers_as_kubernetes_does() {
     // A little below the shares in docs/reference/conformance.md, because a few differences depend on how far a controller is.
     check("answers", [99.0, 96.9]).await;
@@ -47,19 +50,34 @@ async fn differences_in(case: &recording::Case, server: &TestServer) -> Vec<Diff
     }
 }
 
+/// Sends all cases, and returns the name and the differences of each in the recorded order. Consecutive dry runs are sent
+/// concurrently, because none of them changes what another one sees.
+async fn replay(recording: &str, server: &TestServer) -> Vec<(String, Vec<Difference>)> {
+    let (mut cases, mut results) = (recording::cases(recording).peekable(), Vec::new());
+    while let Some(first) = cases.next() {
+        let mut batch = vec![first];
+        if batch[0].is_dry_run() {
+            let dry_runs = std::iter::from_fn(|| cases.next_if(recording::Case::is_dry_run));
+            batch.extend(dry_runs.take(CONCURRENT_MAX - 1));
+        }
+        let found = join_all(batch.iter().map(|case| differences_in(case, server))).await;
+        results.extend(batch.into_iter().map(|case| case.name).zip(found));
+    }
+    results
+}
+
 /// Replays a recording. At least these percentages must get the same decision, and the same answer.
 #[expect(clippy::print_stderr, reason = "the shares are the result of these tests")]
 async fn check(recording: &str, [decisions_min, answers_min]: [f64; 2]) {
     let server = TestServer::start().await;
     let (mut all, mut same_decision, mut same_answer) = (0_u32, 0_u32, 0_u32);
     let (mut lines, mut unexplained, mut needed) = (Vec::new(), Vec::new(), BTreeSet::new());
-    for case in recording::cases(recording) {
-        let found = differences_in(&case, &server).await;
+    for (name, found) in replay(recording, &server).await {
         all += 1;
         same_decision += u32::from(found.iter().all(|one| one.level != Level::Decision));
         same_answer += u32::from(found.is_empty());
         for Difference { level, text } in found {
-            let line = format!("{level:?} | {} | {text}", case.name);
+            let line = format!("{level:?} | {name} | {text}");
             match intended::find(&line) {
                 Some(row) => drop(needed.insert(row)),
                 None => unexplained.push(line.clone()),

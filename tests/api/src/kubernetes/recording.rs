@@ -50,6 +50,11 @@ pub(super) fn cases(recording: &str) -> impl Iterator<Item = Case> {
 }
 
 impl Case {
+    /// Whether the request asks the server to store nothing.
+    pub(super) fn is_dry_run(&self) -> bool {
+        self.request["edit"].is_array() || text(&self.request["path"]).contains("dryRun=All")
+    }
+
     pub(super) async fn send(&self, http: Http) -> Answer {
         let [method, path, content_type, accept, body] =
             ["method", "path", "type", "accept", "body"].map(|field| text(&self.request[field]));

@@ -21,9 +21,7 @@ fn a_browser_shows_which_job_has_failed_and_why() {
     let mut tab = overview(browser, &cluster);
     // The markup in the output has to be shown as text.
     let reason = ["import", "exit code 3", "no table <b>orders</b>"];
-    tab.shows(&reason);
-    let page = tab.evaluate("document.body.innerHTML").to_string();
-    assert!(page.contains("attention"), "{page}");
+    tab.shows(&["attention"]).shows(&reason);
     tab.go("#/jobs/default/import")
         .shows(&["Attempts", "Retry"])
         .shows(&reason);

@@ -18,7 +18,7 @@ use super::node::{RaftNode, leader};
 use super::types::{LogId, RaftMetrics, ServerAddress, ServerId, ServerMetricsWatch};
 
 /// The servers of the cluster at one moment.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Default)]
 pub struct Members {
     /// In the order of their numbers.
     pub servers: Vec<Member>,
@@ -47,31 +47,6 @@ pub struct Member {
     pub matched_index: Option<u64>,
 }
 
-#[cfg(test)]
-impl Member {
-    /// For tests of what is decided on data keys: a voter that has keys with these numbers, see [`Self::key_numbers`].
-    pub fn with_keys(server_id: ServerId, name: &str, data_keys: &str) -> Self {
-        Self {
-            server_id,
-            server: ServerAddress {
-                name: name.to_owned(),
-                address: name.to_owned(),
-                entry_format: 4,
-                data_keys: Self::key_numbers(data_keys),
-            },
-            voter: true,
-            heard: None,
-            matched_index: None,
-        }
-    }
-
-    /// The numbers of data keys in a text such as `1 7`.
-    pub fn key_numbers(text: &str) -> Vec<u64> {
-        let numbers = text.split_whitespace();
-        numbers.map(|number| number.parse().unwrap()).collect()
-    }
-}
-
 impl Members {
     /// The member with this number.
     pub fn find(&self, server_id: ServerId) -> Option<&Member> {
@@ -81,18 +56,6 @@ impl Members {
     /// Those that vote.
     pub fn voters(&self) -> impl Iterator<Item = &Member> {
         self.servers.iter().filter(|member| member.voter)
-    }
-
-    /// For tests of what is decided on members.
-    #[cfg(test)]
-    pub fn seen(servers: Vec<Member>, settled: bool) -> Self {
-        Self {
-            servers,
-            settled,
-            promoting: BTreeSet::new(),
-            last_index: 0,
-            at: None,
-        }
     }
 
     fn from_metrics(metrics: &RaftMetrics) -> Self {

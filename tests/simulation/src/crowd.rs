@@ -12,15 +12,15 @@ use bosun_client::{ApiError, Client, Query, RetryTimeout};
 use bosun_control_plane::{Config, NodeTimeouts, Server, StorageLimits, TimeoutSettings};
 use bosun_core::kinds::{job, node};
 use bosun_host::Host;
-use bosun_node_agent::runtime::StreamError;
-use bosun_node_agent::runtime::{
-    Cleanup, ContainerId, ContainerSpec, LogRequest, LogStream, Recovery, Runtime, RuntimeError,
-    RuntimeEvent, StopSignal,
-};
 use bosun_proto::batch_v1::Job;
 use bosun_proto::core_v1::Node;
 use bosun_proto::scalars::Amount;
 use bosun_proto::{Kind, Object, Resource, Time};
+use bosun_runtime::StreamError;
+use bosun_runtime::{
+    Cleanup, ContainerId, ContainerSpec, LogRequest, LogStream, Recovery, Runtime, RuntimeError,
+    RuntimeEvent, StopSignal,
+};
 use parking_lot::{Mutex, MutexGuard};
 use serde_json::json;
 use tokio::sync::mpsc;

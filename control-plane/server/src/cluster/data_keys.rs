@@ -160,6 +160,7 @@ mod tests {
     use bosun_raft::Member;
 
     use super::*;
+    use crate::cluster::test_members;
 
     #[test]
     fn newer_keys_are_fetched_from_those_that_have_them() {
@@ -172,9 +173,12 @@ mod tests {
             // This server has forgotten a key.
             ("1 7", "7", "7", ""),
         ] {
-            let members = vec![Member::with_keys(1, "a", of_a), Member::with_keys(2, "b", of_b)];
-            let members = Members::seen(members, true);
-            let found = missing(&members, &Member::key_numbers(present));
+            let members = vec![
+                test_members::member_with_keys(1, "a", of_a),
+                test_members::member_with_keys(2, "b", of_b),
+            ];
+            let members = test_members::members_seen(members, true);
+            let found = missing(&members, &test_members::key_numbers(present));
             let found: Vec<String> = found
                 .iter()
                 .map(|(address, wanted)| format!("{address}:{}", wanted[0]))

@@ -97,6 +97,7 @@ mod tests {
     use bosun_raft::Member;
 
     use super::*;
+    use crate::cluster::test_members;
 
     #[test]
     fn a_key_is_added_when_the_one_before_is_in_use() {
@@ -109,9 +110,12 @@ mod tests {
             // The leader has not told the others yet.
             ("1", "1", "1 41", 50, "or remove them: a, b"),
         ] {
-            let members = vec![Member::with_keys(1, "a", of_a), Member::with_keys(2, "b", of_b)];
-            let members = Members::seen(members, true);
-            let next = next_number(&members, &Member::key_numbers(own), applied);
+            let members = vec![
+                test_members::member_with_keys(1, "a", of_a),
+                test_members::member_with_keys(2, "b", of_b),
+            ];
+            let members = test_members::members_seen(members, true);
+            let next = next_number(&members, &test_members::key_numbers(own), applied);
             let next = next.map_or_else(|why| why, |number| number.to_string());
             assert!(next.ends_with(expected), "{of_a:?} {of_b:?} {own:?}: {next}");
         }

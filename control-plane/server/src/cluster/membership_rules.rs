@@ -223,6 +223,7 @@ pub(crate) fn is_alive(member: &Member) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cluster::test_members;
 
     /// Parses members such as `1=a:leader 2=b 3=c:dead 4=c:learner`. All have entry 10, unless they end in `@` and a
     /// number. A `!` means that a change is in progress.
@@ -247,7 +248,7 @@ mod tests {
             }
         };
         let words = text.split_whitespace().filter(|word| *word != "!");
-        Members::seen(words.map(server).collect(), !text.contains('!'))
+        test_members::members_seen(words.map(server).collect(), !text.contains('!'))
     }
 
     fn named(name: &str) -> ServerAddress {

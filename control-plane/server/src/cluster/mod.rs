@@ -39,4 +39,6 @@ pub(crate) mod start_raft;
 pub(crate) mod startup;
 mod state_comparison;
 mod stopped_servers;
+#[cfg(test)]
+mod test_members;
 mod text_file;

@@ -32,6 +32,7 @@ impl SilentServers {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cluster::test_members;
     use bosun_raft::{Member, ServerAddress};
 
     #[test]
@@ -51,7 +52,10 @@ mod tests {
                 heard: heard.map(Duration::from_secs),
                 matched_index: None,
             };
-            silent.update(&Members::seen(vec![member], true), Duration::from_secs(led));
+            silent.update(
+                &test_members::members_seen(vec![member], true),
+                Duration::from_secs(led),
+            );
             assert_eq!(!silent.0.is_empty(), expected, "{heard:?} {led}");
         }
     }

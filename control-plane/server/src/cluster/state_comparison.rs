@@ -222,6 +222,7 @@ fn checksum(state: &Snapshot) -> io::Result<u32> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cluster::test_members;
     use bosun_raft::Member;
 
     /// `others` has a word for each other voter: its release, the index of its digest, and its checksum. This server says `new:9:1`.
@@ -234,7 +235,7 @@ mod tests {
             answers: BTreeMap::from([(1, Some(1))]),
             questions: 0,
         };
-        let mut servers = vec![Member::with_keys(1, "own", "")];
+        let mut servers = vec![test_members::member_with_keys(1, "own", "")];
         for (server_id, word) in (2..).zip(others.split_whitespace()) {
             let parts: Vec<&str> = word.split(':').collect();
             let other = DescribeResponse {
@@ -247,10 +248,10 @@ mod tests {
                 ..DescribeResponse::default()
             };
             round.note(&other, "new");
-            servers.push(Member::with_keys(server_id, "other", ""));
+            servers.push(test_members::member_with_keys(server_id, "other", ""));
         }
         assert_eq!(
-            is_outvoted(&Members::seen(servers, true), &round),
+            is_outvoted(&test_members::members_seen(servers, true), &round),
             expected,
             "{others}"
         );

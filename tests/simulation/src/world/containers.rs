@@ -10,9 +10,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_host::Host;
-use bosun_node_agent::runtime::HostPathError;
-use bosun_node_agent::runtime::StreamError;
-use bosun_node_agent::runtime::{
+use bosun_runtime::HostPathError;
+use bosun_runtime::StreamError;
+use bosun_runtime::{
     Cleanup, ContainerId, ContainerSpec, Ended, HostPathKind, Inventory, LEASE_EXPIRED, LogRequest,
     LogStream, Mount, MountSource, Recovery, RunState, Runtime, RuntimeError, RuntimeEvent, StopSignal,
 };

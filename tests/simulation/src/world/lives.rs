@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bosun_node_agent::runtime::ContainerId;
+use bosun_runtime::ContainerId;
 use parking_lot::Mutex;
 
 /// The environment variable of a container with the name of the Job it belongs to.

@@ -5,8 +5,7 @@
 mod disk;
 mod pipes;
 
-use std::fmt::Display;
-use std::io::{self, Write};
+use std::io;
 use std::sync::Arc;
 
 use bosun_host::{Clock, Entropy, Host, WallTime, Workers};
@@ -65,13 +64,6 @@ impl Workers for TaskWorkers {
         drop(tokio::spawn(work));
         Ok(())
     }
-}
-
-/// Reports that this machine cannot run a test. It writes past the capture of output, which would hide the line of a test
-/// that succeeds: a green run must not claim more than it checked.
-pub fn skipped(why: impl Display) {
-    // One write, so that lines of tests that run at the same time do not mix. Without a stderr, there is nobody to tell.
-    drop(io::stderr().write_all(format!("SKIPPED  {why}\n").as_bytes()));
 }
 
 /// A whole host for tests, and the disk in it, to be crashed.

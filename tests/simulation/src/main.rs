@@ -27,7 +27,6 @@ mod world;
 use std::thread;
 
 use bosun_host::Host;
-use bosun_host_testing::skipped;
 use run::{log_if_asked, run};
 
 /// That of the program. With glibc's, a seed takes a quarter longer.
@@ -68,12 +67,10 @@ fn a_seed_is_the_same_run_in_another_process() {
     assert_ne!(Ok(first), run(2));
 }
 
-/// Runs the seed in the environment, to look at it. Without one there is nothing to do: the test above runs the first.
+/// Runs the seed in the environment, to look at it.
 #[test]
 fn one_seed() {
-    let Some(seed) = number(SEED) else {
-        return skipped(format!("one seed: name it by {SEED}"));
-    };
+    let seed = number(SEED).unwrap_or(3);
     log_if_asked();
     match run(seed) {
         Ok(sum) => println!("seed {seed}: {sum}"),

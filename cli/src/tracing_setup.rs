@@ -10,6 +10,13 @@ use tracing_subscriber::prelude::*;
 const RAFT_LIBRARY: &str = "openraft";
 const NO_RAFT_LIBRARY: &str = "openraft=off";
 
+/// Crates that users' directives name as modules of the server or the agent: that crate, the module, and the real target.
+const PARTS: [(&str, &str, &str); 3] = [
+    ("bosun_control_plane", "::raft", "bosun_raft"),
+    ("bosun_node_agent", "::runtime", "bosun_runtime"),
+    ("bosun_node_agent", "::linux", "bosun_runtime::linux"),
+];
+
 /// Installs the log for this process. BOSUN_LOG decides, then RUST_LOG, then -v, then the verb.
 pub(crate) fn install(args: &Args, environment: &Environment, terminal: Terminal) {
     let by_default = level(args);
@@ -47,18 +54,22 @@ fn filter_of(directives: &str) -> Result<Targets, ParseError> {
     if !directives.iter().any(|part| part.starts_with(RAFT_LIBRARY)) {
         directives.push(NO_RAFT_LIBRARY);
     }
-    // These come first, so that a directive which names the runtimes' crate overrides them.
-    let mut all: Vec<String> = directives.iter().copied().filter_map(for_runtimes).collect();
+    // These come first, so that a directive which names such a crate overrides them.
+    let implied = directives.iter().flat_map(|directive| {
+        let for_part = move |(whole, module, part)| for_part(directive, whole, module, part);
+        PARTS.into_iter().filter_map(for_part)
+    });
+    let mut all: Vec<String> = implied.collect();
     all.extend(directives.into_iter().map(str::to_owned));
     all.join(",").parse()
 }
 
-/// What a directive for the agent means for its runtimes, which are a crate of their own. `None` if it does not cover them.
-fn for_runtimes(directive: &str) -> Option<String> {
-    let rest = directive.strip_prefix("bosun_node_agent")?;
-    let covers = rest.is_empty() || rest.starts_with('=') || rest.starts_with("::linux");
-    let rest = rest.strip_prefix("::runtime").or(covers.then_some(rest))?;
-    Some(format!("bosun_runtime{rest}"))
+/// The directive for the crate `part`, if this one names the crate `whole`, or the part as its `module`.
+fn for_part(directive: &str, whole: &str, module: &str, part: &str) -> Option<String> {
+    let rest = directive.strip_prefix(whole)?;
+    let names_whole = rest.is_empty() || rest.starts_with('=');
+    let rest = rest.strip_prefix(module).or(names_whole.then_some(rest))?;
+    Some(format!("{part}{rest}"))
 }
 
 /// Servers, agents and supervisors tell what they do; tools only what is wrong.
@@ -100,6 +111,20 @@ mod tests {
             let filter = filter_of(directives).expect("it is well formed");
             let is_logged = filter.would_enable("bosun_runtime::docker", &Level::DEBUG);
             assert_eq!(is_logged, expected, "{directives}");
+        }
+    }
+
+    #[test]
+    fn directives_for_the_server_cover_raft() {
+        for directives in [
+            "bosun_control_plane=debug",
+            "bosun_control_plane::raft::storage=debug",
+        ] {
+            let filter = filter_of(directives).expect("it is well formed");
+            assert!(
+                filter.would_enable("bosun_raft::storage::log", &Level::DEBUG),
+                "{directives}"
+            );
         }
     }
 

@@ -18,7 +18,7 @@ use super::node::{RaftNode, leader};
 use super::types::{LogId, RaftMetrics, ServerAddress, ServerId, ServerMetricsWatch};
 
 /// The servers of the cluster at one moment.
-#[derive(Clone, Debug, Default, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Members {
     /// In the order of their numbers.
     pub servers: Vec<Member>,

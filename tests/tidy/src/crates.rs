@@ -3,98 +3,57 @@
 use crate::expect_none;
 use crate::repository::{files, read};
 
-/// Each crate of ours with the crates of ours it may use. The floors of ARCHITECTURE.md, spelled out.
-const ALLOWED: [(&str, &[&str]); 18] = [
-    ("proto", &[]),
-    ("proto/generator", &[]),
-    ("host", &[]),
-    ("host/testing", &["bosun-host"]),
-    ("identity", &["bosun-proto", "bosun-host", HOST_TESTING]),
-    ("linux", &[]),
-    ("network", &["bosun-linux", "bosun-proto"]),
-    ("yaml", &[]),
-    ("control-plane/core", &["bosun-proto"]),
-    ("control-plane/raft-histogram", &[]),
+/// Each crate of ours with the crates of ours it may use, without their prefix `bosun-`. The floors of ARCHITECTURE.md, spelled out.
+const ALLOWED: [(&str, &str); 30] = [
+    ("proto", ""),
+    ("proto/generator", ""),
+    ("libraries/host", ""),
+    ("libraries/yaml", ""),
+    ("libraries/features", "proto"),
+    ("libraries/host-testing", "host"),
+    ("libraries/identity", "host"),
+    ("libraries/local-cluster", "client host identity proto"),
+    ("libraries/chaos", "client core host local-cluster proto"),
+    ("client", "host identity proto yaml"),
+    ("control-plane/core", "proto"),
+    ("control-plane/core/scheduler", "core proto"),
+    ("control-plane/core/controllers", "core proto scheduler"),
+    ("control-plane/core/tests", "controllers core proto scheduler"),
+    ("control-plane/raft-histogram", ""),
+    ("control-plane/raft", "client host identity proto"),
     (
-        "client",
-        &[
-            "bosun-proto",
-            "bosun-host",
-            "bosun-identity",
-            "bosun-yaml",
-            HOST_TESTING,
-        ],
+        "control-plane/server",
+        "client controllers core host identity proto raft scheduler yaml",
     ),
+    (UNSAFE, ""),
+    ("node-agent/network", "linux proto"),
+    ("node-agent/runtime", "client host linux network proto"),
+    ("node-agent/runtime-testing", "host runtime"),
     (
-        "control-plane",
-        &[
-            "bosun-client",
-            "bosun-core",
-            "bosun-identity",
-            "bosun-proto",
-            "bosun-host",
-            "bosun-yaml",
-            HOST_TESTING,
-        ],
+        "node-agent/agent",
+        "client host identity network proto runtime yaml",
     ),
-    (
-        "node-agent",
-        &[
-            "bosun-client",
-            "bosun-identity",
-            "bosun-linux",
-            "bosun-network",
-            "bosun-proto",
-            "bosun-host",
-            "bosun-yaml",
-            HOST_TESTING,
-        ],
-    ),
-    (
-        "chaos",
-        &[
-            "bosun-client",
-            "bosun-core",
-            "bosun-identity",
-            "bosun-proto",
-            "bosun-host",
-        ],
-    ),
-    ("cli", &BELOW_CLI),
-    ("tests", &ALL),
-    ("bench", &ALL),
-    (FUZZ, &BELOW_CLI),
+    ("cli", BELOW_CLI),
+    ("tests/support", ""),
+    ("tests/tidy", ""),
+    ("tests/api", BELOW_CLI),
+    ("tests/bench", BELOW_CLI),
+    ("tests/kubernetes", BELOW_CLI),
+    ("tests/simulation", BELOW_CLI),
+    (FUZZ, BELOW_CLI),
 ];
+const BELOW_CLI: &str = "chaos client control-plane controllers core features host identity local-cluster network node-agent \
+                         proto raft runtime scheduler yaml";
+const UNSAFE: &str = "node-agent/linux";
 /// A workspace of its own, with versions of its own.
-const FUZZ: &str = "fuzz";
-/// Only for tests, whichever crate uses it.
-const HOST_TESTING: &str = "bosun-host-testing";
-const BELOW_CLI: [&str; 12] = [
-    "bosun-network",
-    "bosun-chaos",
-    "bosun-yaml",
-    "bosun-control-plane",
-    "bosun-core",
-    "bosun-node-agent",
-    "bosun-client",
-    "bosun-identity",
-    "bosun-proto",
-    "bosun-host",
-    HOST_TESTING,
-    // For its tests: the checker of histories. The library of that crate uses no other one of ours.
-    "bosun-tests",
-];
-const ALL: [&str; 10] = [
-    "bosun-tests",
-    "bosun-cli",
-    "bosun-control-plane",
-    "bosun-core",
-    "bosun-node-agent",
-    "bosun-client",
-    "bosun-identity",
-    "bosun-proto",
-    "bosun-host",
-    HOST_TESTING,
+const FUZZ: &str = "tests/fuzz";
+/// Any crate may use these, but only for its tests.
+const FOR_TESTS: [&str; 3] = ["bosun-host-testing", "bosun-runtime-testing", "bosun-tests"];
+/// The crates that only decide.
+const PURE: [&str; 3] = [
+    "control-plane/core",
+    "control-plane/core/scheduler",
+    "control-plane/core/controllers",
 ];
 
 /// What the pure core must do without, directly and by a feature of ours.
@@ -163,7 +122,14 @@ fn crates_use_only_lower_floors() {
         let ours = dependencies(&manifest)
             .into_iter()
             .filter(|other| other.name.starts_with("bosun-"));
-        for other in ours.filter(|other| !allowed.contains(&other.name.as_str())) {
+        let is_allowed = |other: &Dependency| {
+            allowed
+                .split(' ')
+                .any(|name| other.name == format!("bosun-{name}"))
+                || FOR_TESTS.contains(&other.name.as_str())
+                || (other.name == "bosun-features" && other.only_for_tests)
+        };
+        for other in ours.filter(|other| !is_allowed(other)) {
             found.push(format!("{folder}/Cargo.toml: {itself} uses {}", other.name));
         }
     }
@@ -192,12 +158,12 @@ fn only_one_crate_may_use_unsafe() {
     assert!(read("Cargo.toml").contains("\nunsafe_code = \"forbid\"\n"));
     let found: Vec<_> = ALLOWED
         .into_iter()
-        .filter(|(folder, _)| !["linux", FUZZ].contains(folder))
+        .filter(|(folder, _)| ![UNSAFE, FUZZ].contains(folder))
         .map(|(folder, _)| format!("{folder}/Cargo.toml"))
         .filter(|path| !read(path).contains("[lints]\nworkspace = true\n"))
         .collect();
     expect_none(
-        "Inherit the lints of the workspace; unsafe code belongs in linux/",
+        "Inherit the lints of the workspace; unsafe code belongs in node-agent/linux/",
         &found,
     );
 }
@@ -205,11 +171,16 @@ fn only_one_crate_may_use_unsafe() {
 #[test]
 fn only_tests_replace_the_host() {
     let mut found = Vec::new();
-    for (folder, _) in ALLOWED {
+    for (folder, _) in ALLOWED
+        .into_iter()
+        .filter(|(folder, _)| !folder.starts_with("tests/"))
+    {
         let dependencies = dependencies(&read(&format!("{folder}/Cargo.toml")));
         let in_programs = dependencies.into_iter().filter(|other| {
-            // The feature `testing` of control-plane needs it for fuzz/.
-            other.name == HOST_TESTING && !other.only_for_tests && !other.text.contains("optional = true")
+            // The feature `testing` of bosun-raft needs the test host for tests/fuzz/.
+            FOR_TESTS.contains(&other.name.as_str())
+                && !other.only_for_tests
+                && !other.text.contains("optional = true")
         });
         found.extend(in_programs.map(|other| format!("{folder}/Cargo.toml: {}", other.text)));
     }
@@ -218,7 +189,8 @@ fn only_tests_replace_the_host() {
 
 #[test]
 fn the_core_stays_pure() {
-    let dependencies = dependencies(&read("control-plane/core/Cargo.toml"));
+    let of_crate = |folder: &&str| dependencies(&read(&format!("{folder}/Cargo.toml")));
+    let dependencies: Vec<_> = PURE.iter().flat_map(of_crate).collect();
     assert!(
         dependencies.iter().any(|other| other.name == "bosun-proto"),
         "the manifest was not understood"

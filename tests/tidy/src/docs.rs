@@ -2,23 +2,20 @@
 
 use crate::expect_none;
 use crate::repository::{exists, files};
+use crate::sources::is_test_file;
 
 /// Folders that a path in a page may begin with, seen from the root.
-const TOP: [&str; 15] = [
-    "chaos/",
-    "proto/",
-    "host/",
-    "linux/",
-    "control-plane/",
-    "client/",
-    "network/",
-    "node-agent/",
+const TOP: [&str; 11] = [
     "cli/",
-    "tests/",
-    "bench/",
+    "client/",
+    "control-plane/",
     "docs/",
     "examples/",
+    "libraries/",
+    "node-agent/",
+    "proto/",
     "scripts/",
+    "tests/",
     ".ci/",
 ];
 
@@ -70,11 +67,7 @@ fn docs_name_files_that_exist() {
 fn every_example_is_named_by_a_test() {
     let tests: Vec<_> = files(&["rs", "txt"])
         .into_iter()
-        .filter(|file| {
-            file.path.starts_with("tests/")
-                || file.path.starts_with("cli/tests/")
-                || file.path.ends_with("_tests.rs")
-        })
+        .filter(|file| is_test_file(&file.path))
         .collect();
     let untested: Vec<_> = files(&["yaml"])
         .into_iter()

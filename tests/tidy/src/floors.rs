@@ -10,7 +10,136 @@ use crate::sources::{code, lines};
 type Floors = &'static [&'static [&'static str]];
 
 /// The source folders whose floors are kept.
-const CRATES: &[(&str, Floors)] = &[("cli/src/", CLI), ("control-plane/src/", CONTROL_PLANE)];
+const CRATES: &[(&str, Floors)] = &[
+    ("cli/src/", CLI),
+    ("control-plane/core/src/", CORE),
+    ("control-plane/core/scheduler/src/", SCHEDULER),
+    ("control-plane/core/controllers/src/", CONTROLLERS),
+    ("control-plane/server/src/", SERVER),
+    ("node-agent/runtime/src/", RUNTIME),
+    ("node-agent/agent/src/", AGENT),
+];
+
+const CORE: Floors = &[
+    &[
+        "cron",
+        "field_error",
+        "node_health",
+        "resource_amounts",
+        "test_manifests",
+        "unknown_fields",
+    ],
+    &["kinds"],
+    &["state"],
+    &[
+        "disruption_budgets",
+        "job_dependencies",
+        "metrics",
+        "plan",
+        "refusal",
+        "volumes",
+    ],
+    &["managed_fields", "pipelines", "root_ca", "stamp"],
+    &["access", "event", "network"],
+    &["admission", "job_records"],
+    &["traces"],
+];
+
+const SCHEDULER: Floors = &[
+    &[
+        "budgets",
+        "dominant_share",
+        "priority",
+        "topology_rules",
+        "triggers",
+    ],
+    &["candidate", "pod_requirements"],
+    &["fair_queue", "running_pod"],
+    &["candidates", "node_info", "queue_report"],
+    &["domains", "filters", "siblings"],
+    &["anti_affinity", "preassigned", "topology_counts"],
+    &["scores", "topology_filters"],
+    &["group"],
+    &["portions", "preemption_preview"],
+    &["preemption"],
+    &["pod_plans"],
+    &["batch"],
+];
+
+const CONTROLLERS: Floors = &[
+    &[
+        "attempt",
+        "availability",
+        "controller",
+        "early_failure",
+        "pod_names",
+        "queue",
+        "waiting_limit",
+    ],
+    &[
+        "cron_job",
+        "disruption_budget",
+        "endpoints",
+        "load_balancer",
+        "namespace",
+        "node_lifecycle",
+        "notifications",
+        "object_limit",
+        "ownership",
+        "persistent_volume",
+        "pod_changes",
+        "pod_cidr",
+        "resource_quota",
+        "ttl",
+    ],
+    &[
+        "deployment",
+        "garbage_collection",
+        "job",
+        "replica_set",
+        "revisions",
+        "taint_eviction",
+    ],
+    &["daemon_set", "stateful_set"],
+];
+
+const RUNTIME: Floors = &[
+    &[
+        "agent_address",
+        "error",
+        "exit",
+        "hosts_file",
+        "journal_tests",
+        "linux",
+    ],
+    &["device", "directory_identity", "mount"],
+    &["container"],
+    &["fence", "journal", "prepare", "streams", "volumes"],
+    &["logs", "run_table"],
+    &["interface", "lease_enforcement", "termination_message"],
+    &["backend", "replay"],
+    &["engine", "process"],
+    &["containerd", "docker"],
+    &["selection"],
+    &["inspection", "supervisor"],
+];
+
+const AGENT: Floors = &[
+    &[
+        "conformance",
+        "dns_name",
+        "error",
+        "own_address",
+        "shutdown",
+        "sync_tests",
+        "volumes",
+    ],
+    &["devices", "session"],
+    &["api_forwarder", "config", "pod", "pod_connections"],
+    &["container_tasks", "logs", "reports", "streams", "sync"],
+    &["network", "node"],
+    &["agent"],
+];
 
 const CLI: Floors = &[
     &[
@@ -36,17 +165,16 @@ const CLI: Floors = &[
     &["tracing_setup"],
 ];
 
-const CONTROL_PLANE: Floors = &[
+const SERVER: Floors = &[
     &[
         "duration_counts",
         "headers",
         "record_files",
-        "server_channel",
         "shared_value",
         "test_network",
         "time_zones",
     ],
-    &["audit", "raft"],
+    &["audit"],
     &[
         "backup",
         "caller",
@@ -150,7 +278,7 @@ fn modules_import_only_lower_floors() {
         );
     }
     expect_none(
-        "The floors in tests/tests/tidy/floors.rs; move what two modules share below both",
+        "The floors in tests/tidy/src/floors.rs; move what two modules share below both",
         &found,
     );
 }

@@ -10,63 +10,23 @@ const LINES_MAX: usize = 500;
 const PAUSE_MAX_MS: u32 = 20;
 
 /// The folders that a release is built from.
-const PRODUCTION: [&str; 11] = [
-    "chaos/",
-    "identity/",
-    "linux/",
-    "yaml/",
-    "proto/",
-    "host/",
-    "control-plane/",
-    "client/",
-    "network/",
-    "node-agent/",
+const PRODUCTION: [&str; 6] = [
     "cli/",
-];
-
-/// Folders that may import only these modules of their crate.
-const LAYERS: [(&str, &[&str]); 6] = [
-    (
-        "control-plane/core/src/kinds/",
-        &["cron", "kinds", "refusal", "state", "testing"],
-    ),
-    (
-        "control-plane/core/src/state/",
-        &["cron", "kinds", "state", "testing"],
-    ),
-    (
-        "control-plane/core/src/access/",
-        &["access", "kinds", "refusal", "stamp", "state", "testing"],
-    ),
-    (
-        "control-plane/core/src/admission/",
-        &[
-            "access",
-            "admission",
-            "disruption_budgets",
-            "event",
-            "job_dependencies",
-            "kinds",
-            "network",
-            "node_health",
-            "managed_fields",
-            "pipelines",
-            "plan",
-            "refusal",
-            "stamp",
-            "state",
-            "testing",
-            "volumes",
-        ],
-    ),
-    ("node-agent/src/linux/", &["linux"]),
-    ("node-agent/src/runtime/", &["linux", "runtime"]),
+    "client/",
+    "control-plane/",
+    "libraries/",
+    "node-agent/",
+    "proto/",
 ];
 
 /// True for files that are tests from their first line to their last.
-fn is_test_file(path: &str) -> bool {
+pub(crate) fn is_test_file(path: &str) -> bool {
     path.starts_with("tests/")
-        || path.starts_with("cli/tests/")
+        || path
+            .split("/src/")
+            .next()
+            .is_some_and(|package| format!("{package}/").contains("/tests/"))
+        || path.starts_with("node-agent/runtime-testing/")
         || path.ends_with("_tests.rs")
         || path.ends_with("/tests.rs")
 }
@@ -74,7 +34,7 @@ fn is_test_file(path: &str) -> bool {
 fn is_production(path: &str) -> bool {
     PRODUCTION.iter().any(|folder| path.starts_with(folder))
         && !is_test_file(path)
-        && !path.contains("/testing/")
+        && !path.starts_with("libraries/host-testing/")
 }
 
 /// The line numbers (from 0) of the inline test modules.
@@ -180,29 +140,6 @@ fn production_code_does_not_know_its_tests() {
 }
 
 #[test]
-fn lower_layers_import_nothing_from_higher_ones() {
-    let mut found = Vec::new();
-    for file in files(&["rs"]) {
-        let Some((_, allowed)) = LAYERS.iter().find(|(folder, _)| file.path.starts_with(folder)) else {
-            continue;
-        };
-        let is_upward = |code: &str| {
-            let mut imports = code.split("crate::").skip(1);
-            imports.any(|import| !allowed.iter().any(|module| import.starts_with(module)))
-        };
-        for of_tests in [false, true] {
-            found.extend(findings(
-                &file,
-                of_tests,
-                "imports from a higher layer",
-                is_upward,
-            ));
-        }
-    }
-    expect_none("LAYERS in tests/tests/tidy/sources.rs", &found);
-}
-
-#[test]
 fn nothing_is_left_for_later() {
     let markers = [
         concat!("TO", "DO"),
@@ -232,11 +169,11 @@ fn no_test_is_ignored_and_none_sleeps() {
             code.trim().starts_with(ignored)
         }));
         // Under a paused clock, sleeping only moves the hand.
-        let time_is_simulated = file.path.starts_with("tests/tests/sim/")
+        let time_is_simulated = file.path.starts_with("tests/simulation/")
             // Faults last for a while there, in real machines.
-            || file.path.starts_with("cli/tests/chaos/")
+            || file.path.starts_with("cli/tests/system/chaos/")
             // The pause between two polls.
-            || file.path == "tests/src/lab/machine.rs"
+            || file.path == "cli/tests/support/program.rs"
             || file.text.contains("start_paused")
             || file.text.contains("time::pause()");
         if !time_is_simulated {

@@ -12,13 +12,13 @@ WORKDIR /source
 FROM tools AS skeleton
 COPY . .
 # The crate that replaces a dependency of openraft keeps its code.
-RUN find . -type f ! -path '*/raft-*' ! -name 'Cargo.*' ! -path './.cargo/*' ! -name lib.rs ! -name main.rs ! -name build.rs -delete \
+RUN find . -type f ! -path '*/raft-*' ! -name 'Cargo.*' ! -path './.cargo/*' ! -name lib.rs ! -name main.rs ! -name system.rs ! -name build.rs -delete \
     && find . -type d -empty -delete \
     && find . -name '*.rs' ! -path '*/raft-*' -exec sh -c 'for file; do echo "#![allow(warnings)] fn main() { }" >"$file"; done' - {} +
 
 FROM tools AS build
-# With dev, the build is faster and the program slower.
-ARG PROFILE=release
+# With release, the program is faster, and the build takes much longer.
+ARG PROFILE=compose
 ENV CARGO_INCREMENTAL=0
 COPY --from=skeleton /source .
 RUN cargo build --locked --profile "$PROFILE" -p bosun-cli --bin bosun

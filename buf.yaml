@@ -17,8 +17,6 @@ modules:
         PACKAGE_VERSION_SUFFIX: [proto/proto/k8s, proto/proto/bosun/json]
     breaking:
       use: [FILE]
-      # The release had neither option. java_package is the name that protoc chose without it.
-      except: [FILE_SAME_GO_PACKAGE, FILE_SAME_JAVA_PACKAGE]
   - path: proto/internal
     lint:
       use: [MINIMAL]

@@ -20,7 +20,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          # scripts/upgrade-trial builds the previous release from the history.
+          # scripts/build-release builds the previous release from the history.
           fetch-depth: 0
           persist-credentials: false
       - name: Install Rust
@@ -29,6 +29,10 @@ jobs:
           rustup toolchain install "$version" --profile minimal --component clippy,rustfmt
           rustup default "$version"
       - uses: mamba-org/setup-micromamba@v2
+      - uses: actions/cache@v4
+        with:
+          path: ~/.cache/bosun/releases
+          key: releases-${{ hashFiles('proto/released/*') }}
       # As root, because tests create network namespaces, mounts and control groups.
       - name: Run all checks
         run: sudo env "PATH=$PATH" "HOME=$HOME" CI=true .ci/run

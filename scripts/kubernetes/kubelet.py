@@ -1,7 +1,7 @@
 """Simulates the kubelets of three nodes. No container runs: the command of a pod says what is reported.
 
 `serve` is ready, `hang` never is, and `exit N` ends at once. `linger` is ready, and uses up its grace period when it is deleted.
-control-plane/core/src/testing/scenarios/replay.rs does the same for Bosun.
+control-plane/core/tests/src/scenarios/replay.rs does the same for Bosun.
 """
 
 import json

@@ -10,7 +10,7 @@ QUIET_SECONDS = 4
 
 
 class Cluster:
-    """The namespace of one scenario. control-plane/core/src/testing/scenarios/replay.rs describes the steps.
+    """The namespace of one scenario. control-plane/core/tests/src/scenarios/replay.rs describes the steps.
 
     Names of objects without a namespace begin with the name of the namespace. The name `version=v1` means all objects with that label.
     """

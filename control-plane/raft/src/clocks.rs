@@ -10,12 +10,12 @@ use std::time::Duration;
 use bosun_host::{Clock, WallTime};
 use bosun_proto::Time;
 use futures::future::join_all;
-use openraft::rt::WatchReceiver;
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use tokio::time::{Instant, timeout};
 
 use super::network::{PeerAnswer, Peers};
-use super::types::{Membership, ServerId, ServerMetricsWatch};
+use super::role_watch::RoleWatch;
+use super::types::{Membership, ServerId};
 
 /// Clocks that differ by at most this many milliseconds agree. A reading may be two seconds off.
 const DIFFERENCE_MAX_MS: i64 = 10_000;
@@ -113,7 +113,7 @@ impl Clocks {
     }
 
     /// Asks the voters for their times until the library stops.
-    pub(crate) async fn compare(self, peers: Peers, mut metrics: ServerMetricsWatch) {
+    pub(crate) async fn compare(self, peers: Peers, mut metrics: RoleWatch) {
         let own = self.origins().server_id;
         loop {
             let stored = Arc::clone(&metrics.borrow_and_update().membership_config);

@@ -25,6 +25,7 @@ mod network;
 mod node;
 #[cfg(test)]
 mod node_tests;
+mod role_watch;
 mod runtime;
 pub mod server_channel;
 mod settings;

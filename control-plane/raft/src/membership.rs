@@ -15,7 +15,8 @@ use openraft::{ChangeMembers, Instant};
 use super::StateMachine;
 use super::election::leadership::Leader;
 use super::node::{RaftNode, leader};
-use super::types::{LogId, RaftMetrics, ServerAddress, ServerId, ServerMetricsWatch};
+use super::role_watch::RoleWatch;
+use super::types::{LogId, RaftMetrics, ServerAddress, ServerId};
 
 /// The servers of the cluster at one moment.
 #[derive(Clone, Debug, Default)]
@@ -224,10 +225,7 @@ impl<M: StateMachine> RaftNode<M> {
 }
 
 /// Calls `changed` with the addresses of the others whenever the membership changes, until the library stops.
-pub(crate) async fn follow_addresses(
-    mut metrics: ServerMetricsWatch,
-    changed: impl Fn(BTreeMap<ServerId, String>),
-) {
+pub(crate) async fn follow_addresses(mut metrics: RoleWatch, changed: impl Fn(BTreeMap<ServerId, String>)) {
     let mut known = None;
     loop {
         let stored = metrics.borrow_and_update().membership_config.clone();

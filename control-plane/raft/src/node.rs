@@ -27,6 +27,7 @@ use super::network::cluster_id::CheckClusterId;
 use super::network::log_check::LogCheck;
 use super::network::log_evidence::LogEvidence;
 use super::network::service::RaftService;
+use super::role_watch::RoleWatch;
 use super::runtime::HostRuntime;
 use super::settings::RaftSettings;
 use super::storage::encryption::Encryption;
@@ -404,7 +405,7 @@ impl Inner {
         bosun_host::spawn_in(&mut tasks, housekeeping.run(raft.metrics()));
         let book = peers.clone();
         let following =
-            membership::follow_addresses(raft.server_metrics(), move |new| book.set_addresses(new));
+            membership::follow_addresses(RoleWatch::of(&raft), move |new| book.set_addresses(new));
         bosun_host::spawn_in(&mut tasks, following);
         Ok(Self {
             server_id: settings.server_id,

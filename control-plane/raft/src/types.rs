@@ -151,8 +151,5 @@ pub(crate) type RaftMetrics = openraft::RaftMetrics<Types>;
 /// The library's reports about itself: several for each entry.
 pub(crate) type MetricsWatch =
     openraft::type_config::alias::WatchReceiverOf<Types, openraft::RaftMetrics<Types>>;
-/// Its reports about the leader and the members only. They do not come with each entry.
-pub(crate) type ServerMetricsWatch =
-    openraft::type_config::alias::WatchReceiverOf<Types, openraft::metrics::RaftServerMetrics<Types>>;
 pub(crate) type LibrarySnapshot = openraft::Snapshot<LeaderId, Membership, SnapshotFile>;
 pub(crate) type SnapshotMeta = openraft::SnapshotMeta<LeaderId, Membership>;

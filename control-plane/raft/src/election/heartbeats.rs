@@ -7,15 +7,15 @@
 
 use std::time::Duration;
 
-use openraft::rt::WatchReceiver;
 use openraft::{Raft, ServerState};
 
 use crate::machine::OpenraftMachine;
+use crate::role_watch::RoleWatch;
 use crate::types::Types;
 
 /// Runs until the library stops.
 pub(crate) async fn send(raft: Raft<Types, OpenraftMachine>, interval: Duration) {
-    let mut metrics = raft.server_metrics();
+    let mut metrics = RoleWatch::of(&raft);
     loop {
         let leads = metrics.borrow_and_update().state == ServerState::Leader;
         let goes_on = if leads {

@@ -10,7 +10,8 @@ use tokio::sync::watch;
 
 use super::leader_contact::{ClockReadings, LastContact, QuorumContact, Seen};
 use super::probes::AcceptedProbes;
-use crate::types::{MetricsWatch, ServerAddress, ServerId, ServerMetricsWatch, Types};
+use crate::role_watch::RoleWatch;
+use crate::types::{MetricsWatch, ServerAddress, ServerId, Types};
 
 /// The shortest pause between two checks of the library's reports while the leadership does not change. Each entry causes several
 /// reports. The lease on the contact with the majority is much longer, so this delay does not matter to it.
@@ -112,7 +113,7 @@ pub(crate) struct LeadershipSenders {
 /// Keeps `senders` up to date for as long as the library reports. `news` are those of its `metrics` that do not come with each entry.
 pub(crate) async fn follow(
     mut metrics: MetricsWatch,
-    mut news: ServerMetricsWatch,
+    mut news: RoleWatch,
     mut probes: watch::Receiver<AcceptedProbes>,
     senders: LeadershipSenders,
     clock: Arc<dyn Clock>,

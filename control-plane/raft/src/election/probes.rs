@@ -16,6 +16,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::voting::Voting;
 use crate::network::Peers;
+use crate::role_watch::RoleWatch;
 use crate::settings::STALL_MAX;
 use crate::types::{ServerAddress, ServerId, Vote};
 
@@ -67,7 +68,7 @@ pub(crate) struct Probes {
 impl Probes {
     /// Runs until the library stops.
     pub(crate) async fn run(self) {
-        let mut metrics = self.voting.raft.server_metrics();
+        let mut metrics = RoleWatch::of(&self.voting.raft);
         loop {
             let lead = {
                 let metrics = metrics.borrow_and_update();

@@ -21,6 +21,7 @@ use crate::machine::OpenraftMachine;
 use crate::membership::Member;
 use crate::network::Peers;
 use crate::node::RaftNode;
+use crate::role_watch::RoleWatch;
 use crate::settings::RaftSettings;
 use crate::storage::log::Log;
 use crate::types::Types;
@@ -81,7 +82,7 @@ impl Timing {
         };
         let following = leadership::follow(
             raft.metrics(),
-            raft.server_metrics(),
+            RoleWatch::of(raft),
             probes.accepted.subscribe(),
             senders,
             Arc::clone(&host.clock),
@@ -94,10 +95,7 @@ impl Timing {
         spawn_in(tasks, following);
         spawn_in(
             tasks,
-            timing
-                .clocks
-                .clone()
-                .compare(peers.clone(), raft.server_metrics()),
+            timing.clocks.clone().compare(peers.clone(), RoleWatch::of(raft)),
         );
         (timing, leadership, last_contact)
     }

@@ -268,8 +268,6 @@ impl RaftPeer {
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
-        // The library's back-off delays the first request. Connecting before that would retry a dead server without a
-        // pause.
         let Some(first) = input.next().await else {
             // This has to be an error. The library takes a stream without one for proof that the payload was sent. It
             // would then send the previous payload once more, whatever has become of those entries since.

@@ -21,7 +21,8 @@ const PRODUCTION: [&str; 6] = [
 
 /// True for files that are tests from their first line to their last.
 pub(crate) fn is_test_file(path: &str) -> bool {
-    path.starts_with("tests/")
+    let is_program = path.starts_with("tests/bench/") || path.starts_with("tests/fuzz/");
+    (path.starts_with("tests/") && !is_program)
         || path
             .split("/src/")
             .next()

@@ -68,6 +68,13 @@ impl Voting {
             && self.is_running()
     }
 
+    /// Returns when no fsync hangs. The library answers a heartbeat without waiting for the disk, so the answer waits here.
+    pub(crate) async fn until_disk_works(&self) {
+        while self.log.sync_times().running() >= STALL_MAX {
+            tokio::time::sleep(self.election_timeout / 4).await;
+        }
+    }
+
     /// False once the library has stopped.
     pub(crate) fn is_running(&self) -> bool {
         self.raft.metrics().borrow_watched().running_state.is_ok()

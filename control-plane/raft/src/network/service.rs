@@ -195,6 +195,14 @@ impl RaftCalls for RaftService {
         });
         let results =
             stream::iter(at_once).chain(self.raft.stream_append(stream::iter(first).chain(requests)));
+        let voting = self.voting.clone();
+        let results = results.then(move |result| {
+            let voting = voting.clone();
+            async move {
+                voting.until_disk_works().await;
+                result
+            }
+        });
         let (last_contact, clock) = (self.last_contact.clone(), Arc::clone(&self.host.clock));
         let answers = results.map(move |result| match result {
             Ok(result) => {

@@ -157,7 +157,6 @@ fn missing(members: &Members, present: &[u64]) -> Vec<(String, Vec<u64>)> {
 
 #[cfg(test)]
 mod tests {
-    use bosun_raft::Member;
 
     use super::*;
     use crate::cluster::test_members;

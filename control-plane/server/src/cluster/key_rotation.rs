@@ -94,7 +94,6 @@ fn servers_without(members: &Members, data_key: u64) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use bosun_raft::Member;
 
     use super::*;
     use crate::cluster::test_members;

@@ -223,7 +223,6 @@ fn checksum(state: &Snapshot) -> io::Result<u32> {
 mod tests {
     use super::*;
     use crate::cluster::test_members;
-    use bosun_raft::Member;
 
     /// `others` has a word for each other voter: its release, the index of its digest, and its checksum. This server says `new:9:1`.
     fn check(others: &str, expected: bool) {

@@ -28,11 +28,11 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use crate::processor::{Processor, ServerNetwork};
-use crate::programs::addresses;
-use crate::run::log_if_asked;
-use crate::settings::{PORT, SERVERS, SETTLED, TICK, names};
+use crate::report::{Broken, Report};
+use crate::settings::{PORT, SETTLED, TICK, address, names};
 use crate::world::{Machine, Trace, World, elapsed, epoch};
 
+const SERVERS: usize = 3;
 const NODES: usize = 200;
 /// The machines on which the agents run.
 const RACKS: usize = 2;
@@ -53,13 +53,23 @@ const RUN_MAX: Duration = Duration::from_mins(1);
 
 /// What happens while the cluster gets a burst of pods.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Trouble {
+pub(crate) enum Trouble {
     OverloadedLeader,
     HangingLeader,
     HangingFollower,
 }
 
 impl Trouble {
+    pub(crate) const ALL: [Self; 3] = [Self::OverloadedLeader, Self::HangingLeader, Self::HangingFollower];
+
+    pub(crate) fn case_name(self) -> &'static str {
+        match self {
+            Self::OverloadedLeader => "an_overloaded_leader_gives_up_no_healthy_node",
+            Self::HangingLeader => "a_hanging_leader_costs_no_healthy_node",
+            Self::HangingFollower => "a_hanging_follower_costs_no_healthy_node",
+        }
+    }
+
     /// Under overload, a silent node is NotReady after half the time of production. So a short run shows it.
     fn not_ready_after(self) -> Duration {
         match self {
@@ -69,26 +79,8 @@ impl Trouble {
     }
 }
 
-#[test]
-fn an_overloaded_leader_gives_up_no_healthy_node() {
-    play(1, Trouble::OverloadedLeader);
-}
-
-/// One crowd for each 16 seeds of the other simulation, which take about as long.
-#[test]
-fn no_healthy_node_suffers_in_a_crowd_of_many_seeds() {
-    let troubles = [
-        Trouble::HangingLeader,
-        Trouble::HangingFollower,
-        Trouble::OverloadedLeader,
-    ];
-    for (seed, trouble) in crate::seeds().step_by(16).zip(troubles.into_iter().cycle()) {
-        play(seed, trouble);
-    }
-}
-
-fn play(seed: u64, trouble: Trouble) {
-    log_if_asked();
+/// Runs one crowd to its end.
+pub(crate) fn play(seed: u64, trouble: Trouble) -> Report {
     let (server_names, node_names) = (names("server", SERVERS), names("node", NODES));
     let all = server_names.iter().chain(&node_names).cloned();
     let world = World::new(seed, all.chain([OBSERVER.to_owned()]), Trace::new(None));
@@ -120,9 +112,22 @@ fn play(seed: u64, trouble: Trouble) {
     }
     let observer = world.machine(OBSERVER).clone();
     sim.client(OBSERVER, observe(observer, servers, contacts, trouble));
-    if let Err(broken) = sim.run() {
-        panic!("seed {seed}, {trouble:?}, after {:?}: {broken}", sim.elapsed());
+    let broken = sim.run().err().map(|error| {
+        let why = format!("after {:?}: {error}", sim.elapsed());
+        Broken::new("no healthy node suffers in a crowd", why)
+    });
+    Report {
+        broken: broken.into_iter().collect(),
+        reached: Vec::new(),
+        trace: Some(world.trace.sum().to_string()),
     }
+}
+
+fn addresses() -> Vec<String> {
+    names("server", SERVERS)
+        .iter()
+        .map(|name| address(name))
+        .collect()
 }
 
 /// Makes the trouble and a burst of pods. Returns an error that names the nodes that have suffered from it.

@@ -5,11 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use bosun_proto::core_v1::PersistentVolume;
+use bosun_proto::core_v1::{PersistentVolume, Pod};
 use bosun_proto::{Key, Kind, Object, Resource};
 use bosun_tests::linearizability::History;
 use parking_lot::{Mutex, MutexGuard};
 
+use crate::faults::{Planned, Silence};
+use crate::shape::Shape;
 use crate::world::{Life, VolumeData};
 
 /// A change as one server told it to a watcher.
@@ -17,6 +19,8 @@ use crate::world::{Life, VolumeData};
 pub(crate) struct Seen {
     pub(crate) server: String,
     pub(crate) version: u64,
+    /// When the watcher was told.
+    pub(crate) at: Duration,
     pub(crate) object: Object,
 }
 
@@ -48,6 +52,15 @@ pub(crate) struct Submitted {
     pub(crate) completions: i32,
     pub(crate) parallelism: i32,
     pub(crate) indexed: bool,
+}
+
+/// A write of a large object.
+#[derive(Clone, Debug)]
+pub(crate) struct LargeWrite {
+    pub(crate) bytes: u64,
+    pub(crate) sent: Duration,
+    /// When the servers acknowledged the small write that followed it.
+    pub(crate) passed: Duration,
 }
 
 #[derive(Default)]
@@ -84,19 +97,43 @@ pub(crate) struct Notes {
     pub(crate) deleted_claims: BTreeMap<String, Duration>,
     /// What containers have written into volumes.
     pub(crate) volume_data: Vec<VolumeData>,
+    /// The faults that have happened.
+    pub(crate) faults: Vec<Planned>,
+    pub(crate) silences: Vec<Silence>,
+    pub(crate) large_writes: Vec<LargeWrite>,
+    /// The unfinished pods of the teams, if some still waited when nothing moved any more.
+    pub(crate) standstill: Vec<Arc<Pod>>,
+    /// For each step of the drawn pipeline, the steps that it names.
+    pub(crate) steps: BTreeMap<String, Vec<String>>,
+    /// When a server answered that a key has just started the Job of this name.
+    pub(crate) started_by_key: Vec<(Duration, String)>,
+    /// When the servers lost their disks, before the restore.
+    pub(crate) restored: Option<Duration>,
+    /// The servers kept writing after everything had converged.
+    pub(crate) is_restless: bool,
     /// When all was over.
     pub(crate) end: Duration,
 }
 
 /// Shared by the clients and the observer of a run.
-#[derive(Default)]
 pub(crate) struct Evidence {
+    pub(crate) seed: u64,
+    pub(crate) shape: Shape,
     /// What clients did to registers.
     pub(crate) history: History,
     notes: Mutex<Notes>,
 }
 
 impl Evidence {
+    pub(crate) fn new(seed: u64, shape: Shape) -> Self {
+        Self {
+            seed,
+            shape,
+            history: History::default(),
+            notes: Mutex::default(),
+        }
+    }
+
     pub(crate) fn notes(&self) -> MutexGuard<'_, Notes> {
         self.notes.lock()
     }

@@ -5,15 +5,15 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use bosun_control_plane::{Config, Keys, Server, StorageLimits};
+use bosun_control_plane::{Config, Keys, RestoreFrom, Server, StorageLimits};
 use bosun_core::network::RangeSettings;
 use bosun_host::{Disk, OpenMode, PeerIdentity};
 use bosun_host_testing::SimulatedDisk;
 use bosun_proto::api::InvitationProof;
 use bosun_proto::scalars::Amount;
 
-use crate::settings::{PORT, SERVERS, TICK, names, node_times};
-use crate::workload::queue;
+use crate::settings::{PORT, TICK, node_times};
+use crate::workload::{BACKUP, BACKUP_KEY, BACKUP_KEY_TEXT};
 use crate::world::{Care, DEVICE_RESOURCE, Machine, key_of};
 
 /// The keyring of the cluster, the same in each run. It has an invitation for nodes, which is valid for a day.
@@ -24,12 +24,6 @@ const INVITATION_SECRET: &str = "0123456789abcdef0123456789abcdef01234567";
 const KEYS: &str = "/etc/cluster.keys";
 /// Where an agent looks whether something is mounted in a volume, before it removes the files.
 const MOUNTS: &str = "/proc/self/mountinfo";
-
-/// The addresses of all servers.
-pub(crate) fn addresses() -> Vec<String> {
-    let names = names("server", SERVERS);
-    names.iter().map(|name| format!("{name}:{PORT}")).collect()
-}
 
 /// Small, so that a run of some seconds rolls segments, makes snapshots and sends them.
 fn storage() -> StorageLimits {
@@ -42,7 +36,7 @@ fn storage() -> StorageLimits {
 }
 
 /// Puts a file on a disk that does not have it.
-fn provide(disk: &SimulatedDisk, path: &str, content: &[u8]) {
+pub(crate) fn provide(disk: &SimulatedDisk, path: &str, content: &[u8]) {
     let path = Path::new(path);
     if disk.open(path, OpenMode::Read).is_ok() {
         return;
@@ -62,13 +56,24 @@ fn server_number(disk: &SimulatedDisk) -> u64 {
 }
 
 /// A server, for as long as its machine lets it.
-pub(crate) async fn serve(machine: Machine) -> turmoil::Result {
+pub(crate) async fn serve(machine: Machine, servers: Vec<String>) -> turmoil::Result {
     let (disk, key) = (machine.disk.clone(), key_of(&machine.name));
     // As the operator does before the server first starts there.
     provide(&disk, KEYS, KEYRING);
     machine.identify_as(move || PeerIdentity::Server {
         number: server_number(&disk),
         key,
+    });
+    while machine.is_held.load(Ordering::Relaxed) {
+        tokio::time::sleep(TICK).await;
+    }
+    let restore = machine.backup.get().map(|backup| {
+        provide(&machine.disk, BACKUP, backup);
+        provide(&machine.disk, BACKUP_KEY, BACKUP_KEY_TEXT);
+        RestoreFrom {
+            backup: BACKUP.into(),
+            key: BACKUP_KEY.into(),
+        }
     });
     let listen = SocketAddr::new(turmoil::lookup(&*machine.name), PORT);
     let config = Config {
@@ -80,14 +85,12 @@ pub(crate) async fn serve(machine: Machine) -> turmoil::Result {
         keys: Keys::File(KEYS.into()),
         storage: storage(),
         nodes: node_times(),
-        servers: addresses(),
+        servers,
+        restore,
         name: Some(machine.name.to_string()),
         advertise: Some(format!("{}:{PORT}", machine.name)),
         ..Config::new("/data", listen)
     };
-    while machine.is_held.load(Ordering::Relaxed) {
-        tokio::time::sleep(TICK).await;
-    }
     let reason = match Server::start(config, machine.host()).await {
         Ok(server) => tokio::select! {
             biased;
@@ -120,14 +123,18 @@ fn remedy(reason: &str) -> Option<Care> {
     }
 }
 
-/// An agent, for as long as its machine lets it.
-pub(crate) async fn attend(machine: Machine) -> turmoil::Result {
+/// An agent, for as long as its machine lets it. Its node has so much of each of the `resources`, besides CPU, memory and devices.
+pub(crate) async fn attend(
+    machine: Machine,
+    servers: Vec<String>,
+    resources: Vec<(&str, u8)>,
+) -> turmoil::Result {
     let key = key_of(&machine.name);
     machine.identify_as(move || PeerIdentity::Key(key));
     provide(&machine.disk, MOUNTS, b"");
     let host = machine.host();
     let runtime = machine.containers.runtime(host.clone());
-    let mut config = bosun_node_agent::Config::new(&*machine.name, addresses(), "/agent");
+    let mut config = bosun_node_agent::Config::new(&*machine.name, servers, "/agent");
     config.resources.push(format!("{DEVICE_RESOURCE}=3").parse()?);
     config.has_tls = true;
     config.invitation = Some(InvitationProof {
@@ -135,10 +142,10 @@ pub(crate) async fn attend(machine: Machine) -> turmoil::Result {
         secret: INVITATION_SECRET.to_owned(),
         machine: String::new(),
     });
-    for resource in queue::RESOURCES {
+    for (resource, amount) in resources {
         config
             .capacity
-            .insert(resource.to_owned(), Amount::from_value(queue::PER_NODE.into()));
+            .insert(resource.to_owned(), Amount::from_value(amount.into()));
     }
     config.capacity.insert("cpu".to_owned(), Amount::from_value(4));
     config

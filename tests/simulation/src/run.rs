@@ -1,4 +1,4 @@
-//! One run: a seed in, the sum of its trace out, or what it broke.
+//! One run: a seed, a shape and a plan in, and a report out.
 
 use std::fs::File;
 use std::path::Path;
@@ -14,9 +14,12 @@ use turmoil::Sim;
 
 use crate::evidence::{Evidence, Notes};
 use crate::faults::{Nemesis, Plan};
-use crate::settings::{CLIENTS, HEALED, NODES, SAFETY, SERVERS, TICK, names};
-use crate::workload::{GUEST, WORD};
-use crate::world::{Sum, Trace, World, elapsed, epoch};
+use crate::rare_paths::RarePath;
+use crate::report::{Broken, Report};
+use crate::settings::{CLIENTS, CONVERGENCE_MAX, TICK, address, names};
+use crate::shape::{Feature, Shape};
+use crate::workload::{GUEST, Operator, WORD};
+use crate::world::{Trace, World, elapsed, epoch};
 use crate::{invariants, programs, workload};
 
 /// The machine that sees everything and is never harmed. The operator uses it, too.
@@ -52,129 +55,176 @@ impl FormatTime for SimulatedTime {
     }
 }
 
-/// Runs one seed to its end.
-///
-/// # Errors
-/// Which invariant was broken, and how.
-pub(crate) fn run(seed: u64) -> Result<Sum, String> {
-    let [servers, nodes, clients] = machines();
-    run_with(seed, Plan::of(seed, &servers, &nodes, &clients))
-}
-
-/// The names of the servers, nodes and clients.
-fn machines() -> [Vec<String>; 3] {
-    [
-        names("server", SERVERS),
-        names("node", NODES),
-        names("client", CLIENTS),
-    ]
-}
-
-/// Runs one seed with faults that are not the seed's own.
-pub(crate) fn run_with(seed: u64, plan: Plan) -> Result<Sum, String> {
+/// Runs a cluster to its end, and judges it.
+pub(crate) fn run(seed: u64, shape: Shape, plan: Plan) -> Report {
     let file = std::env::var_os(TRACE).map(|path| File::create(path).expect("the trace can be written"));
-    let [servers, nodes, clients] = machines();
-    let all = servers.iter().chain(&nodes).chain(&clients).cloned();
-    let unharmed = [OBSERVER, GUEST].map(str::to_owned);
-    let world = World::new(seed, all.chain(unharmed), Trace::new(file));
+    let machines = [shape.server_names(), shape.node_names(), names("client", CLIENTS)].concat();
+    let unharmed = std::iter::once(OBSERVER).chain(shape.has(Feature::Access).then_some(GUEST));
+    let all = machines.into_iter().chain(unharmed.map(str::to_owned));
+    let world = World::new(seed, all, Trace::new(file));
     if let Some(node) = &plan.unheard {
         // A node that has joined is told where the servers are.
-        world.machine(node).lose_answer(programs::addresses().remove(0));
+        world.machine(node).lose_answer(address("server-1"));
     }
-    let evidence = Arc::new(Evidence::default());
-    let mut sim = populate(seed, &world, &plan, &evidence);
+    let evidence = Arc::new(Evidence::new(seed, shape));
+    let broken = match play(&world, plan, &evidence) {
+        Ok(Some(notes)) => {
+            note_rare_paths(&world, &evidence.shape, &notes);
+            invariants::judge(&evidence, &notes)
+        }
+        Ok(None) => Vec::new(),
+        Err(broken) => vec![broken],
+    };
+    Report {
+        broken,
+        reached: world.trace.reached(),
+        trace: Some(world.trace.sum().to_string()),
+    }
+}
 
-    let in_time_until = plan.in_time_until(&servers);
-    evidence.notes().is_only_outage = plan.is_only_outage();
-    let (damaged, may_lose_writes) = (plan.damaged_servers(), plan.may_lose_writes());
-    let mut nemesis = Nemesis::new(plan);
+/// Returns what the invariants judge. `None` if the plan has lost writes, and the operator was told: no other promise holds then.
+fn play(world: &World, plan: Plan, evidence: &Arc<Evidence>) -> Result<Option<Notes>, Broken> {
+    let mut sim = populate(world, &plan, evidence);
+    let servers = evidence.shape.server_names();
+    let mut nemesis = Nemesis::new(plan.clone(), &evidence.shape);
     let mut checked = Duration::ZERO;
     loop {
-        nemesis.step(&mut sim, &world);
-        let is_over = sim
-            .step()
-            .map_err(|error| format!("after {:?}: {error}", sim.elapsed()))?;
-        if is_over {
-            break;
+        nemesis.step(&mut sim, world);
+        match sim.step() {
+            Ok(true) => break,
+            Ok(false) => {}
+            Err(error) => {
+                let missing = evidence.notes().missing.clone().unwrap_or_default();
+                let why = format!("after {:?}: {error}\n{missing}", sim.elapsed());
+                return Err(Broken::new("servers and agents go on, and clients finish", why));
+            }
         }
         if sim.elapsed() >= checked + DATA_CHECK {
             checked = sim.elapsed();
             world.volumes.look(checked);
-            if let Some(difference) = difference(&world, &servers) {
-                // Writes are lost, and the operator was told. No other promise holds then.
-                return if may_lose_writes {
-                    Ok(world.trace.sum())
-                } else {
-                    Err(format!("a false alarm after {checked:?}: {difference}"))
-                };
+            match difference(world, &servers) {
+                Some(_) if plan.may_lose_writes() => return Ok(None),
+                Some(difference) => {
+                    let why = format!("after {checked:?}: {difference}");
+                    return Err(Broken::new("no server reports a different state", why));
+                }
+                None => {}
             }
         }
     }
     let end = sim.elapsed();
-    assert!(
-        nemesis.is_done() || end < SAFETY,
-        "all harm is undone before the end"
-    );
     drop(sim);
     let mut notes = std::mem::take(&mut *evidence.notes());
+    assert!(
+        nemesis.is_done() || notes.missing.is_some(),
+        "all harm is undone before the end"
+    );
     for machine in world.machines.values() {
         machine.containers.settle_at(end);
     }
     world.volumes.look(end);
     notes.volume_data = world.volumes.all();
     notes.lives = world.lives.all();
+    (notes.faults, notes.silences) = (nemesis.done, nemesis.silences);
     notes.end = end;
-    notes.in_time_until = in_time_until;
-    notes.plain_files = plain_files(&world, &servers);
+    notes.in_time_until = plan.in_time_until(&servers);
+    notes.is_only_outage = plan.is_only_outage();
+    notes.plain_files = plain_files(world, &servers);
+    let damaged = plan.damaged_servers();
     notes.intact_logs_given_up = servers;
-    notes.intact_logs_given_up.retain(|server| {
-        let given_up = world.machine(server).disk.list(Path::new("/data/raft.damaged"));
-        given_up.is_ok() && !damaged.contains(server)
-    });
-    judge(&evidence, &notes)?;
-    Ok(world.trace.sum())
+    notes
+        .intact_logs_given_up
+        .retain(|server| has_given_up_log(world, server) && !damaged.contains(server));
+    Ok(Some(notes))
+}
+
+fn has_given_up_log(world: &World, server: &str) -> bool {
+    world
+        .machine(server)
+        .disk
+        .list(Path::new("/data/raft.damaged"))
+        .is_ok()
+}
+
+/// Notes the rare paths that show in the shape, on the disks and in the objects. The others were noted when they were taken.
+fn note_rare_paths(world: &World, shape: &Shape, notes: &Notes) {
+    let mut paths = vec![RarePath::Servers(shape.servers)];
+    paths.extend((shape.faults_end >= Duration::from_mins(2)).then_some(RarePath::MinutesOfFaults));
+    paths.extend(shape.features.iter().copied().map(RarePath::Feature));
+    paths.extend(
+        notes
+            .seen
+            .iter()
+            .filter_map(|seen| RarePath::shown_by(&seen.object)),
+    );
+    for server in shape.server_names() {
+        let snapshots = world
+            .machine(&server)
+            .disk
+            .list(Path::new("/data/raft/snapshots"));
+        paths.extend(
+            snapshots
+                .is_ok_and(|files| !files.is_empty())
+                .then_some(RarePath::Snapshot),
+        );
+        paths.extend(has_given_up_log(world, &server).then_some(RarePath::Repair));
+    }
+    for path in paths {
+        world.trace.reach(path);
+    }
 }
 
 /// Starts the programs of all machines.
-fn populate(seed: u64, world: &World, plan: &Plan, evidence: &Arc<Evidence>) -> Sim<'static> {
+fn populate(world: &World, plan: &Plan, evidence: &Arc<Evidence>) -> Sim<'static> {
+    let shape = &evidence.shape;
     let mut sim = turmoil::Builder::new()
-        .rng_seed(seed)
+        .rng_seed(evidence.seed)
         .epoch(epoch().into())
-        .simulation_duration(HEALED * 2)
+        .simulation_duration(shape.healed() + 2 * CONVERGENCE_MAX)
         .tick_duration(TICK)
         .min_message_latency(Duration::from_millis(1))
         .max_message_latency(Duration::from_millis(10))
         .tcp_capacity(65_536)
         .enable_random_order()
         .build();
-    let [servers, nodes, clients] = machines();
-    for name in &servers {
-        let machine = world.machine(name).clone();
-        sim.host(name.as_str(), move || programs::serve(machine.clone()));
+    for name in shape.server_names() {
+        let (machine, servers) = (world.machine(&name).clone(), shape.addresses());
+        sim.host(name, move || programs::serve(machine.clone(), servers.clone()));
     }
-    for name in &nodes {
-        let machine = world.machine(name).clone();
-        sim.host(name.as_str(), move || programs::attend(machine.clone()));
+    for (index, name) in shape.node_names().into_iter().enumerate() {
+        let (machine, servers) = (world.machine(&name).clone(), shape.addresses());
+        let resources = workload::resources_of_node(index, evidence);
+        sim.host(name, move || {
+            programs::attend(machine.clone(), servers.clone(), resources.clone())
+        });
     }
     // The operator and the guest have something to finish, too.
-    evidence.notes().at_work = clients.len() + 2;
-    for (number, name) in (1..).zip(&clients) {
-        let machine = world.machine(name).clone();
-        let working = workload::work(machine, number, Arc::clone(evidence));
-        sim.client(name.as_str(), working);
+    evidence.notes().at_work = CLIENTS + 1 + usize::from(shape.has(Feature::Access));
+    for (number, name) in (1..).zip(names("client", CLIENTS)) {
+        let machine = world.machine(&name).clone();
+        sim.client(name, workload::work(machine, number, Arc::clone(evidence)));
     }
-    let visiting = workload::visit(world.machine(GUEST).clone(), Arc::clone(evidence));
-    sim.client(GUEST, visiting);
+    if shape.has(Feature::Access) {
+        let visiting = workload::visit(world.machine(GUEST).clone(), Arc::clone(evidence));
+        sim.client(GUEST, visiting);
+    }
 
-    let observer = world.machine(OBSERVER);
+    let observer = world.machine(OBSERVER).clone();
     observer.identify_as(workload::owner);
-    let observing = workload::observe(observer.clone(), Arc::clone(evidence));
-    let tasks = workload::Tasks::of(plan, world);
+    let (machines, evidence, plan) = (world.machines.clone(), Arc::clone(evidence), plan.clone());
     // On the same machine, because each machine costs something in each step.
-    let operating = workload::operate(observer.clone(), tasks, Arc::clone(evidence));
     sim.client(OBSERVER, async move {
-        tokio::try_join!(observing, operating)?;
-        Ok(())
+        let operator = Operator::new(&observer, machines, evidence);
+        let operating = async {
+            Box::pin(workload::operate(&operator, &plan)).await;
+            std::future::pending().await
+        };
+        // If the cluster does not converge, the operator may never finish.
+        tokio::select! {
+            biased;
+            () = Box::pin(workload::observe(&operator)) => Ok(()),
+            never = operating => never,
+        }
     });
     sim
 }
@@ -200,11 +250,4 @@ fn plain_files(world: &World, servers: &[String]) -> Vec<String> {
             .map(move |file| format!("{} on {server}", file.display()))
     });
     files.collect()
-}
-
-fn judge(evidence: &Evidence, notes: &Notes) -> Result<(), String> {
-    for (name, check) in invariants::ALL {
-        check(evidence, notes).map_err(|broken| format!("{name}: {broken}"))?;
-    }
-    Ok(())
 }

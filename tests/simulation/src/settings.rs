@@ -10,10 +10,8 @@ use bosun_control_plane::TimeoutSettings;
 pub(crate) const TICK: Duration = Duration::from_millis(2);
 /// Until then nothing goes wrong: the cluster forms.
 pub(crate) const SETTLED: Duration = Duration::from_millis(1_500);
-/// Until then things go wrong, and clients work.
-pub(crate) const SAFETY: Duration = Duration::from_secs(9);
-/// By then, at the latest, everything has to be well again. Four pods of a Job that die together are replaced after 80 s.
-pub(crate) const HEALED: Duration = Duration::from_secs(150);
+/// So long after the faults, at the latest, everything has to be well again. Four pods of a Job that die together are replaced after 80 s.
+pub(crate) const CONVERGENCE_MAX: Duration = Duration::from_secs(141);
 
 /// How often the CronJob is due.
 pub(crate) const CRON_PERIOD: Duration = Duration::from_secs(2);
@@ -28,8 +26,6 @@ pub(crate) const PIPELINE_STEPS: [&str; 3] = ["extract", "load", "report"];
 pub(crate) const PIPELINE_PERIOD: Duration = Duration::from_secs(3);
 pub(crate) const TRIGGERED_TIME: &str = "2000-01-01T00:00:00Z";
 
-pub(crate) const SERVERS: usize = 3;
-pub(crate) const NODES: usize = 3;
 pub(crate) const CLIENTS: usize = 2;
 
 /// Where servers listen.
@@ -51,4 +47,9 @@ pub(crate) fn node_times() -> TimeoutSettings {
 /// `server-1`, `server-2` and so on.
 pub(crate) fn names(kind: &str, count: usize) -> Vec<String> {
     (1..=count).map(|number| format!("{kind}-{number}")).collect()
+}
+
+/// Where others reach the server of this name.
+pub(crate) fn address(server: &str) -> String {
+    format!("{server}:{PORT}")
 }

@@ -1,93 +1,175 @@
-//! Many seeds, each in a process of its own: a defect that takes a simulated machine down may take the process with it.
+//! Many cases, each in a process of its own: a defect that takes a simulated machine down may take the process with it.
+#![expect(clippy::print_stdout, reason = "this is the program's output")]
 
-use std::ops::Range;
-use std::process::{Child, Command, Stdio};
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::collections::BTreeMap;
+use std::io::{self, Read};
+use std::process::{Command, Stdio};
+use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::SEED;
+use parking_lot::Mutex;
 
-/// Far more than a seed takes; one that takes longer goes round in circles within one simulated moment.
-const SEED_MAX: Duration = Duration::from_mins(3);
-/// So much of a failure is shown.
+use crate::case::Case;
+use crate::invariants::LEFT_OUT;
+use crate::rare_paths::RarePath;
+use crate::report::{Broken, Report};
+
+/// Far more wall-clock time than a case takes. A case that takes longer goes round in circles within one simulated moment.
+const CASE_TIME_MAX: Duration = Duration::from_mins(5);
+/// So many characters of a failure are shown.
 const WHY_MAX: usize = 3_000;
-/// How often a process is asked whether it has ended.
-const ASK: Duration = Duration::from_millis(20);
+/// So many cases are named for each invariant that is left out.
+const NAMED_MAX: usize = 5;
+/// What a case breaks whose process panics, or has to be killed.
+const ENDS: &str = "the process ends by itself, without a panic";
 
-/// Runs all seeds on all cores.
-///
-/// # Panics
-/// If one fails, with what to type to see it again.
-pub(crate) fn sweep(seeds: Range<u64>) {
-    let next = AtomicU64::new(seeds.start);
-    let failures = Mutex::new(Vec::new());
-    let cores = thread::available_parallelism().map_or(1, std::num::NonZero::get);
+/// Runs the fixed cases. True if they break no invariant but those that are left out, and take each rare path.
+pub(crate) fn sweep(workers: usize) -> bool {
+    let mut tally = run_all(Case::fixed().into_iter(), workers, Report::failure);
+    for invariant in LEFT_OUT {
+        let cases = tally.broken_by.remove(*invariant).unwrap_or_default();
+        let named = cases[..cases.len().min(NAMED_MAX)].join(", ");
+        println!("left out: {invariant} (broken by {}: {named})", cases.len());
+    }
+    for path in RarePath::all().into_iter().map(RarePath::name) {
+        if !tally.reached.contains_key(&path) {
+            println!("FAILED: no case took the path {path}");
+            tally.failed += 1;
+        }
+    }
+    tally.conclude()
+}
+
+/// Runs the seeds from `first` on, and begins none after `time`. True if they break no invariant at all.
+pub(crate) fn search(first: u64, time: Duration, workers: usize) -> bool {
+    println!("searching from seed {first}");
+    let begun = Instant::now();
+    let seeds = (first..=u64::MAX).take_while(|_| begun.elapsed() < time);
+    let tally = run_all(seeds.map(Case::Seed), workers, |report| {
+        report.failure().or(report.broken.first())
+    });
+    for (invariant, cases) in &tally.broken_by {
+        println!("broken: {invariant} ({})", cases.join(", "));
+    }
+    tally.conclude()
+}
+
+/// What the cases have come to so far.
+#[derive(Default)]
+struct Tally {
+    passed: usize,
+    failed: usize,
+    /// How many cases took each rare path.
+    reached: BTreeMap<String, usize>,
+    /// The cases that broke each invariant.
+    broken_by: BTreeMap<String, Vec<String>>,
+}
+
+impl Tally {
+    /// Counts a case, and prints its failure at once.
+    fn add(&mut self, case: &Case, report: &Report, failure: Option<&Broken>) {
+        for path in &report.reached {
+            *self.reached.entry(path.clone()).or_default() += 1;
+        }
+        for broken in &report.broken {
+            let cases = self.broken_by.entry(broken.invariant.clone()).or_default();
+            cases.push(case.to_string());
+        }
+        if let Some(failure) = failure {
+            self.failed += 1;
+            let shown: String = failure.to_string().chars().take(WHY_MAX).collect();
+            println!("FAILED: {case}\n{}", shown.trim_end());
+            println!("replay: cargo run --profile sim -p bosun-simulation -- {case}\n");
+        } else {
+            self.passed += 1;
+        }
+    }
+
+    fn conclude(&self) -> bool {
+        let reached = self.reached.iter().map(|(path, count)| format!("{path} {count}"));
+        println!("rare paths: {}", reached.collect::<Vec<_>>().join(", "));
+        println!("{} passed, {} failed", self.passed, self.failed);
+        self.failed == 0
+    }
+}
+
+fn run_all(
+    cases: impl Iterator<Item = Case> + Send,
+    workers: usize,
+    failure_of: fn(&Report) -> Option<&Broken>,
+) -> Tally {
+    let (cases, tally) = (Mutex::new(cases), Mutex::new(Tally::default()));
+    let next = || cases.lock().next();
     thread::scope(|scope| {
-        for _ in 0..cores {
+        for _ in 0..workers {
             scope.spawn(|| {
-                loop {
-                    let seed = next.fetch_add(1, Ordering::Relaxed);
-                    if seed >= seeds.end {
-                        return;
-                    }
-                    let output = in_process(seed);
-                    if !output.contains(&format!("seed {seed}: ")) || output.contains("panicked at") {
-                        failures
-                            .lock()
-                            .expect("nobody panics with it")
-                            .push((seed, why(&output)));
-                    }
+                while let Some(case) = next() {
+                    let report = report_of(output_of(&case));
+                    tally.lock().add(&case, &report, failure_of(&report));
                 }
             });
         }
     });
-    let failures = failures.into_inner().expect("nobody panics with it");
-    let told = failures.iter().map(|(seed, why)| {
-        format!("{why}\nreproduce: {SEED}={seed} cargo test -p bosun-tests --test sim one_seed -- --exact --nocapture\n")
-    });
-    let told: Vec<String> = told.collect();
-    let count = seeds.end - seeds.start;
-    assert!(
-        told.is_empty(),
-        "{} of {count} seeds failed\n\n{}",
-        told.len(),
-        told.join("\n")
-    );
+    tally.into_inner()
 }
 
-/// The first thing that went wrong, without what follows from it.
-fn why(output: &str) -> String {
-    let from = output.find("panicked at").unwrap_or(0);
-    let first = output[from..].split("\nnote: ").next().unwrap_or_default();
-    first.chars().take(WHY_MAX).collect()
+/// A panic counts even if the run went on after it, because tokio catches the panics of tasks.
+fn report_of(output: io::Result<String>) -> Report {
+    let output = output.unwrap_or_else(|error| error.to_string());
+    let mut report = Report::parse(&output);
+    let panic = output.find("panicked at");
+    if panic.is_some() || report.trace.is_none() {
+        let from_panic = &output[panic.unwrap_or(0)..];
+        let why = from_panic.split("\nnote: ").next().unwrap_or_default();
+        report.broken.insert(0, Broken::new(ENDS, why));
+    }
+    report
 }
 
-/// What a process says that runs one seed.
-pub(crate) fn in_process(seed: u64) -> String {
-    let child = Command::new(std::env::current_exe().expect("this program"))
-        .args(["one_seed", "--exact", "--nocapture"])
-        .env(SEED, seed.to_string())
+/// What a process prints that runs one case.
+fn output_of(case: &Case) -> io::Result<String> {
+    let (mut reader, writer) = io::pipe()?;
+    let mut child = Command::new(std::env::current_exe()?)
+        .args(case.arguments())
         .env("RUST_BACKTRACE", "0")
         .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .expect("this program runs");
-    ended(child, seed)
+        .stdout(writer.try_clone()?)
+        .stderr(writer)
+        .spawn()?;
+    let (sender, receiver) = mpsc::channel();
+    thread::spawn(move || {
+        let mut output = String::new();
+        sender.send(reader.read_to_string(&mut output).map(|_| output))
+    });
+    let output = receiver.recv_timeout(CASE_TIME_MAX);
+    if output.is_err() {
+        child.kill()?;
+    }
+    child.wait()?;
+    output.map_err(|_| io::Error::other(format!("the process was killed after {CASE_TIME_MAX:?}")))?
 }
 
-fn ended(mut child: Child, seed: u64) -> String {
-    let deadline = Instant::now() + SEED_MAX;
-    while child.try_wait().expect("it is a child of this process").is_none() {
-        if Instant::now() > deadline {
-            child.kill().expect("it is a child of this process");
-            return format!("panicked at: seed {seed} does not end");
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_whole_report_without_a_panic_passes() {
+        let failure = |output: &str| {
+            let report = report_of(Ok(output.to_owned()));
+            report.failure().map(|broken| broken.invariant.clone())
+        };
+        assert_eq!(failure("trace: 1"), None);
+        assert_eq!(failure("").as_deref(), Some(ENDS));
+        assert_eq!(
+            failure("a task panicked at a.rs\ntrace: 1").as_deref(),
+            Some(ENDS)
+        );
+        assert_eq!(failure("broken: one\ntrace: 1").as_deref(), Some("one"));
+        for invariant in LEFT_OUT {
+            let output = format!("broken: {invariant}\nbroken: two\ntrace: 1");
+            assert_eq!(failure(&output).as_deref(), Some("two"));
         }
-        thread::sleep(ASK);
     }
-    let output = child.wait_with_output().expect("it is a child of this process");
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    text(&output.stdout) + &text(&output.stderr)
 }

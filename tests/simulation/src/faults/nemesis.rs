@@ -6,14 +6,29 @@ use std::time::Duration;
 
 use turmoil::Sim;
 
-use super::{Fault, Plan};
-use crate::world::{Care, Machine, World};
+use super::{Fault, FaultKind, Plan, Planned};
+use crate::rare_paths::RarePath;
+use crate::shape::Shape;
+use crate::world::{Care, Impairment, Machine, World};
 
 /// The latency of a link that is well, at most.
 const LATENCY_MAX: Duration = Duration::from_millis(10);
 
 /// How long a machine that has to be looked after is down.
 const CARE: Duration = Duration::from_millis(400);
+
+/// A node whose heartbeat was answered so recently counts as heard. That is two intervals.
+const HEARD_WITHIN: Duration = Duration::from_millis(400);
+
+/// A time in which all links between servers and nodes were cut.
+#[derive(Clone, Debug)]
+pub(crate) struct Silence {
+    pub(crate) from: Duration,
+    /// `Duration::MAX` while it lasts.
+    pub(crate) to: Duration,
+    /// The nodes that the servers heard until then.
+    pub(crate) heard_before: Vec<String>,
+}
 
 /// A link that is not well. The later wins where several faults concern one.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -27,7 +42,12 @@ type Pair = (String, String);
 
 /// Does the harm, and undoes it.
 pub(crate) struct Nemesis {
+    /// All faults that have begun, also those that the operator has called for.
+    pub(crate) done: Vec<Planned>,
+    pub(crate) silences: Vec<Silence>,
     plan: Plan,
+    servers: Vec<String>,
+    nodes: Vec<String>,
     begun: usize,
     active: Vec<(Duration, Fault)>,
     /// Machines that must not be heard for this step.
@@ -36,9 +56,13 @@ pub(crate) struct Nemesis {
 }
 
 impl Nemesis {
-    pub(crate) fn new(plan: Plan) -> Self {
+    pub(crate) fn new(plan: Plan, shape: &Shape) -> Self {
         Self {
+            done: Vec::new(),
+            silences: Vec::new(),
             plan,
+            servers: shape.server_names(),
+            nodes: shape.node_names(),
             begun: 0,
             active: Vec::new(),
             dark: BTreeSet::new(),
@@ -46,9 +70,10 @@ impl Nemesis {
         }
     }
 
-    /// Whether all harm is undone.
+    /// Whether all harm is undone, but for servers that stay dead.
     pub(crate) fn is_done(&self) -> bool {
-        self.begun == self.plan.faults.len() && self.active.is_empty() && self.dark.is_empty()
+        let is_for_good = |(to, _): &(Duration, Fault)| *to == Duration::MAX;
+        self.begun == self.plan.faults.len() && self.active.iter().all(is_for_good) && self.dark.is_empty()
     }
 
     /// To be called before each step of the simulator.
@@ -77,7 +102,13 @@ impl Nemesis {
             self.begun += 1;
             // A program dies once at a time.
             if stopped(&planned.fault).is_none_or(|machine| !self.is_down(machine)) {
+                let kind = kind_of(&planned.fault);
                 self.begin(sim, world, planned.to, planned.fault);
+                let down = self.servers.iter().filter(|server| self.is_down(server));
+                let outage = (down.count() > self.servers.len() / 2).then_some(FaultKind::Outage);
+                for kind in kind.into_iter().chain(outage) {
+                    world.trace.reach(RarePath::Fault(kind));
+                }
                 changed = true;
             }
         }
@@ -86,12 +117,13 @@ impl Nemesis {
                 continue;
             }
             if let Some(care) = machine.take_call() {
-                let fault = match care {
-                    Care::Restart => Fault::Kill(name.clone()),
-                    Care::NewDisk => Fault::NewDisk(name.clone()),
-                    Care::Damage(damage) => Fault::Damage(name.clone(), damage),
+                let (to, fault) = match care {
+                    Care::Restart => (now + CARE, Fault::Kill(name.clone())),
+                    Care::NewDisk => (now + CARE, Fault::NewDisk(name.clone())),
+                    Care::Damage(damage) => (now + CARE, Fault::Damage(name.clone(), damage)),
+                    Care::SwitchOff => (Duration::MAX, Fault::PowerCut(name.clone())),
                 };
-                self.begin(sim, world, now + CARE, fault);
+                self.begin(sim, world, to, fault);
                 changed = true;
             }
         }
@@ -112,6 +144,11 @@ impl Nemesis {
             .trace
             .note("nemesis", "does", format!("{now:?} {fault:?}").as_bytes());
         self.active.push((to, fault.clone()));
+        self.done.push(Planned {
+            from: now,
+            to,
+            fault: fault.clone(),
+        });
         match &fault {
             Fault::CopyDisk(name) => world.machine(name).copy_disk(),
             Fault::PowerCut(name) | Fault::Kill(name) | Fault::NewDisk(name) | Fault::Damage(name, _) => {
@@ -140,7 +177,13 @@ impl Nemesis {
             Fault::Skew(name, milliseconds) => world.machine(name).set_wall_clock(*milliseconds),
             Fault::SlowDisk(name, milliseconds) => world.machine(name).slow_down(*milliseconds),
             Fault::FullDisk(name, bytes) => world.machine(name).leave_free(Some(*bytes)),
-            Fault::Hold(..) | Fault::Cut(..) | Fault::CutOneWay(..) | Fault::Isolate(_) => {}
+            Fault::Hold(..)
+            | Fault::Cut(..)
+            | Fault::CutOneWay(..)
+            | Fault::Isolate(_)
+            | Fault::NoNodeReached
+            | Fault::Narrow(..)
+            | Fault::Lossy(..) => {}
         }
     }
 
@@ -170,8 +213,58 @@ impl Nemesis {
             }
         }
         let severed = wanted.iter().filter(|(_, trouble)| **trouble != Trouble::Held);
-        world.links.set(severed.map(|(pair, _)| pair.clone()).collect());
+        let severed = severed.map(|(pair, _)| pair.clone()).collect();
+        world.links.set(severed, self.impairments());
         self.links = wanted;
+        self.note_silence(sim.elapsed(), world);
+    }
+
+    /// Each node with each server, in the order that the keys of `links` have.
+    fn node_links(&self) -> impl Iterator<Item = Pair> {
+        let nodes = self.nodes.iter();
+        nodes.flat_map(|node| {
+            self.servers
+                .iter()
+                .map(move |server| (node.clone(), server.clone()))
+        })
+    }
+
+    fn note_silence(&mut self, now: Duration, world: &World) {
+        let is_silent = self
+            .node_links()
+            .all(|pair| self.links.get(&pair) == Some(&Trouble::Cut));
+        match self.silences.last_mut().filter(|last| last.to == Duration::MAX) {
+            Some(lasting) if !is_silent => lasting.to = now,
+            None if is_silent => {
+                let mut heard_before = self.nodes.clone();
+                heard_before.retain(|node| world.machine(node).containers.leased_at() + HEARD_WITHIN >= now);
+                self.silences.push(Silence {
+                    from: now,
+                    to: Duration::MAX,
+                    heard_before,
+                });
+            }
+            Some(_) | None => {}
+        }
+    }
+
+    /// The later fault wins where several concern one link.
+    fn impairments(&self) -> BTreeMap<Pair, Impairment> {
+        let mut impairments: BTreeMap<Pair, Impairment> = BTreeMap::new();
+        for (_, fault) in &self.active {
+            let (Fault::Narrow(one, other, amount) | Fault::Lossy(one, other, amount)) = fault else {
+                continue;
+            };
+            for direction in [(one.clone(), other.clone()), (other.clone(), one.clone())] {
+                let impairment = impairments.entry(direction).or_default();
+                if matches!(fault, Fault::Narrow(..)) {
+                    impairment.bytes_per_second = Some(*amount);
+                } else {
+                    impairment.loss_percent = *amount;
+                }
+            }
+        }
+        impairments
     }
 
     fn troubles(&self, machines: &BTreeMap<String, Machine>) -> BTreeMap<Pair, Trouble> {
@@ -198,7 +291,14 @@ impl Nemesis {
                 Fault::Isolate(name) | Fault::PowerCut(name) | Fault::NewDisk(name) => {
                     alone.insert(name);
                 }
+                Fault::NoNodeReached => {
+                    for (node, server) in self.node_links() {
+                        add(&node, &server, Trouble::Cut);
+                    }
+                }
                 Fault::Kill(_)
+                | Fault::Narrow(..)
+                | Fault::Lossy(..)
                 | Fault::CopyDisk(_)
                 | Fault::Damage(..)
                 | Fault::Slow(..)
@@ -217,6 +317,27 @@ impl Nemesis {
     }
 }
 
+/// The kind that has taken effect when a planned fault begins. Links count their own impairments, and the operator counts changes.
+fn kind_of(fault: &Fault) -> Option<FaultKind> {
+    Some(match fault {
+        Fault::PowerCut(_) => FaultKind::PowerCut,
+        Fault::Kill(_) => FaultKind::Kill,
+        Fault::Hold(..) => FaultKind::Hold,
+        Fault::Cut(..) => FaultKind::Cut,
+        Fault::CutOneWay(..) => FaultKind::CutOneWay,
+        Fault::Isolate(_) => FaultKind::Isolate,
+        Fault::NoNodeReached => FaultKind::NoNodeReached,
+        Fault::Slow(..) => FaultKind::SlowLink,
+        Fault::Far(..) => FaultKind::SlowServers,
+        Fault::Skew(..) => FaultKind::Skew,
+        Fault::SlowDisk(..) => FaultKind::SlowDisk,
+        Fault::FullDisk(..) => FaultKind::FullDisk,
+        Fault::Narrow(..) | Fault::Lossy(..) | Fault::NewDisk(_) | Fault::CopyDisk(_) | Fault::Damage(..) => {
+            return None;
+        }
+    })
+}
+
 /// The machine whose program a fault ends.
 fn stopped(fault: &Fault) -> Option<&str> {
     match fault {
@@ -229,6 +350,9 @@ fn stopped(fault: &Fault) -> Option<&str> {
         | Fault::Cut(..)
         | Fault::CutOneWay(..)
         | Fault::Isolate(_)
+        | Fault::NoNodeReached
+        | Fault::Narrow(..)
+        | Fault::Lossy(..)
         | Fault::Slow(..)
         | Fault::Far(..)
         | Fault::Skew(..)
@@ -257,6 +381,9 @@ fn end(sim: &mut Sim<'_>, world: &World, fault: &Fault) {
         | Fault::Hold(..)
         | Fault::Cut(..)
         | Fault::CutOneWay(..)
-        | Fault::Isolate(_) => {}
+        | Fault::Isolate(_)
+        | Fault::NoNodeReached
+        | Fault::Narrow(..)
+        | Fault::Lossy(..) => {}
     }
 }

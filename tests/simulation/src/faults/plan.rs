@@ -1,18 +1,11 @@
-//! Which faults a seed has, and what the operator does meanwhile.
+//! The faults of a run, and what the operator does meanwhile.
 
+use std::fmt;
 use std::time::Duration;
 
-use bosun_host::Entropy;
-use bosun_host_testing::SeededEntropy;
-
-use crate::settings::{LEASE, SAFETY, SETTLED};
+use crate::settings::SETTLED;
+use crate::shape::Shape;
 use crate::world::DiskDamage;
-
-/// How many faults one run has, at least and at most.
-const FAULTS: (u64, u64) = (3, 8);
-
-/// How long a task of the operator takes, unless servers are missing.
-const TASK_MAX: Duration = Duration::from_secs(2);
 
 /// Something that goes wrong for a while.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,6 +22,12 @@ pub(crate) enum Fault {
     CutOneWay(String, String),
     /// The machine reaches nobody, and nobody reaches it.
     Isolate(String),
+    /// The servers run and reach each other, but all links between them and the nodes are cut.
+    NoNodeReached,
+    /// The link carries so many bytes a second in each direction.
+    Narrow(String, String, u64),
+    /// The link loses so many percent of its packets, and TCP sends them again.
+    Lossy(String, String, u64),
     /// A message takes so many milliseconds.
     Slow(String, String, u64),
     /// Each message takes exactly so many milliseconds.
@@ -79,6 +78,15 @@ pub(crate) struct Jump {
     pub(crate) lasts: Duration,
 }
 
+/// What makes all servers slow from [`SETTLED`] on.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Slowness {
+    /// Each sync takes so many milliseconds.
+    Disks(u64),
+    /// A round trip between two servers takes so many milliseconds.
+    Distance(u64),
+}
+
 /// Everything that happens to a cluster in a run.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Plan {
@@ -91,6 +99,8 @@ pub(crate) struct Plan {
     pub(crate) rotation: Option<Duration>,
     /// When the operator deletes the guest.
     pub(crate) farewell: Duration,
+    /// The servers that stay dead lose power then, or as soon as all servers vote.
+    pub(crate) deaths: Duration,
     /// The answer by which this node learns that it has joined is lost, so it asks again.
     pub(crate) unheard: Option<String>,
     /// Nothing goes wrong but that the servers are slow, and one of them is away.
@@ -98,35 +108,43 @@ pub(crate) struct Plan {
 }
 
 impl Plan {
-    /// The faults that belong to a seed.
-    pub(crate) fn of(seed: u64, servers: &[String], nodes: &[String], clients: &[String]) -> Self {
-        let entropy = SeededEntropy::new(seed ^ 0xfa17);
-        let draw = Draw {
-            entropy: &entropy,
-            servers,
-            nodes,
-            clients,
-        };
-        let (least, most) = FAULTS;
-        let count = least + draw.below(most - least + 1);
+    /// The servers are slow, and the first one, which has formed the cluster and leads it, loses power. Nothing else goes wrong.
+    pub(crate) fn slow_failover(slowness: Slowness, shape: &Shape) -> Self {
         let mut plan = Self {
-            faults: (0..count).map(|_| draw.planned()).collect(),
-            change: draw.change(),
-            jump: (draw.below(2) == 0).then(|| draw.jump()),
-            rotation: (draw.below(2) == 0).then(|| draw.task_time()),
-            farewell: draw.task_time(),
-            unheard: (draw.below(3) == 0).then(|| draw.one_of(nodes)),
-            is_only_slow: false,
+            is_only_slow: true,
+            ..Self::default()
         };
-        if draw.below(4) == 0 {
-            plan.faults.extend(draw.outage());
-        }
-        if draw.below(4) == 0 {
-            plan.faults.push(draw.long(Fault::Isolate(draw.one_of(nodes))));
-        }
-        plan.faults.sort_by_key(|planned| planned.from);
-        plan.change = plan.change.or_else(|| Some(draw.damage()));
-        plan.with_timing_faults(seed, servers)
+        plan.slow_down(slowness, shape);
+        plan.faults.push(Planned {
+            from: SETTLED + Duration::from_millis(300),
+            to: shape.faults_end,
+            fault: Fault::PowerCut(shape.server_names().remove(0)),
+        });
+        plan
+    }
+
+    /// Makes all servers slow for as long as things go wrong.
+    pub(super) fn slow_down(&mut self, slowness: Slowness, shape: &Shape) {
+        // Their end would end these faults, too.
+        self.faults
+            .retain(|planned| !matches!(planned.fault, Fault::Slow(..) | Fault::SlowDisk(..)));
+        let faults: Vec<Fault> = match slowness {
+            Slowness::Disks(milliseconds) => {
+                let servers = shape.server_names().into_iter();
+                servers
+                    .map(|server| Fault::SlowDisk(server, milliseconds))
+                    .collect()
+            }
+            Slowness::Distance(milliseconds) => {
+                let pairs = server_pairs(shape).into_iter();
+                pairs
+                    .map(|(one, other)| Fault::Far(one, other, milliseconds / 2))
+                    .collect()
+            }
+        };
+        let (from, to) = (SETTLED, shape.faults_end);
+        self.faults
+            .extend(faults.into_iter().map(|fault| Planned { from, to, fault }));
     }
 
     /// The servers whose disks are damaged.
@@ -168,151 +186,25 @@ impl Plan {
     }
 }
 
-struct Draw<'a> {
-    entropy: &'a SeededEntropy,
-    servers: &'a [String],
-    nodes: &'a [String],
-    clients: &'a [String],
+impl fmt::Display for Plan {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for Planned { from, to, fault } in &self.faults {
+            writeln!(formatter, "{from:?} to {to:?}: {fault:?}")?;
+        }
+        if let Some((from, change, server)) = &self.change {
+            writeln!(formatter, "{from:?} or later: {change:?} {server}")?;
+        }
+        self.jump
+            .iter()
+            .try_for_each(|jump| writeln!(formatter, "{jump:?}"))
+    }
 }
 
-impl Draw<'_> {
-    fn below(&self, limit: u64) -> u64 {
-        self.entropy.next_u64() % limit
+/// Each link between two servers, once.
+pub(super) fn server_pairs(shape: &Shape) -> Vec<(String, String)> {
+    let (servers, mut pairs) = (shape.server_names(), Vec::new());
+    for (index, one) in servers.iter().enumerate() {
+        pairs.extend(servers[..index].iter().map(|other| (other.clone(), one.clone())));
     }
-
-    fn one_of(&self, names: &[String]) -> String {
-        let index = usize::try_from(self.below(names.len() as u64)).expect("there are few");
-        names[index].clone()
-    }
-
-    /// Servers twice as often as nodes: more can go wrong there.
-    fn machine(&self) -> String {
-        let of_servers = self.below(3) < 2;
-        self.one_of(if of_servers { self.servers } else { self.nodes })
-    }
-
-    /// Two machines that talk to each other: a server and anyone else.
-    fn pair(&self) -> (String, String) {
-        let server = self.one_of(self.servers);
-        loop {
-            let other = match self.below(4) {
-                0 | 1 => self.one_of(self.servers),
-                2 => self.one_of(self.nodes),
-                _ => self.one_of(self.clients),
-            };
-            if other != server {
-                return if self.below(2) == 0 {
-                    (server, other)
-                } else {
-                    (other, server)
-                };
-            }
-        }
-    }
-
-    /// Some time while things go wrong.
-    fn time(&self) -> Duration {
-        let window = u64::try_from(SAFETY.saturating_sub(SETTLED).as_millis()).expect("a short time");
-        SETTLED + Duration::from_millis(self.below(window))
-    }
-
-    /// A time for a task of the operator: early enough that nobody waits for it at the end.
-    fn task_time(&self) -> Duration {
-        self.time().min(SAFETY.saturating_sub(TASK_MAX))
-    }
-
-    /// In two of three runs one server is changed.
-    fn change(&self) -> Option<(Duration, Change, String)> {
-        let change = match self.below(3) {
-            0 => return None,
-            1 => Change::Remove,
-            _ => Change::Replace,
-        };
-        Some((self.time(), change, self.one_of(self.servers)))
-    }
-
-    /// In the other runs, the disk of one server is damaged.
-    fn damage(&self) -> (Duration, Change, String) {
-        let damage = match self.below(3) {
-            0 => DiskDamage::LoseEnd,
-            1 => DiskDamage::GoBack,
-            _ => DiskDamage::FlipByte,
-        };
-        (self.time(), Change::Damage(damage), self.one_of(self.servers))
-    }
-
-    fn jump(&self) -> Jump {
-        Jump {
-            machine: self.machine(),
-            is_ahead: self.below(2) == 0,
-            hours: 365 * 24,
-            from: self.time(),
-            lasts: Duration::from_millis(50 + self.below(4_000)),
-        }
-    }
-
-    /// A fault that outlasts a lease, and mostly the time after which a node is lost.
-    fn long(&self, fault: Fault) -> Planned {
-        let from = SETTLED + Duration::from_millis(self.below(3_000));
-        let to = (from + LEASE + Duration::from_millis(self.below(4_000))).min(SAFETY);
-        Planned { from, to, fault }
-    }
-
-    /// Two or all servers are away together.
-    fn outage(&self) -> Vec<Planned> {
-        let spared = (self.below(2) == 0).then(|| self.one_of(self.servers));
-        let Planned { from, to, .. } = self.long(Fault::Kill(String::new()));
-        let away = self
-            .servers
-            .iter()
-            .filter(|server| Some(*server) != spared.as_ref());
-        away.map(|server| Planned {
-            from,
-            to,
-            fault: Fault::PowerCut(server.clone()),
-        })
-        .collect()
-    }
-
-    fn planned(&self) -> Planned {
-        let from = self.time();
-        // Long ones decide what is given up, short ones what is interrupted.
-        let longest = [200, 1_000, 6_000][usize::try_from(self.below(3)).expect("one of three")];
-        let to = (from + Duration::from_millis(20 + self.below(longest))).min(SAFETY);
-        Planned {
-            from,
-            to,
-            fault: self.fault(),
-        }
-    }
-
-    fn fault(&self) -> Fault {
-        let signed = |limit: u64| {
-            i64::try_from(self.below(2 * limit)).expect("small") - i64::try_from(limit).expect("small")
-        };
-        match self.below(22) {
-            0..=3 => Fault::PowerCut(self.machine()),
-            4..=7 => Fault::Kill(self.machine()),
-            8..=9 => {
-                let (one, other) = self.pair();
-                Fault::Hold(one, other)
-            }
-            10..=11 => {
-                let (one, other) = self.pair();
-                Fault::Cut(one, other)
-            }
-            12..=13 => {
-                let (from, to) = self.pair();
-                Fault::CutOneWay(from, to)
-            }
-            14..=15 => Fault::Isolate(self.machine()),
-            16 => {
-                let (one, other) = self.pair();
-                Fault::Slow(one, other, 20 + self.below(200))
-            }
-            17..=18 => Fault::Skew(self.machine(), signed(4_000)),
-            19 => Fault::SlowDisk(self.one_of(self.servers), 10 + self.below(200)),
-            _ => Fault::FullDisk(self.one_of(self.servers), self.below(64 << 10)),
-        }
-    }
+    pairs
 }

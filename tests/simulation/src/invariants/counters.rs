@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use bosun_core::kinds::job::{self, JobOutcome};
 use bosun_core::kinds::pod;
 use bosun_proto::batch_v1::Job;
 use bosun_proto::core_v1::Pod;
@@ -46,7 +47,7 @@ pub(super) fn check(_: &Evidence, notes: &Notes) -> Result<(), String> {
         }
         lost_pods_were_on_their_nodes(job, &pods)?;
         let wanted = job.spec.as_ref().and_then(|spec| spec.completions).unwrap_or(1);
-        if says.0 != wanted {
+        if says.0 != wanted && job::outcome_of(job) != Some(JobOutcome::Failed) {
             return Err(format!("{key} is complete with {} of {wanted}", says.0));
         }
         let invented = pods.iter().find(|pod| {

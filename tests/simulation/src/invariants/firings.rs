@@ -9,7 +9,8 @@ use bosun_proto::batch_v1::{CronJob, Job};
 use bosun_proto::{Kind, Resource};
 
 use crate::evidence::{Evidence, Notes};
-use crate::settings::{CRON_PERIOD, PIPELINE_NAMESPACE, RARE_CRON_JOB, SAFETY};
+use crate::settings::{CRON_PERIOD, PIPELINE_NAMESPACE, RARE_CRON_JOB};
+use crate::workload::branches;
 use crate::world::epoch;
 
 /// The annotation of a Job with the time it was made for.
@@ -21,10 +22,12 @@ const SILENCE: Duration = Duration::from_millis(200);
 /// An answer that took longer says little about when the leader was at work.
 const PROMPT: Duration = Duration::from_millis(150);
 
-pub(super) fn check(_: &Evidence, notes: &Notes) -> Result<(), String> {
+pub(super) fn check(evidence: &Evidence, notes: &Notes) -> Result<(), String> {
     for cron_job in notes.at_the_end(Kind::CronJob).filter_map(CronJob::from_object) {
         let key = cron_job.key();
-        if cron_job.metadata().name == RARE_CRON_JOB || key.namespace == PIPELINE_NAMESPACE {
+        if cron_job.metadata().name == RARE_CRON_JOB
+            || [PIPELINE_NAMESPACE, branches::NAMESPACE].contains(&&*key.namespace)
+        {
             continue;
         }
         let created = cron_job
@@ -38,7 +41,7 @@ pub(super) fn check(_: &Evidence, notes: &Notes) -> Result<(), String> {
             return Err(format!("{key}, made at {created} s, fired for {time} s"));
         }
         // While a wall clock is wrong, nobody can say what was due when.
-        let end = notes.in_time_until.min(SAFETY);
+        let end = notes.in_time_until.min(evidence.shape.faults_end);
         let due = (1..).map(|times| created + times * period());
         let due = due.map_while(|time| Some((time, Duration::from_secs(u64::try_from(time).ok()?))));
         for (time, at) in due.take_while(|(_, at)| *at + CRON_PERIOD <= end) {

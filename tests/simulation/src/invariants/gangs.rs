@@ -8,11 +8,12 @@ use bosun_proto::core_v1::Pod;
 
 use crate::evidence::{Evidence, Notes};
 use crate::workload::queue::GANGS;
+use crate::workload::teams;
 
 pub(super) fn check(_: &Evidence, notes: &Notes) -> Result<(), String> {
     let mut first_binds = BTreeMap::new();
     for (version, pod) in seen_pods(notes) {
-        if pod.metadata().namespace != GANGS {
+        if pod.metadata().namespace != GANGS && !pod.metadata().name.starts_with(teams::GANG) {
             continue;
         }
         let job = kinds::controller_of(pod.metadata()).map(|owner| &owner.uid);

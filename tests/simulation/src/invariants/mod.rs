@@ -12,13 +12,19 @@ mod encrypted;
 mod ended_access;
 mod firings;
 mod gangs;
+mod keys;
 mod linearizable;
+mod narrow_links;
+mod needless_loss;
 mod once;
 mod one_node;
+mod order;
 mod outages;
 mod pipeline_steps;
+mod progress;
 mod quotas;
 mod replicas;
+mod rest;
 mod slow_leader;
 mod starvation;
 mod unknown_keys;
@@ -29,11 +35,40 @@ mod volume_removal;
 mod wrong_clock;
 
 use crate::evidence::{Evidence, Notes};
+use crate::report::Broken;
+
+/// The invariants that the product is known to break. The sweep reports them without failing, while a search and a replay fail.
+/// The change that cures one removes it from this list.
+pub(crate) const LEFT_OUT: &[&str] = &[
+    "no needless loss: no pod is given up while no node is heard",
+    "progress: writes pass narrow links",
+    "progress: reserved room is not given away for good",
+    "order: no step starts while an indirect predecessor runs",
+    "once: a key outlasts a restore",
+];
+
+pub(crate) fn is_left_out(invariant: &str) -> bool {
+    LEFT_OUT.contains(&invariant)
+}
+
+/// The broken invariants, up to the first one that is not left out. Later ones mostly follow from that one.
+pub(crate) fn judge(evidence: &Evidence, notes: &Notes) -> Vec<Broken> {
+    let mut broken = Vec::new();
+    for (name, check) in ALL {
+        if let Err(why) = check(evidence, notes) {
+            broken.push(Broken::new(name, why));
+            if !is_left_out(name) {
+                break;
+            }
+        }
+    }
+    broken
+}
 
 type Check = fn(&Evidence, &Notes) -> Result<(), String>;
 
 /// Each with its name. Those that are worse when broken come first.
-pub(crate) const ALL: &[(&str, Check)] = &[
+const ALL: &[(&str, Check)] = &[
     ("no fenced pod in two copies", copies::check),
     ("data goes only after its claim", volume_data::check),
     ("a volume is on one node", volume_nodes::check),
@@ -53,7 +88,28 @@ pub(crate) const ALL: &[(&str, Check)] = &[
     ("a pod has one node", one_node::check),
     ("no gang is bound in part", gangs::check),
     ("nobody starves", starvation::check),
+    (
+        "no needless loss: no pod is given up while no node is heard",
+        needless_loss::check,
+    ),
+    (
+        "order: no step starts while a step that it names runs",
+        order::check_direct,
+    ),
+    (
+        "order: no step starts while an indirect predecessor runs",
+        order::check_indirect,
+    ),
+    ("once: a key starts one Job", keys::check),
+    ("once: a key outlasts a restore", keys::check_after_restore),
+    ("progress: a pod that fits gets its turn", progress::check_turn),
+    (
+        "progress: reserved room is not given away for good",
+        progress::check_reservations,
+    ),
+    ("progress: writes pass narrow links", narrow_links::check),
     ("everything converges", convergence::check),
+    ("rest: when faults and work end, writes end", rest::check),
     ("a deleted volume leaves no data", volume_removal::check),
     ("what was acknowledged is there", acknowledged::check),
     ("registers are linearizable", linearizable::check),

@@ -12,6 +12,8 @@ pub(super) fn check(_: &Evidence, notes: &Notes) -> Result<(), String> {
     let pods = notes
         .seen
         .iter()
+        // A restore kills paused pods.
+        .filter(|seen| notes.restored.is_none_or(|restored| seen.at < restored))
         .filter_map(|seen| Pod::from_object(&seen.object));
     let mut protected =
         pods.filter(|pod| waits_for_its_node(pod) || pause_limit(pod) > Duration::from_mins(1));

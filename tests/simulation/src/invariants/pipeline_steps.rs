@@ -9,16 +9,20 @@ use bosun_proto::batch_v1::{CronJob, Job};
 use bosun_proto::{Kind, Object, Resource, Time};
 
 use crate::evidence::{Evidence, Notes};
-use crate::settings::{PIPELINE_NAMESPACE, PIPELINE_PERIOD, PIPELINE_STEPS, SAFETY, TRIGGERED_TIME};
+use crate::settings::{PIPELINE_NAMESPACE, PIPELINE_PERIOD, PIPELINE_STEPS, TRIGGERED_TIME};
+use crate::shape::{Feature, Shape};
 use crate::workload::pipeline_end;
 
-pub(super) fn check(_: &Evidence, notes: &Notes) -> Result<(), String> {
+pub(super) fn check(evidence: &Evidence, notes: &Notes) -> Result<(), String> {
+    if !evidence.shape.has(Feature::Pipelines) {
+        return Ok(());
+    }
     let seen = notes.seen.iter().map(|seen| &seen.object);
     let jobs = seen
         .chain(notes.at_the_end(Kind::Job))
         .filter(|job| job.kind() == Kind::Job && is_of_pipeline(job));
     let by_uid: BTreeMap<_, _> = jobs.map(|job| (&job.metadata().uid, job)).collect();
-    let mut runs: BTreeMap<Time, Vec<&Object>> = expected_times(notes)?
+    let mut runs: BTreeMap<Time, Vec<&Object>> = expected_times(&evidence.shape, notes)?
         .into_iter()
         .map(|due| (due, Vec::new()))
         .collect();
@@ -49,7 +53,7 @@ fn is_of_pipeline(object: &Object) -> bool {
 }
 
 /// The due times that must have a run.
-fn expected_times(notes: &Notes) -> Result<BTreeSet<Time>, String> {
+fn expected_times(shape: &Shape, notes: &Notes) -> Result<BTreeSet<Time>, String> {
     let first = notes
         .at_the_end(Kind::CronJob)
         .find(|step| is_of_pipeline(step) && step.metadata().name == PIPELINE_STEPS[0]);
@@ -58,12 +62,12 @@ fn expected_times(notes: &Notes) -> Result<BTreeSet<Time>, String> {
         .ok_or("there is no pipeline")?;
     let mut times = BTreeSet::from([TRIGGERED_TIME.parse().expect("a time")]);
     // While a wall clock is wrong, nobody can say what was due when.
-    if notes.in_time_until >= SAFETY {
+    if notes.in_time_until >= shape.faults_end {
         let period = i64::try_from(PIPELINE_PERIOD.as_secs()).expect("some seconds");
         let due = std::iter::successors(first.metadata().creation_timestamp, |time| {
             Some(time.plus_seconds(period))
         });
-        times.extend(due.skip(1).take_while(|due| *due <= pipeline_end()));
+        times.extend(due.skip(1).take_while(|due| *due <= pipeline_end(shape)));
     }
     Ok(times)
 }

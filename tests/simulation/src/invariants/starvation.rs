@@ -9,13 +9,11 @@ use bosun_proto::core_v1::Pod;
 
 use super::gangs::{is_just_bound, seen_pods};
 use crate::evidence::{Evidence, Notes};
-use crate::settings::NODES;
-use crate::workload::queue::{LARGE, SMALL};
+use crate::workload::queue::{LARGE, NODES_MAX, SMALL};
 
-/// A reservation can be lost with its leader while the binds of the same batch are not. Each node has at most one free seat then.
-const OVERTAKING_MAX: usize = NODES;
-
-pub(super) fn check(_: &Evidence, notes: &Notes) -> Result<(), String> {
+pub(super) fn check(evidence: &Evidence, notes: &Notes) -> Result<(), String> {
+    // A reservation can be lost with its leader while the binds of the same batch are not. Each node has at most one free seat then.
+    let overtaking_max = evidence.shape.nodes.min(NODES_MAX);
     let (mut waiting, mut overtaking) = (None::<&Pod>, Vec::new());
     // Other reservations may leave no node to reserve.
     let mut nominated = BTreeSet::new();
@@ -28,7 +26,7 @@ pub(super) fn check(_: &Evidence, notes: &Notes) -> Result<(), String> {
         }
         if metadata.namespace == LARGE {
             // If the watchers have missed the bind, they do not know how long the pod waited.
-            if is_just_bound(pod) && overtaking.len() > OVERTAKING_MAX {
+            if is_just_bound(pod) && overtaking.len() > overtaking_max {
                 return Err(format!("{} waited while {overtaking:?} took its room", pod.key()));
             }
             waiting = (pod::needs_node(pod) && pod::condition(pod, "PodScheduled").is_some()).then_some(pod);

@@ -6,6 +6,7 @@ use bosun_proto::{Kind, Resource};
 
 use crate::evidence::{Evidence, Notes};
 use crate::settings::RARE_CRON_JOB;
+use crate::workload::keys;
 
 pub(super) fn check(_: &Evidence, notes: &Notes) -> Result<(), String> {
     for job in notes
@@ -20,7 +21,11 @@ pub(super) fn check(_: &Evidence, notes: &Notes) -> Result<(), String> {
         if job.metadata().name.starts_with(RARE_CRON_JOB) {
             return Err(format!("{} was started before it was due", job.key()));
         }
-        if !notes.at_the_end(Kind::Job).any(|kept| kept.key() == job.key()) && notes.missing.is_none() {
+        // Jobs with keys have a time to live of zero, so that a key outlasts its Job.
+        if job.metadata().namespace != keys::NAMESPACE
+            && !notes.at_the_end(Kind::Job).any(|kept| kept.key() == job.key())
+            && notes.missing.is_none()
+        {
             return Err(format!("{} was deleted", job.key()));
         }
     }

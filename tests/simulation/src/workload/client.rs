@@ -15,8 +15,8 @@ use tokio::time::{sleep, timeout};
 use super::manifests::{self, register_key, value_of};
 use super::owner;
 use crate::evidence::{Evidence, Submitted};
-use crate::programs::addresses;
-use crate::settings::{CRON_PERIOD, LONGER_THAN_A_RUN, RARE_CRON_JOB, SAFETY};
+use crate::settings::{CRON_PERIOD, LONGER_THAN_A_RUN, RARE_CRON_JOB};
+use crate::shape::{Feature, Shape};
 use crate::world::{Machine, elapsed, key_of};
 
 /// The names of the registers.
@@ -26,7 +26,7 @@ const ANSWER_MAX: Duration = Duration::from_millis(1_500);
 /// How long it waits before it asks another server.
 const PAUSE: Duration = Duration::from_millis(50);
 /// Jobs that one client submits at most.
-const JOBS_MAX: usize = 4;
+const JOBS_MAX: u32 = 4;
 /// How often a write is sent at most before the client lives with not knowing.
 const SENT_MAX: u64 = 4;
 
@@ -58,9 +58,10 @@ pub(crate) async fn work(machine: Machine, number: usize, evidence: Arc<Evidence
     }
     let host = machine.host();
     let ids = Arc::new(RequestIds(AtomicU64::new(host.entropy.next_u64())));
+    let shape = evidence.shape.clone();
     let mut player = Player {
         name: Arc::clone(&machine.name),
-        client: connect(&host, &ids, number),
+        client: connect(&host, &evidence.shape, &ids, number),
         host,
         evidence,
         ids,
@@ -70,27 +71,15 @@ pub(crate) async fn work(machine: Machine, number: usize, evidence: Arc<Evidence
         marks: 0,
     };
     if number == 1 {
-        player.wait_for_namespace().await;
-        for register in REGISTERS {
-            player.make_register(register).await;
-        }
-        player.create(&manifests::secret()).await;
-        player
-            .create(&manifests::cron_job("cron", CRON_PERIOD.as_secs()))
-            .await;
-        player
-            .create(&manifests::cron_job(RARE_CRON_JOB, LONGER_THAN_A_RUN.as_secs()))
-            .await;
-        player.create(&manifests::replica_set("web", 3)).await;
-        player.create(&manifests::deployment("shop", 2)).await;
-        player.create(&manifests::stateful_set("ledger", 2)).await;
+        player.set_up().await;
     }
-    while elapsed() < SAFETY {
+    let pause_max = u64::try_from(shape.client_pause_max.as_millis()).expect("seconds at most");
+    while elapsed() < shape.faults_end {
         player.act().await;
-        let pause = player.below(120);
+        let pause = player.below(pause_max);
         sleep(Duration::from_millis(pause)).await;
     }
-    if number == 1 {
+    if number == 1 && shape.has(Feature::CronJobs) {
         player.suspend().await;
     }
     player.evidence.notes().at_work -= 1;
@@ -131,8 +120,8 @@ impl Entropy for RequestIds {
     }
 }
 
-fn connect(host: &Host, ids: &Arc<RequestIds>, turn: usize) -> Client {
-    let addresses = addresses();
+fn connect(host: &Host, shape: &Shape, ids: &Arc<RequestIds>, turn: usize) -> Client {
+    let addresses = shape.addresses();
     let address = addresses[turn % addresses.len()].clone();
     let host = Host {
         entropy: Arc::clone(ids) as Arc<dyn Entropy>,
@@ -155,13 +144,42 @@ impl Player {
     /// Takes another server after a failure.
     async fn turn(&mut self) {
         self.turn += 1;
-        self.client = connect(&self.host, &self.ids, self.turn);
+        self.client = connect(&self.host, &self.evidence.shape, &self.ids, self.turn);
         sleep(PAUSE).await;
+    }
+
+    fn has(&self, feature: Feature) -> bool {
+        self.evidence.shape.has(feature)
+    }
+
+    /// Creates the objects that all clients use.
+    async fn set_up(&mut self) {
+        self.wait_for_namespace().await;
+        for register in REGISTERS {
+            self.make_register(register).await;
+        }
+        self.create(&manifests::secret()).await;
+        if self.has(Feature::CronJobs) {
+            for (name, period) in [("cron", CRON_PERIOD), (RARE_CRON_JOB, LONGER_THAN_A_RUN)] {
+                self.create(&manifests::cron_job(name, period.as_secs())).await;
+            }
+        }
+        if self.has(Feature::Rollouts) {
+            self.create(&manifests::replica_set("web", 3)).await;
+            self.create(&manifests::deployment("shop", 2)).await;
+            self.create(&manifests::stateful_set("ledger", 2)).await;
+        }
+    }
+
+    /// Whether it is time for another Job. The Jobs are spread over the time in which things go wrong.
+    fn is_job_due(&self) -> bool {
+        let submitted = u32::try_from(self.jobs).expect("few");
+        self.has(Feature::Jobs) && elapsed() > self.evidence.shape.faults_end / JOBS_MAX * submitted
     }
 
     async fn act(&mut self) {
         let register = REGISTERS[usize::try_from(self.below(2)).expect("one of two")];
-        match self.below(21) {
+        match self.below(24) {
             0..=6 => self.write(register).await,
             7..=10 => self.compare_and_set(register).await,
             11..=14 => drop(self.read(register).await),
@@ -171,16 +189,16 @@ impl Player {
                 self.create(&manifests::mark(&request)).await;
                 self.evidence.notes().marks.insert(request);
             }
-            17 => {
+            17 if self.has(Feature::Rollouts) => {
                 let replicas = 1 + self.below(5);
                 self.scale(replicas).await;
             }
-            18 => {
+            18 if self.has(Feature::Rollouts) => {
                 let release = self.below(3);
                 self.roll_out(release).await;
             }
-            _ if self.jobs < JOBS_MAX => self.submit().await,
-            _ => {}
+            _ if self.is_job_due() => self.submit().await,
+            _ => self.write(register).await,
         }
     }
 
@@ -320,7 +338,7 @@ impl Player {
         self.jobs += 1;
         let name = format!("job-{}-{}", self.name, self.jobs);
         let completions = i32::try_from(1 + self.below(6)).expect("few");
-        let has_claim = self.below(2) == 0;
+        let has_claim = self.has(Feature::Claims) && self.below(2) == 0;
         // Pods with the claim are all on one node. A Job that loses many pods at once waits long before it goes on, and
         // so does the end of the run.
         let (parallelism_max, milliseconds_max) = if has_claim { (2, 800) } else { (4, 2_000) };

@@ -3,15 +3,12 @@
 
 use std::time::Duration;
 
-use bosun_client::Client;
-use bosun_host::Host;
+use bosun_proto::Object;
 use bosun_proto::meta_v1::DeleteOptions;
-use bosun_proto::{Key, Object};
 use serde_json::json;
 use tokio::time::sleep;
 
-use super::operator::{ANSWER_MAX, create, until_done};
-use crate::settings::{NODES, SAFETY};
+use super::operator::Operator;
 use crate::world::{DEVICE_RESOURCE, DEVICES_REQUESTED, elapsed};
 
 const NAMESPACE: &str = "devices";
@@ -21,17 +18,23 @@ const PAUSE: Duration = Duration::from_millis(600);
 const PODS_MAX: usize = 3;
 
 /// Does so until things stop going wrong. The last pods end by themselves.
-pub(super) async fn compete_for_devices(host: &Host) {
-    let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}});
-    create(host, &Object::from_json(namespace).expect("a manifest").0).await;
-    let node = format!("node-{}", 1 + host.entropy.next_u64() % NODES as u64);
+pub(super) async fn compete_for_devices(operator: &Operator) {
+    operator.create_namespace(NAMESPACE).await;
+    let node = format!(
+        "node-{}",
+        1 + operator.host.entropy.next_u64() % operator.shape().nodes as u64
+    );
     let mut pods = Vec::new();
-    while elapsed() < SAFETY {
-        let pod = pod(pods.len(), &node, 1 + host.entropy.next_u64() % 2);
-        pods.push(create(host, &pod).await.key());
+    while elapsed() < operator.shape().faults_end {
+        let pod = pod(pods.len(), &node, 1 + operator.host.entropy.next_u64() % 2);
+        pods.push(operator.create(&pod).await.key());
         sleep(PAUSE).await;
         if let Some(oldest) = pods.len().checked_sub(PODS_MAX) {
-            delete_by_force(host, &pods[oldest]).await;
+            let by_force = DeleteOptions {
+                grace_period_seconds: Some(0),
+                ..DeleteOptions::default()
+            };
+            operator.delete(&pods[oldest], &by_force).await;
         }
     }
 }
@@ -60,19 +63,4 @@ fn pod(number: usize, node: &str, devices: u64) -> Object {
         },
     });
     Object::from_json(pod).expect("a manifest").0
-}
-
-async fn delete_by_force(host: &Host, key: &Key) {
-    let delete = |client: Client| async move {
-        let options = DeleteOptions {
-            grace_period_seconds: Some(0),
-            ..DeleteOptions::default()
-        };
-        match client.delete(key, options).await {
-            // The answer to an earlier attempt was lost.
-            Err(error) if error.is_not_found() => Ok(()),
-            deleted => deleted.map(drop),
-        }
-    };
-    until_done(host, ANSWER_MAX, delete).await;
 }

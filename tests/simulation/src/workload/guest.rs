@@ -12,7 +12,6 @@ use tokio::time::{sleep, timeout};
 use super::client::REGISTERS;
 use super::manifests;
 use crate::evidence::Evidence;
-use crate::programs::addresses;
 use crate::world::{Machine, elapsed, key_of};
 
 /// How long an answer is waited for.
@@ -27,7 +26,7 @@ const AFTERWARDS: Duration = Duration::from_millis(2_500);
 /// Asks until a while after the guest was deleted.
 pub(crate) async fn visit(machine: Machine, evidence: Arc<Evidence>) -> turmoil::Result {
     let host = machine.host();
-    let mut servers = addresses();
+    let mut servers = evidence.shape.addresses();
     while !is_over(&evidence) {
         let is_invited = evidence.notes().guest.is_invited;
         if is_invited {

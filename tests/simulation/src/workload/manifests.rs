@@ -32,7 +32,7 @@ const VALUE: &str = "value";
 /// The label of a mark that says which request made it.
 const MARK: &str = "made-by";
 
-fn object(value: Value) -> Object {
+pub(super) fn object(value: Value) -> Object {
     Object::from_json(value).expect("a manifest").0
 }
 

@@ -1,26 +1,36 @@
 //! What clients ask of the cluster while it fails under them.
 
+pub(crate) mod branches;
 mod claims;
 mod client;
 mod devices;
 mod guest;
+pub(crate) mod keys;
+mod large_objects;
 mod manifests;
 mod observer;
 mod operator;
 mod pipeline;
 pub(crate) mod queue;
 pub(crate) mod quota;
+mod restore;
 mod services;
 mod settled;
+mod tasks;
+pub(crate) mod teams;
 
 use bosun_host::PeerIdentity;
+
+use crate::evidence::Evidence;
 
 pub(crate) use client::{REGISTERS, work};
 pub(crate) use guest::visit;
 pub(crate) use manifests::{WORD, mark_of, value_of};
 pub(crate) use observer::observe;
-pub(crate) use operator::{Tasks, operate};
+pub(crate) use operator::Operator;
 pub(crate) use pipeline::pipeline_end;
+pub(crate) use restore::{BACKUP, BACKUP_KEY, BACKUP_KEY_TEXT};
+pub(crate) use tasks::operate;
 
 /// The machine of a person who is let in for a while, and their name.
 pub(crate) const GUEST: &str = "guest";
@@ -31,4 +41,16 @@ pub(crate) fn owner() -> PeerIdentity {
         uid: 1_000,
         is_own: true,
     }
+}
+
+/// The resources that the workloads compete for, and how much of each the node with this index has.
+pub(crate) fn resources_of_node(index: usize, evidence: &Evidence) -> Vec<(&'static str, u8)> {
+    let mut resources = Vec::new();
+    if index < queue::NODES_MAX {
+        resources.extend(queue::RESOURCES.map(|resource| (resource, queue::PER_NODE)));
+    }
+    if index < teams::nodes(evidence).len() {
+        resources.push((teams::RESOURCE, teams::PER_NODE));
+    }
+    resources
 }

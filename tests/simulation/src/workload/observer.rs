@@ -4,18 +4,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_client::{ApiError, ChangeKind, Client, Query, RetryTimeout, Step};
-use bosun_host::Host;
 use bosun_proto::{Kind, Object};
 use futures::future::try_join_all;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
-use super::operator::all_vote;
+use super::keys::repeat_keys;
+use super::operator::{Operator, all_vote};
+use super::restore::restore;
 use super::services::wrong_backends;
 use super::settled::{unsettled, wrong_pods};
 use crate::evidence::{Evidence, Listed, Seen};
-use crate::programs::addresses;
-use crate::settings::{HEALED, SAFETY};
-use crate::world::{Machine, elapsed};
+use crate::settings::CONVERGENCE_MAX;
+use crate::shape::Feature;
+use crate::world::elapsed;
+
+/// So long after everything has converged, the servers must have stopped writing.
+const REST_WITHIN: Duration = Duration::from_secs(30);
 
 /// How often the end is looked for.
 const LOOK: Duration = Duration::from_millis(250);
@@ -44,40 +48,77 @@ const AWAITED: [Kind; 6] = [
     Kind::Node,
 ];
 
-/// Ends once everything is well again, or when it should have been.
-pub(crate) async fn observe(machine: Machine, evidence: Arc<Evidence>) -> turmoil::Result {
-    let host = machine.host();
-    for address in addresses() {
-        let client = client(&host, &address);
+/// Ends once everything is well again and at rest, or when it should have been.
+pub(crate) async fn observe(operator: &Operator) {
+    let (shape, evidence) = (operator.shape(), &operator.evidence);
+    for address in shape.addresses() {
+        let client = client(operator, &address);
         for kind in WATCHED {
             tokio::spawn(follow(
                 client.clone(),
                 address.clone(),
                 kind,
-                Arc::clone(&evidence),
+                Arc::clone(evidence),
             ));
         }
     }
-    sleep(SAFETY).await;
-    loop {
-        sleep(LOOK).await;
-        // Before the lists: what is done later is not in them.
-        let at_work = evidence.notes().at_work;
-        let (listed, missing) = look(&host).await;
-        let missing = missing.or_else(|| (at_work > 0).then(|| format!("{at_work} clients are at work")));
-        let is_over = missing.is_none() || elapsed() > HEALED;
-        let mut notes = evidence.notes();
-        notes.listed = listed;
-        notes.missing = missing;
-        if is_over {
-            return Ok(());
+    sleep(shape.faults_end).await;
+    if !converges(operator).await {
+        return;
+    }
+    if shape.has(Feature::Restore) {
+        evidence.notes().missing = Some("the restore has not ended".to_owned());
+        restore(operator).await;
+        if shape.has(Feature::Keys) {
+            repeat_keys(operator).await;
         }
+        if !converges(operator).await {
+            return;
+        }
+    }
+    let is_restless = !comes_to_rest(operator).await;
+    evidence.notes().is_restless = is_restless;
+}
+
+/// Waits until everything is well, but at most for [`CONVERGENCE_MAX`].
+async fn converges(operator: &Operator) -> bool {
+    operator.evidence.notes().missing = Some("the servers do not answer".to_owned());
+    let converging = async {
+        loop {
+            sleep(LOOK).await;
+            // Before the lists: what is done later is not in them.
+            let at_work = operator.evidence.notes().at_work;
+            let (listed, missing) = look(operator, at_work).await;
+            let mut notes = operator.evidence.notes();
+            (notes.listed, notes.missing) = (listed, missing);
+            if notes.missing.is_none() {
+                return;
+            }
+        }
+    };
+    timeout(CONVERGENCE_MAX, converging).await.is_ok()
+}
+
+/// Whether the version of the state stands still for a while. Long runs wait longer, and so find slower loops.
+async fn comes_to_rest(operator: &Operator) -> bool {
+    let (query, quiet) = (&Query::new(Kind::Namespace, ""), operator.shape().faults_end / 6);
+    let version =
+        || operator.until_done(|client| async move { Ok(client.list(query).await?.resource_version) });
+    let (deadline, mut before) = (elapsed() + REST_WITHIN, version().await);
+    loop {
+        let is_last = elapsed() >= deadline;
+        sleep(quiet).await;
+        let after = version().await;
+        if after == before || is_last {
+            return after == before;
+        }
+        before = after;
     }
 }
 
-fn client(host: &Host, address: &str) -> Client {
-    let client = Client::new(host, &[address.to_owned()]).expect("an address");
-    client.with_retry_timeout(RetryTimeout(HEALED * 2))
+fn client(operator: &Operator, address: &str) -> Client {
+    let client = Client::new(&operator.host, &[address.to_owned()]).expect("an address");
+    client.with_retry_timeout(RetryTimeout(operator.shape().healed() * 2))
 }
 
 /// Notes what one server tells of one kind.
@@ -90,6 +131,7 @@ async fn follow(client: Client, address: String, kind: Kind, evidence: Arc<Evide
                 evidence.notes().seen.push(Seen {
                     server: address.clone(),
                     version: version.expect("a version is a number"),
+                    at: elapsed(),
                     object: change.object,
                 });
             }
@@ -101,13 +143,15 @@ async fn follow(client: Client, address: String, kind: Kind, evidence: Arc<Evide
 
 /// All objects as each server lists them, and what is not yet as it has to be. Long lists take long, so they are only made when
 /// short ones show nothing that is missing.
-async fn look(host: &Host) -> (Vec<Listed>, Option<String>) {
-    let servers = addresses();
-    let missing_first = first_missing(&client(host, &servers[0])).await;
+async fn look(operator: &Operator, at_work: usize) -> (Vec<Listed>, Option<String>) {
+    let servers = operator.shape().survivor_addresses();
+    let missing_first = first_missing(&client(operator, &servers[0])).await;
+    let missing_first =
+        missing_first.or_else(|| (at_work > 0).then(|| format!("{at_work} clients are at work")));
     if missing_first.is_some() {
         return (Vec::new(), missing_first);
     }
-    let lists = servers.iter().map(|server| everything(host, server));
+    let lists = servers.iter().map(|server| everything(operator, server));
     match try_join_all(lists).await {
         Err(silent) => (Vec::new(), Some(silent)),
         Ok(lists) => {
@@ -133,10 +177,13 @@ async fn first_missing(client: &Client) -> Option<String> {
 }
 
 /// All objects as one server lists them. The error says that it does not answer, or that not all servers vote.
-async fn everything(host: &Host, address: &str) -> Result<Vec<Listed>, String> {
-    let client = client(host, address);
+async fn everything(operator: &Operator, address: &str) -> Result<Vec<Listed>, String> {
+    let client = client(operator, address);
     let silent = |error: ApiError| format!("{address} does not answer: {error}");
-    if !all_vote(&client).await.map_err(silent)? {
+    if !all_vote(&client, &operator.shape().survivors())
+        .await
+        .map_err(silent)?
+    {
         return Err(format!("not all servers vote, says {address}"));
     }
     let mut all = Vec::new();

@@ -1,11 +1,11 @@
 //! Jobs that compete for a small quota, in a namespace of their own.
 
-use bosun_host::Host;
 use bosun_proto::Object;
 use futures::future::join_all;
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::operator::create;
+use super::manifests::object;
+use super::operator::Operator;
 
 /// The namespace with the quota.
 pub(crate) const NAMESPACE: &str = "limited";
@@ -13,18 +13,22 @@ pub(crate) const NAMESPACE: &str = "limited";
 pub(crate) const PODS_MAX: usize = 3;
 
 /// Creates the quota, and then all Jobs at once.
-pub(super) async fn compete_for_quota(host: &Host) {
-    let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}});
-    create(host, &object(namespace)).await;
+pub(super) async fn compete_for_quota(operator: &Operator) {
+    create_limited_namespace(operator, NAMESPACE).await;
+    let jobs = ["limited-a", "limited-b", "limited-c"].map(job);
+    join_all(jobs.iter().map(|job| operator.create(job))).await;
+}
+
+/// Creates a namespace with a quota of [`PODS_MAX`].
+pub(super) async fn create_limited_namespace(operator: &Operator, namespace: &str) {
+    operator.create_namespace(namespace).await;
     let quota = json!({
         "apiVersion": "v1",
         "kind": "ResourceQuota",
-        "metadata": {"name": "pods", "namespace": NAMESPACE},
+        "metadata": {"name": "pods", "namespace": namespace},
         "spec": {"hard": {"pods": PODS_MAX}},
     });
-    create(host, &object(quota)).await;
-    let jobs = ["limited-a", "limited-b", "limited-c"].map(job);
-    join_all(jobs.iter().map(|job| create(host, job))).await;
+    operator.create(&object(quota)).await;
 }
 
 fn job(name: &str) -> Object {
@@ -40,8 +44,4 @@ fn job(name: &str) -> Object {
             "template": {"spec": {"restartPolicy": "Never", "containers": [container]}},
         },
     }))
-}
-
-fn object(value: Value) -> Object {
-    Object::from_json(value).expect("a manifest").0
 }

@@ -3,9 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use bosun_client::Client;
 use bosun_core::kinds::{endpoint_slice, pod, service};
-use bosun_host::Host;
 use bosun_proto::core_v1::{Pod, Service};
 use bosun_proto::discovery_v1::EndpointSlice;
 use bosun_proto::meta_v1::DeleteOptions;
@@ -14,31 +12,24 @@ use futures::future::join_all;
 use tokio::time::sleep;
 
 use super::manifests;
-use super::operator::{ANSWER_MAX, create, until_done};
-use crate::settings::SAFETY;
+use super::operator::Operator;
 use crate::world::elapsed;
 
 /// How long the Services exist before they are deleted.
 const LASTS: Duration = Duration::from_secs(3);
 
 /// Does so until things stop going wrong.
-pub(super) async fn renew_services(host: &Host) {
+pub(super) async fn renew_services(operator: &Operator) {
     let services = ["web", "shop", "ledger"].map(manifests::service);
     loop {
-        join_all(services.iter().map(|service| create(host, service))).await;
-        if elapsed() + LASTS >= SAFETY {
+        join_all(services.iter().map(|service| operator.create(service))).await;
+        if elapsed() + LASTS >= operator.shape().faults_end {
             return;
         }
         sleep(LASTS).await;
         // The last one stays, so that its slices have to follow all changes.
         for service in &services[..2] {
-            let delete = |client: Client| async move {
-                match client.delete(&service.key(), DeleteOptions::default()).await {
-                    Err(error) if error.is_not_found() => Ok(()),
-                    deleted => deleted.map(drop),
-                }
-            };
-            until_done(host, ANSWER_MAX, delete).await;
+            operator.delete(&service.key(), &DeleteOptions::default()).await;
         }
     }
 }

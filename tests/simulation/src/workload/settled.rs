@@ -2,6 +2,7 @@
 //! and volumes without a claim are deleted or keep their data for good.
 
 use bosun_core::kinds::cron_job::triggers;
+use bosun_core::kinds::job;
 use bosun_core::kinds::persistent_volume::phase::RELEASED;
 use bosun_core::kinds::persistent_volume::{self, DELETE};
 use bosun_proto::apps_v1::{Deployment, ReplicaSet, StatefulSet};
@@ -9,6 +10,7 @@ use bosun_proto::batch_v1::Job;
 use bosun_proto::core_v1::{Node, NodeCondition, PersistentVolume, Pod, PodTemplateSpec};
 use bosun_proto::{Object, Resource};
 
+use super::branches;
 use super::manifests::{is_pod_of, release_of};
 
 /// Why one object is not as it has to be.
@@ -17,6 +19,8 @@ pub(super) fn unsettled(object: &Object) -> Option<String> {
         return Some(format!("{} is still being deleted", object.key()));
     }
     let well = match object {
+        // Steps of the drawn pipeline fail, or are skipped.
+        Object::Job(job) if job.metadata().namespace == branches::NAMESPACE => job::outcome_of(job).is_some(),
         Object::Job(job) => is_complete(job),
         Object::CronJob(cron_job) => triggers::of(cron_job).is_empty(),
         Object::ReplicaSet(set) => is_full(set),

@@ -3,7 +3,6 @@
 //! is cut, and fenced ones are paused or end when their lease does, agent or not.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::OsString;
 use std::future::Future;
 use std::path::Path;
 use std::sync::Arc;
@@ -22,7 +21,9 @@ use tokio::time::{Instant, sleep};
 
 use super::clock::Pace;
 use super::lives::{Life, Lives};
+use super::script::script;
 use super::{Trace, Volumes, elapsed};
+use crate::rare_paths::RarePath;
 
 /// How long a container takes to end when it is asked to.
 const CLEAN_UP: Duration = Duration::from_millis(60);
@@ -46,6 +47,8 @@ struct State {
     finished: BTreeSet<Arc<str>>,
     /// Until when fenced containers may run.
     lease: Option<Duration>,
+    /// When the agent last extended the lease.
+    leased_at: Duration,
 }
 
 struct Container {
@@ -131,6 +134,11 @@ impl Containers {
         state.lease = None;
     }
 
+    /// When a server last answered a heartbeat of the agent.
+    pub(crate) fn leased_at(&self) -> Duration {
+        self.lock().leased_at
+    }
+
     /// Lets end what had to end by now. To be called outside of a machine, when all is over.
     pub(crate) fn settle_at(&self, now: Duration) {
         let mut state = self.lock();
@@ -167,6 +175,7 @@ impl Containers {
                     (Some(end), _) => self.end(id, container, end),
                     (None, Some(at)) if container.paused.is_none() && !container.pause_limit.is_zero() => {
                         self.trace.note(&self.node, &format!("pauses {id}"), &[]);
+                        self.trace.reach(RarePath::Pause);
                         (container.paused, container.state_told) = (Some(at), false);
                     }
                     (None, Some(at)) => self.end(id, container, End::killed(at, LEASE_EXPIRED)),
@@ -295,19 +304,6 @@ fn drop_pod(state: &mut State, pod_uid: &Arc<str>) {
     });
 }
 
-/// What a command stands for: how long it runs (`None`: until it is told to stop) and its exit code.
-fn script(command: &[OsString]) -> Option<(Option<Duration>, i32)> {
-    let words: Option<Vec<&str>> = command.iter().map(|word| word.to_str()).collect();
-    match words?.as_slice() {
-        ["serve"] => Some((None, 0)),
-        ["work", milliseconds, exit_code] => {
-            let time = Duration::from_millis(milliseconds.parse().ok()?);
-            Some((Some(time), exit_code.parse().ok()?))
-        }
-        _ => None,
-    }
-}
-
 impl Runtime for PlayedRuntime {
     async fn recover(&self, events: mpsc::Sender<RuntimeEvent>) -> Result<Recovery, RuntimeError> {
         let inventory = {
@@ -414,6 +410,7 @@ impl Runtime for PlayedRuntime {
         let left = until.saturating_duration_since(Instant::now());
         let until = elapsed() + self.containers.pace.truth(left);
         state.lease = state.lease.max(Some(until));
+        state.leased_at = elapsed();
         self.containers.changed.notify_one();
     }
 
@@ -429,6 +426,7 @@ impl Runtime for PlayedRuntime {
         {
             let Containers { trace, node, .. } = &self.containers;
             trace.note(node, &format!("resumes {id}"), &[]);
+            trace.reach(RarePath::Resume);
             if let Some(due) = &mut container.due {
                 due.at += now.saturating_sub(since);
             }

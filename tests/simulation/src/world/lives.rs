@@ -12,6 +12,8 @@ use parking_lot::Mutex;
 pub(crate) const JOB: &str = "SIM_JOB";
 /// The environment variable of a container with the name of its pod, if a StatefulSet has given that.
 pub(crate) const MEMBER: &str = "SIM_MEMBER";
+/// The environment variable of a container with the name of its step in a pipeline.
+pub(crate) const STEP: &str = "SIM_STEP";
 /// The resource of which each node has a few devices.
 pub(crate) const DEVICE_RESOURCE: &str = "example.com/device";
 /// The environment variable of a container with how many of those devices it requests.
@@ -26,6 +28,8 @@ pub(crate) struct Life {
     pub(crate) job: Option<(String, Option<String>)>,
     /// The name of its pod, if a StatefulSet has given that.
     pub(crate) member: Option<String>,
+    /// The run of a pipeline, and the step.
+    pub(crate) step: Option<(String, String)>,
     /// The names of the PersistentVolumes that it has.
     pub(crate) volumes: Vec<String>,
     /// The devices that it was told to use.
@@ -54,6 +58,7 @@ impl Life {
             id: id.clone(),
             job: variable(JOB).map(|job| (job, variable("JOB_COMPLETION_INDEX"))),
             member: variable(MEMBER),
+            step: variable("BOSUN_RUN").zip(variable(STEP)),
             devices: devices.split_terminator(',').map(str::to_owned).collect(),
             devices_requested: variable(DEVICES_REQUESTED).map_or(0, |count| count.parse().expect("a count")),
             volumes,

@@ -3,8 +3,8 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bosun_host::{Disk, Entropy, Host, PeerIdentity};
@@ -30,6 +30,8 @@ pub(crate) enum Care {
     NewDisk,
     /// Its program dies, and starts again on a damaged disk.
     Damage(DiskDamage),
+    /// It loses power for good.
+    SwitchOff,
 }
 
 /// A machine. Clones are the same.
@@ -39,7 +41,7 @@ pub(crate) struct Machine {
     pub(crate) disk: SimulatedDisk,
     pub(crate) containers: Containers,
     skew: Skew,
-    trace: Trace,
+    pub(crate) trace: Trace,
     links: Links,
     identity: Identity,
     identities: Identities,
@@ -54,6 +56,8 @@ pub(crate) struct Machine {
     copy: Arc<Mutex<SimulatedDisk>>,
     /// While this is set, a server that starts waits.
     pub(crate) is_held: Arc<AtomicBool>,
+    /// The file with which a server that starts is restored.
+    pub(crate) backup: Arc<OnceLock<Vec<u8>>>,
 }
 
 impl Machine {
@@ -88,6 +92,7 @@ impl Machine {
             needs: Arc::default(),
             copy: Arc::default(),
             is_held: Arc::default(),
+            backup: Arc::default(),
         };
         machine.let_syncs_take_time();
         machine

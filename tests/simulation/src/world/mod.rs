@@ -10,6 +10,7 @@ mod links;
 mod lives;
 mod machine;
 mod network;
+mod script;
 mod trace;
 mod volumes;
 
@@ -21,10 +22,10 @@ use bosun_host::WallTime;
 pub(crate) use disk_damage::DiskDamage;
 use identity::Identities;
 pub(crate) use identity::key_of;
-pub(crate) use links::Links;
-pub(crate) use lives::{DEVICE_RESOURCE, DEVICES_REQUESTED, JOB, Life, Lives, MEMBER};
+pub(crate) use links::{Impairment, Links};
+pub(crate) use lives::{DEVICE_RESOURCE, DEVICES_REQUESTED, JOB, Life, Lives, MEMBER, STEP};
 pub(crate) use machine::{Care, Machine};
-pub(crate) use trace::{Sum, Trace};
+pub(crate) use trace::Trace;
 pub(crate) use volumes::{VolumeData, Volumes};
 
 /// The simulated time since the beginning, the same on all machines. Outside of a machine it stands still at zero.
@@ -49,7 +50,7 @@ pub(crate) struct World {
 impl World {
     /// Machines of these names, all well.
     pub(crate) fn new(seed: u64, names: impl IntoIterator<Item = String>, trace: Trace) -> Self {
-        let (links, lives, volumes) = (Links::default(), Lives::default(), Volumes::default());
+        let (links, lives, volumes) = (Links::new(seed, &trace), Lives::default(), Volumes::default());
         let identities = Identities::default();
         let machine = |name: String| {
             let machine = Machine::new(&name, seed, &links, &identities, &lives, &volumes, &trace);

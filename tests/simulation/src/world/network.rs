@@ -11,6 +11,7 @@ use async_trait::async_trait;
 use bosun_host::{Connection, Listener, Network, Peer};
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::time::{Sleep, sleep};
 use turmoil::net::{TcpListener, TcpStream};
 
 use super::identity::{Identities, Identity, encryption};
@@ -18,6 +19,9 @@ use super::{Links, Trace};
 
 /// How often a machine asks again for a connection that nobody answers.
 const SYN_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Timers are no finer than this. A shorter wait for a narrow link is added to that of the next packet.
+const WAIT_MIN: Duration = Duration::from_millis(1);
 
 #[derive(Clone)]
 pub(super) struct SimulatedNetwork {
@@ -31,9 +35,12 @@ pub(super) struct SimulatedNetwork {
 
 impl SimulatedNetwork {
     fn connection(&self, stream: TcpStream, peer: Peer) -> Connection {
+        let receiver = turmoil::reverse_lookup(peer.address.ip()).unwrap_or_default();
         let stream = Traced {
             stream,
-            machine: Arc::clone(&self.machine),
+            direction: (self.machine.to_string(), receiver),
+            links: self.links.clone(),
+            waiting: None,
             trace: self.trace.clone(),
             lost_answer: self.lost_answer.clone(),
         };
@@ -55,7 +62,7 @@ impl Network for SimulatedNetwork {
     async fn connect(&self, address: &str) -> io::Result<Connection> {
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
         while !self.links.joins(&self.machine, host) {
-            tokio::time::sleep(SYN_INTERVAL).await;
+            sleep(SYN_INTERVAL).await;
         }
         let identity = self.identity.current();
         let encryption = encryption(&identity);
@@ -106,10 +113,14 @@ impl LostAnswer {
     }
 }
 
-/// A stream whose sent bytes are traced.
+/// A stream whose sent bytes wait for their link, and are traced.
 struct Traced {
     stream: TcpStream,
-    machine: Arc<str>,
+    /// This machine, and the other one.
+    direction: (String, String),
+    links: Links,
+    /// How many bytes the link has taken, and their wait. Later bytes wait behind them, as in TCP.
+    waiting: Option<(usize, Pin<Box<Sleep>>)>,
     trace: Trace,
     lost_answer: LostAnswer,
 }
@@ -136,9 +147,20 @@ impl AsyncWrite for Traced {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        let written = Pin::new(&mut self.stream).poll_write(context, bytes);
+        let length = loop {
+            if let Some((length, wait)) = &mut self.waiting {
+                ready!(wait.as_mut().poll(context));
+                break bytes.len().min(*length);
+            }
+            match self.links.take(&self.direction, bytes.len()) {
+                (length, wait) if wait < WAIT_MIN => break length,
+                (length, wait) => self.waiting = Some((length, Box::pin(sleep(wait)))),
+            }
+        };
+        let written = Pin::new(&mut self.stream).poll_write(context, &bytes[..length]);
         if let Poll::Ready(Ok(count)) = written {
-            self.trace.note(&self.machine, "sends", &bytes[..count]);
+            self.waiting = None;
+            self.trace.note(&self.direction.0, "sends", &bytes[..count]);
         }
         written
     }

@@ -1,6 +1,7 @@
 //! What happened, as one number: two runs that did the same have the same. With a file it can be read, too, to find where
 //! two runs part.
 
+use std::collections::BTreeSet;
 use std::fmt::{self, Write as _};
 use std::fs::File;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -10,6 +11,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use super::elapsed;
+use crate::rare_paths::RarePath;
 
 /// A running account of events. Clones share it.
 #[derive(Clone)]
@@ -20,6 +22,7 @@ pub(crate) struct Trace {
 struct State {
     hash: DefaultHasher,
     events: u64,
+    reached: BTreeSet<RarePath>,
     file: Option<BufWriter<File>>,
 }
 
@@ -43,6 +46,7 @@ impl Trace {
             // Always of the same keys, unlike the hashers of maps.
             hash: DefaultHasher::new(),
             events: 0,
+            reached: BTreeSet::new(),
             file: file.map(BufWriter::new),
         };
         Self {
@@ -68,6 +72,16 @@ impl Trace {
             writeln!(file, "{:>10.6} {machine} {what} {text}", now.as_secs_f64())
                 .expect("the trace is written");
         }
+    }
+
+    /// The run has taken a rare path.
+    pub(crate) fn reach(&self, path: RarePath) {
+        self.state.lock().reached.insert(path);
+    }
+
+    /// The names of the rare paths that the run has taken.
+    pub(crate) fn reached(&self) -> Vec<String> {
+        self.state.lock().reached.iter().map(|path| path.name()).collect()
     }
 
     /// All of it as a number.

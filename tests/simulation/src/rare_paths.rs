@@ -1,0 +1,84 @@
+//! What a sweep is meant to reach. An invariant proves nothing about a path that no run takes.
+
+use bosun_core::admission::disruption::reason::PREEMPTION;
+use bosun_core::kinds::{job, pod};
+use bosun_proto::Object;
+use bosun_proto::node_loss::NODE_LOST;
+
+use crate::faults::FaultKind;
+use crate::shape::Feature;
+
+/// Something that only some runs do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum RarePath {
+    Servers(usize),
+    MinutesOfFaults,
+    DeadMinority,
+    /// A fault of this kind has taken effect.
+    Fault(FaultKind),
+    Feature(Feature),
+    /// A node has paused a container.
+    Pause,
+    Resume,
+    /// A server has given up its damaged log, and has joined again.
+    Repair,
+    Snapshot,
+    LostPod,
+    Reservation,
+    Preemption,
+    OverQuota,
+    SkippedStep,
+    /// A server has answered that a key has started its Job before.
+    KnownKey,
+    Restored,
+}
+
+impl RarePath {
+    /// A sweep fails unless some run takes each of these.
+    pub(crate) fn all() -> Vec<Self> {
+        let mut all = vec![
+            Self::MinutesOfFaults,
+            Self::DeadMinority,
+            Self::Pause,
+            Self::Resume,
+            Self::Repair,
+            Self::Snapshot,
+            Self::LostPod,
+            Self::Reservation,
+            Self::Preemption,
+            Self::OverQuota,
+            Self::SkippedStep,
+            Self::KnownKey,
+            Self::Restored,
+        ];
+        all.extend([1, 3, 5].map(Self::Servers));
+        all.extend(FaultKind::ALL.map(Self::Fault));
+        all.extend(Feature::ALL.map(Self::Feature));
+        all
+    }
+
+    /// The path that a version of an object shows.
+    pub(crate) fn shown_by(object: &Object) -> Option<Self> {
+        match object {
+            Object::Pod(found) => {
+                let (status, disruption) = (pod::status(found), pod::condition(found, "DisruptionTarget"));
+                if disruption.is_some_and(|disruption| disruption.reason == PREEMPTION) {
+                    Some(Self::Preemption)
+                } else if status.reason == NODE_LOST {
+                    Some(Self::LostPod)
+                } else {
+                    (!status.nominated_node_name.is_empty()).then_some(Self::Reservation)
+                }
+            }
+            Object::Job(found) if job::step::is_skipped(found) => Some(Self::SkippedStep),
+            Object::Job(found) => {
+                job::has_condition(job::status(found), job::OVER_QUOTA).then_some(Self::OverQuota)
+            }
+            _ => None,
+        }
+    }
+
+    pub(crate) fn name(self) -> String {
+        format!("{self:?}")
+    }
+}

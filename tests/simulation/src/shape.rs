@@ -1,0 +1,224 @@
+//! The shape of a run: its machines, its length, its kinds of faults and its features. `faults/` draws the single faults.
+//!
+//! Most seeds leave most faults and features out, as in "Swarm Testing" (Groce and others, 2012): one fault often hides the effect of
+//! another, and a small run is cheap.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crate::dice::Dice;
+use crate::faults::FaultKind;
+use crate::settings::{CONVERGENCE_MAX, address, names};
+
+/// How long faults last in a [`Shape::pinned`], and where slow servers have to elect a leader.
+pub(crate) const PINNED_FAULTS_END: Duration = Duration::from_secs(9);
+/// A transfer over a narrow link takes seconds, so a run that shall judge one needs this long.
+const NARROW_FAULTS_END_MIN: Duration = Duration::from_secs(18);
+
+/// A part of the product that a run uses. Clients use registers in each run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Feature {
+    /// Jobs with each policy for a lost node.
+    Jobs,
+    /// A ReplicaSet, a Deployment and a StatefulSet, which are scaled and updated.
+    Rollouts,
+    CronJobs,
+    /// A pipeline of three steps on a schedule.
+    Pipelines,
+    /// A pipeline with a drawn graph, in which steps fail.
+    Branches,
+    Quotas,
+    Gangs,
+    /// A large pod beside a stream of small ones.
+    Queue,
+    /// Two namespaces submit Jobs and Deployments of drawn sizes, with the quotas, priorities and gangs of the run.
+    Teams,
+    Priorities,
+    Services,
+    Claims,
+    Devices,
+    /// A person who is let in and deleted, and a rotation of the data keys.
+    Access,
+    /// Writes of hundreds of kilobytes.
+    LargeObjects,
+    /// `Jobs.Run` and `Jobs.Start` with keys.
+    Keys,
+    /// All servers lose their disks, and the cluster goes on with a backup.
+    Restore,
+}
+
+impl Feature {
+    pub(crate) const ALL: [Self; 17] = [
+        Self::Jobs,
+        Self::Rollouts,
+        Self::CronJobs,
+        Self::Pipelines,
+        Self::Branches,
+        Self::Quotas,
+        Self::Gangs,
+        Self::Queue,
+        Self::Teams,
+        Self::Priorities,
+        Self::Services,
+        Self::Claims,
+        Self::Devices,
+        Self::Access,
+        Self::LargeObjects,
+        Self::Keys,
+        Self::Restore,
+    ];
+
+    /// The first of each pair does nothing without the second.
+    const NEEDS: [(Self, Self); 3] = [
+        (Self::Priorities, Self::Teams),
+        (Self::Services, Self::Rollouts),
+        (Self::Claims, Self::Jobs),
+    ];
+}
+
+/// What a run consists of.
+#[derive(Clone, Debug)]
+pub(crate) struct Shape {
+    pub(crate) servers: usize,
+    pub(crate) nodes: usize,
+    /// A minority of the servers, which loses power for good.
+    pub(crate) stay_dead: Vec<String>,
+    /// Until then things go wrong, and clients work.
+    pub(crate) faults_end: Duration,
+    pub(crate) faults: BTreeSet<FaultKind>,
+    /// The mean time between two faults.
+    pub(crate) fault_interval: Duration,
+    pub(crate) features: BTreeSet<Feature>,
+    /// The longest pause between two requests of a client.
+    pub(crate) client_pause_max: Duration,
+}
+
+impl Shape {
+    /// The shape that belongs to a seed.
+    pub(crate) fn of(seed: u64) -> Self {
+        let dice = Dice::new(seed, "shape");
+        let servers = dice.one_of(&[1, 1, 3, 3, 3, 3, 3, 5]);
+        let faults_end = dice.milliseconds(match dice.below(100) {
+            0 => 120_000..=200_000,
+            1..=6 => 15_000..=40_000,
+            7..=30 => 7_000..=12_000,
+            _ => 4_000..=7_000,
+        });
+        let mut shape = Self {
+            servers,
+            nodes: dice.one_of(&[1, 1, 1, 2, 2, 2, 2, 3, 3, 3, 3, 4, 5, 6, 7, 8]),
+            stay_dead: Vec::new(),
+            faults_end,
+            faults: BTreeSet::new(),
+            fault_interval: faults_end / dice.one_of(&[1, 2, 4, 8, 12]),
+            features: draw_features(&dice),
+            client_pause_max: Duration::from_millis(dice.one_of(&[120, 500, 500])).max(faults_end / 100),
+        };
+        if servers > 1 && dice.one_in(6) {
+            // A restore begins on the first server.
+            let mut mortal = shape
+                .server_names()
+                .split_off(usize::from(shape.has(Feature::Restore)));
+            for _ in 0..=dice.index(servers / 2) {
+                shape.stay_dead.push(mortal.remove(dice.index(mortal.len())));
+            }
+        }
+        shape.draw_faults(&dice);
+        if shape.has(Feature::CronJobs) && faults_end < Duration::from_mins(1) {
+            // Only frequent answers show that the servers were able to fire.
+            shape.client_pause_max = Duration::from_millis(120);
+        }
+        shape
+    }
+
+    /// Three servers and three nodes. Regressions use it, so that they do not depend on what seeds draw.
+    pub(crate) fn pinned(features: &[Feature]) -> Self {
+        Self {
+            servers: 3,
+            nodes: 3,
+            stay_dead: Vec::new(),
+            faults_end: PINNED_FAULTS_END,
+            faults: BTreeSet::new(),
+            fault_interval: PINNED_FAULTS_END,
+            features: features.iter().copied().collect(),
+            client_pause_max: Duration::from_millis(120),
+        }
+    }
+
+    fn draw_faults(&mut self, dice: &Dice) {
+        let mut possible = FaultKind::ALL.to_vec();
+        possible.retain(|kind| !kind.needs_spare_server() || (self.servers > 1 && self.stay_dead.is_empty()));
+        if dice.one_in(3) {
+            // These two have invariants that only a run without other faults can check.
+            possible.extend([FaultKind::NarrowLinks, FaultKind::SlowServers].repeat(2));
+            self.faults.insert(dice.one_of(&possible));
+        } else {
+            let rarity = dice.one_of(&[2, 3, 5]);
+            self.faults
+                .extend(possible.iter().filter(|_| dice.one_in(rarity)));
+        }
+        if self.faults.contains(&FaultKind::NarrowLinks) && self.faults.len() <= 3 {
+            self.features.insert(Feature::LargeObjects);
+            self.faults_end = self.faults_end.max(NARROW_FAULTS_END_MIN);
+            self.fault_interval = self.fault_interval.max(self.faults_end / 4);
+        }
+        if self.is_slow_failover() {
+            self.faults_end = PINNED_FAULTS_END;
+        }
+    }
+
+    /// Whether nothing goes wrong but that three servers are slow, and their leader loses power.
+    pub(crate) fn is_slow_failover(&self) -> bool {
+        self.faults.iter().eq(&[FaultKind::SlowServers]) && self.servers == 3 && self.stay_dead.is_empty()
+    }
+
+    pub(crate) fn has(&self, feature: Feature) -> bool {
+        self.features.contains(&feature)
+    }
+
+    /// By then, at the latest, everything has to be well again.
+    pub(crate) fn healed(&self) -> Duration {
+        self.faults_end + CONVERGENCE_MAX
+    }
+
+    pub(crate) fn server_names(&self) -> Vec<String> {
+        names("server", self.servers)
+    }
+
+    pub(crate) fn node_names(&self) -> Vec<String> {
+        names("node", self.nodes)
+    }
+
+    /// The servers that run at the end.
+    pub(crate) fn survivors(&self) -> Vec<String> {
+        let mut servers = self.server_names();
+        servers.retain(|server| !self.stay_dead.contains(server));
+        servers
+    }
+
+    /// The addresses of all servers.
+    pub(crate) fn addresses(&self) -> Vec<String> {
+        self.server_names().iter().map(|name| address(name)).collect()
+    }
+
+    pub(crate) fn survivor_addresses(&self) -> Vec<String> {
+        self.survivors().iter().map(|name| address(name)).collect()
+    }
+}
+
+fn draw_features(dice: &Dice) -> BTreeSet<Feature> {
+    let rarity = match dice.below(20) {
+        0 => 2,
+        1..=5 => 4,
+        _ => 8,
+    };
+    let mut features: BTreeSet<_> = Feature::ALL.into_iter().filter(|_| dice.one_in(rarity)).collect();
+    // Most faults matter only to pods.
+    features.insert(dice.one_of(&[Feature::Jobs, Feature::Rollouts, Feature::Teams, Feature::Keys]));
+    for (feature, needed) in Feature::NEEDS {
+        if features.contains(&feature) {
+            features.insert(needed);
+        }
+    }
+    features
+}

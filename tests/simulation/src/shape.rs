@@ -97,12 +97,16 @@ impl Shape {
     /// The shape that belongs to a seed.
     pub(crate) fn of(seed: u64) -> Self {
         let dice = Dice::new(seed, "shape");
-        let servers = dice.one_of(&[1, 1, 3, 3, 3, 3, 3, 5]);
+        let servers = match dice.below(16) {
+            0 => 5,
+            1..=9 => 3,
+            _ => 1,
+        };
         let faults_end = dice.milliseconds(match dice.below(100) {
             0 => 120_000..=200_000,
-            1..=6 => 15_000..=40_000,
-            7..=30 => 7_000..=12_000,
-            _ => 4_000..=7_000,
+            1..=3 => 15_000..=40_000,
+            4..=20 => 7_000..=12_000,
+            _ => 3_500..=6_500,
         });
         let mut shape = Self {
             servers,
@@ -160,7 +164,7 @@ impl Shape {
         if self.faults.contains(&FaultKind::NarrowLinks) && self.faults.len() <= 3 {
             self.features.insert(Feature::LargeObjects);
             self.faults_end = self.faults_end.max(NARROW_FAULTS_END_MIN);
-            self.fault_interval = self.fault_interval.max(self.faults_end / 4);
+            self.fault_interval = self.faults_end / u32::try_from(self.faults.len()).expect("three at most");
         }
         if self.is_slow_failover() {
             self.faults_end = PINNED_FAULTS_END;
@@ -207,10 +211,10 @@ impl Shape {
 }
 
 fn draw_features(dice: &Dice) -> BTreeSet<Feature> {
-    let rarity = match dice.below(20) {
+    let rarity = match dice.below(32) {
         0 => 2,
         1..=5 => 4,
-        _ => 8,
+        _ => 12,
     };
     let mut features: BTreeSet<_> = Feature::ALL.into_iter().filter(|_| dice.one_in(rarity)).collect();
     // Most faults matter only to pods.

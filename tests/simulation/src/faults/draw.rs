@@ -149,7 +149,7 @@ impl Draw<'_> {
 
     /// All links between the servers, or those between one machine and the servers.
     fn links(&self) -> Vec<(String, String)> {
-        if self.shape.servers > 1 && self.dice.one_in(2) {
+        if self.shape.servers > 1 && !self.dice.one_in(3) {
             return super::plan::server_pairs(self.shape);
         }
         let machine = if self.shape.servers > 1 {
@@ -217,7 +217,7 @@ impl Draw<'_> {
     /// Faults that begin early, and often last to the end.
     fn lasting(&self, faults: impl Iterator<Item = Fault>) -> Vec<Planned> {
         let from = SETTLED + self.dice.up_to(self.window() / 4);
-        let lasts = self.dice.up_to(2 * self.window());
+        let lasts = self.dice.up_to(3 * self.window());
         faults.map(|fault| self.planned(from, lasts, fault)).collect()
     }
 

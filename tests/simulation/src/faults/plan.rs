@@ -47,6 +47,16 @@ pub(crate) enum Fault {
     Damage(String, DiskDamage),
 }
 
+impl Fault {
+    /// The rate of a narrow link.
+    pub(crate) fn bytes_per_second(&self) -> Option<u64> {
+        let Self::Narrow(_, _, rate) = self else {
+            return None;
+        };
+        Some(*rate)
+    }
+}
+
 /// A fault and its time.
 #[derive(Clone, Debug)]
 pub(crate) struct Planned {

@@ -5,14 +5,16 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bosun_core::kinds::job::{self, JobOutcome};
-use bosun_core::kinds::pod;
+use bosun_core::kinds::{is_controlled_by, pod};
 use bosun_proto::batch_v1::Job;
 use bosun_proto::core_v1::Pod;
 use bosun_proto::{Kind, Resource};
 
 use crate::evidence::{Evidence, Notes};
+use crate::shape::Feature;
+use crate::workload::teams;
 
-pub(super) fn check(_: &Evidence, notes: &Notes) -> Result<(), String> {
+pub(super) fn check(evidence: &Evidence, notes: &Notes) -> Result<(), String> {
     let well_ended: BTreeSet<&str> = notes
         .lives
         .iter()
@@ -40,32 +42,59 @@ pub(super) fn check(_: &Evidence, notes: &Notes) -> Result<(), String> {
         let lost: i32 = status.node_losses.iter().map(|loss| loss.pods).sum();
         let says = (status.succeeded, status.failed + lost);
         let is = (of_phase("Succeeded"), of_phase("Failed"));
-        if (usize::try_from(says.0), usize::try_from(says.1)) != (Ok(is.0), Ok(is.1)) {
+        // A preempted pod is deleted, and may have ended either way before that.
+        let gone = preempted_and_gone(evidence, notes, job, &pods);
+        let more = |says: i32, is: usize| usize::try_from(says).ok()?.checked_sub(is);
+        let is_right = more(says.0, is.0)
+            .zip(more(says.1, is.1))
+            .is_some_and(|(succeeded, failed)| {
+                succeeded <= gone.intersection(&well_ended).count() && succeeded + failed <= gone.len()
+            });
+        if !is_right {
             return Err(format!(
                 "{key} counts {says:?} succeeded and failed or lost pods, there are {is:?}"
             ));
         }
-        lost_pods_were_on_their_nodes(job, &pods)?;
+        lost_pods_were_on_their_nodes(job, &pods, gone.len())?;
         let wanted = job.spec.as_ref().and_then(|spec| spec.completions).unwrap_or(1);
         if says.0 != wanted && job::outcome_of(job) != Some(JobOutcome::Failed) {
             return Err(format!("{key} is complete with {} of {wanted}", says.0));
         }
-        let invented = pods.iter().find(|pod| {
-            let succeeded = pod
-                .status
-                .as_ref()
-                .is_some_and(|status| status.phase == "Succeeded");
-            succeeded && !well_ended.contains(&*pod.metadata().uid)
-        });
-        if let Some(pod) = invented {
-            return Err(format!("{} succeeded, but never ended with 0", pod.key()));
-        }
+        succeeded_pods_have_ended_well(&pods, &well_ended)?;
     }
     Ok(())
 }
 
+fn succeeded_pods_have_ended_well(pods: &[&Arc<Pod>], well_ended: &BTreeSet<&str>) -> Result<(), String> {
+    let mut succeeded = pods
+        .iter()
+        .filter(|pod| pod::status(pod).phase == pod::phase::SUCCEEDED);
+    match succeeded.find(|pod| !well_ended.contains(&*pod.metadata().uid)) {
+        Some(pod) => Err(format!("{} succeeded, but never ended with 0", pod.key())),
+        None => Ok(()),
+    }
+}
+
+/// The uids of the pods of a Job that watchers have seen, and that are not among its `pods` any more. Empty unless the Job can be preempted.
+fn preempted_and_gone<'a>(
+    evidence: &Evidence,
+    notes: &'a Notes,
+    job: &Job,
+    pods: &[&Arc<Pod>],
+) -> BTreeSet<&'a str> {
+    if !evidence.shape.has(Feature::Priorities) || !teams::NAMESPACES.contains(&&*job.metadata().namespace) {
+        return BTreeSet::new();
+    }
+    let seen = notes.seen.iter().map(|seen| seen.object.metadata());
+    let uids = seen
+        .filter(|metadata| is_controlled_by(metadata, job.metadata()))
+        .map(|metadata| &*metadata.uid);
+    uids.filter(|uid| pods.iter().all(|pod| pod.metadata().uid != *uid))
+        .collect()
+}
+
 /// A Job says of no node that it lost more pods than were disrupted there, or have ended without an exit code.
-fn lost_pods_were_on_their_nodes(job: &Job, pods: &[&Arc<Pod>]) -> Result<(), String> {
+fn lost_pods_were_on_their_nodes(job: &Job, pods: &[&Arc<Pod>], gone: usize) -> Result<(), String> {
     let losses = || job.status.iter().flat_map(|status| &status.node_losses);
     for node in losses().map(|loss| &loss.node) {
         let of_node = losses().filter(|loss| loss.node == *node);
@@ -74,7 +103,7 @@ fn lost_pods_were_on_their_nodes(job: &Job, pods: &[&Arc<Pod>]) -> Result<(), St
         let disrupted = on_node
             .filter(|pod| pod::is_disrupted(pod) || has_unknown_end(pod))
             .count();
-        if !usize::try_from(says).is_ok_and(|says| says <= disrupted) {
+        if !usize::try_from(says).is_ok_and(|says| says <= disrupted + gone) {
             return Err(format!(
                 "{} has lost {says} pods with {node}, where {disrupted} were disrupted",
                 job.key()

@@ -6,24 +6,58 @@ use std::time::Duration;
 use bosun_proto::Kind;
 
 use crate::evidence::{Evidence, Notes};
+use crate::faults::Fault;
 use crate::workload::keys::NAMESPACE;
 
-/// In the cluster that has started the first Job.
+/// While all servers run, and can write to their disks.
 pub(super) fn check(_: &Evidence, notes: &Notes) -> Result<(), String> {
-    check_from(notes, |second| {
-        notes.restored.is_none_or(|restored| second < restored)
-    })
+    check_across(notes, Between::Nothing)
 }
 
-/// In a cluster that has begun with a backup which is younger than the first Job.
-pub(super) fn check_after_restore(_: &Evidence, notes: &Notes) -> Result<(), String> {
-    check_from(notes, |second| {
-        notes.restored.is_some_and(|restored| second >= restored)
-    })
+pub(super) fn check_across_failure(_: &Evidence, notes: &Notes) -> Result<(), String> {
+    check_across(notes, Between::ServerFailure)
+}
+
+/// The backup is younger than the first Job.
+pub(super) fn check_across_restore(_: &Evidence, notes: &Notes) -> Result<(), String> {
+    check_across(notes, Between::Restore)
+}
+
+/// The worst that has happened between two starts of a Job. Each case is an invariant of its own, so that the sweep can leave one out.
+#[derive(PartialEq, Eq)]
+enum Between {
+    Nothing,
+    /// A server has died, or its disk was full.
+    ServerFailure,
+    Restore,
+}
+
+fn between(notes: &Notes, first: Duration, second: Duration) -> Between {
+    let mut faults = notes
+        .faults
+        .iter()
+        .filter(|planned| planned.from <= second && planned.to >= first);
+    let is_server_failure = |fault: &Fault| {
+        matches!(
+            fault,
+            Fault::PowerCut(machine) | Fault::Kill(machine) | Fault::NewDisk(machine) | Fault::Damage(machine, _) | Fault::FullDisk(machine, _)
+                if machine.starts_with("server")
+        )
+    };
+    if notes
+        .restored
+        .is_some_and(|restored| (first..=second).contains(&restored))
+    {
+        Between::Restore
+    } else if faults.any(|planned| is_server_failure(&planned.fault)) {
+        Between::ServerFailure
+    } else {
+        Between::Nothing
+    }
 }
 
 /// Watchers may miss a Job, and `Jobs.Run` does not say whether it has created one. So both the watched Jobs and the answers count.
-fn check_from(notes: &Notes, counts: impl Fn(Duration) -> bool) -> Result<(), String> {
+fn check_across(notes: &Notes, wanted: Between) -> Result<(), String> {
     let mut first_seen = BTreeMap::new();
     for seen in &notes.seen {
         let metadata = seen.object.metadata();
@@ -38,7 +72,10 @@ fn check_from(notes: &Notes, counts: impl Fn(Duration) -> bool) -> Result<(), St
     for starts in [&watched, &notes.started_by_key] {
         let mut first_starts = BTreeMap::new();
         for (at, job) in starts {
-            if let Some(first) = first_starts.insert(job, at).filter(|_| counts(*at)) {
+            if let Some(first) = first_starts
+                .insert(job, at)
+                .filter(|first| between(notes, **first, *at) == wanted)
+            {
                 return Err(format!(
                     "the key of {job} has started a Job at {first:?}, and another at {at:?}"
                 ));

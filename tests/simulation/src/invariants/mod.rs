@@ -44,6 +44,7 @@ pub(crate) const LEFT_OUT: &[&str] = &[
     "progress: writes pass narrow links",
     "progress: reserved room is not given away for good",
     "order: no step starts while an indirect predecessor runs",
+    "once: a key outlasts the failure of a server",
     "once: a key outlasts a restore",
 ];
 
@@ -101,7 +102,11 @@ const ALL: &[(&str, Check)] = &[
         order::check_indirect,
     ),
     ("once: a key starts one Job", keys::check),
-    ("once: a key outlasts a restore", keys::check_after_restore),
+    ("once: a key outlasts a restore", keys::check_across_restore),
+    (
+        "once: a key outlasts the failure of a server",
+        keys::check_across_failure,
+    ),
     ("progress: a pod that fits gets its turn", progress::check_turn),
     (
         "progress: reserved room is not given away for good",

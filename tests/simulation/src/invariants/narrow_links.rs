@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::evidence::{Evidence, LargeWrite, Notes};
-use crate::faults::{Fault, Planned};
+use crate::faults::Planned;
 
 /// A follower may pass the write on, the leader replicates it, and other messages share the link.
 const CROSSINGS_MAX: u64 = 3;
@@ -13,17 +13,26 @@ const SLACK: Duration = Duration::from_secs(3);
 const RECOVERY: Duration = Duration::from_secs(5);
 
 pub(super) fn check(_: &Evidence, notes: &Notes) -> Result<(), String> {
-    let rates = notes.faults.iter().filter_map(|planned| match planned.fault {
-        Fault::Narrow(_, _, rate) => Some(rate),
-        _ => None,
-    });
-    let Some(rate) = rates.min() else { return Ok(()) };
     for LargeWrite { bytes, sent, passed } in &notes.large_writes {
+        let meanwhile = notes
+            .faults
+            .iter()
+            .filter(|planned| planned.from <= *passed && planned.to >= *sent);
+        let Some(rate) = meanwhile
+            .filter_map(|planned| planned.fault.bytes_per_second())
+            .min()
+        else {
+            continue;
+        };
         let deadline = *sent + SLACK + Duration::from_millis(CROSSINGS_MAX * bytes * 1_000 / rate);
         let disturbs = |planned: &Planned| {
-            !matches!(planned.fault, Fault::Narrow(..))
-                && planned.from <= deadline
-                && planned.to.saturating_add(RECOVERY) >= *sent
+            // The others get over a server that stays dead.
+            let end = if planned.to == Duration::MAX {
+                planned.from
+            } else {
+                planned.to
+            };
+            planned.fault.bytes_per_second().is_none() && planned.from <= deadline && end + RECOVERY >= *sent
         };
         if *passed > deadline && !notes.faults.iter().any(disturbs) {
             return Err(format!(

@@ -28,6 +28,7 @@ pub(crate) const PER_NODE: u8 = 10;
 /// The namespace that has a quota if the shape has quotas.
 pub(crate) const LIMITED: &str = "team-a";
 const UNLIMITED: &str = "team-b";
+pub(crate) const NAMESPACES: [&str; 2] = [LIMITED, UNLIMITED];
 /// The beginning of the name of a gang.
 pub(crate) const GANG: &str = "gang-";
 /// The label of a pod with the number of its slots.
@@ -121,7 +122,7 @@ fn submission(dice: &Dice, shape: &Shape, number: u64) -> Object {
         template["spec"]["priorityClassName"] = json!(PRIORITY_CLASS);
     }
     spec["template"] = template;
-    let metadata = json!({"name": name, "namespace": dice.one_of(&[LIMITED, UNLIMITED])});
+    let metadata = json!({"name": name, "namespace": dice.one_of(&NAMESPACES)});
     object(json!({"apiVersion": api_version, "kind": kind, "metadata": metadata, "spec": spec}))
 }
 
@@ -157,7 +158,7 @@ async fn wait_for_standstill(operator: &Operator) -> Vec<Arc<Pod>> {
 /// The unfinished pods of the teams. `None` while a node is not ready, or a pod is going to free its slots.
 async fn pods_at_rest(client: Client) -> Result<Option<Vec<Arc<Pod>>>, ApiError> {
     let mut pods = Vec::new();
-    for namespace in [LIMITED, UNLIMITED] {
+    for namespace in NAMESPACES {
         pods.extend(client.list_as::<Pod>(Query::new(Kind::Pod, namespace)).await?);
     }
     pods.retain(|pod| !pod::is_finished(pod));

@@ -7,9 +7,9 @@ use crate::case::Case;
 use crate::report::Report;
 
 /// A small cluster with several kinds of faults.
-const REPEATED_SEED: u64 = 1;
+const REPEATED_SEED: u64 = 145;
 /// Between them, these seeds have one, three and five servers.
-const CHEAP_SEEDS: [u64; 3] = [2, 3, 4];
+const CHEAP_SEEDS: [u64; 3] = [25, 118, 260];
 
 fn check(seed: u64) -> Report {
     let report = Case::Seed(seed).run();

@@ -6,6 +6,8 @@ use super::*;
 
 /// Enough to take longer than many attempts on loopback.
 const ENTRIES: u64 = 300;
+/// Twice the rate of heartbeats. A busy machine takes longer for the entries, and so makes more of these attempts.
+const TIMED_ATTEMPTS_PER_SECOND: u64 = 40;
 
 #[tokio::test]
 async fn a_dead_peer_costs_no_busy_loop() {
@@ -24,14 +26,15 @@ async fn a_dead_peer_costs_no_busy_loop() {
     let leader = cluster.leader().await;
     cluster.stop((1..=3).find(|id| *id != leader).unwrap()).await;
     cluster.propose(1).await;
-    let before = dialled.load(Ordering::Relaxed);
+    let (before, begin) = (dialled.load(Ordering::Relaxed), tokio::time::Instant::now());
     for entry in 2..2 + ENTRIES {
         cluster.propose(entry).await;
     }
     let attempts = dialled.load(Ordering::Relaxed) - before;
     // Heartbeats go by time, and entries share attempts with a growing back-off; a loop without a pause makes many for each.
+    let by_time = TIMED_ATTEMPTS_PER_SECOND * begin.elapsed().as_secs();
     assert!(
-        attempts < ENTRIES,
+        attempts < ENTRIES / 2 + by_time,
         "{attempts} attempts while {ENTRIES} entries were agreed on"
     );
 }

@@ -31,8 +31,9 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
       - uses: actions/cache@v4
         with:
-          path: ~/.cache/bosun/releases
-          key: releases-${{ hashFiles('proto/released/*') }}
+          path: ~/.cache/bosun
+          key: builds-${{ hashFiles('Cargo.lock', 'proto/released/*') }}
+          restore-keys: builds-
       # As root, because tests create network namespaces, mounts and control groups.
       - name: Run all checks
         run: sudo env "PATH=$PATH" "HOME=$HOME" CI=true .ci/run

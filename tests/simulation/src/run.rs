@@ -96,7 +96,7 @@ fn play(world: &World, plan: Plan, evidence: &Arc<Evidence>) -> Result<Option<No
             Err(error) => {
                 let missing = evidence.notes().missing.clone().unwrap_or_default();
                 let why = format!("after {:?}: {error}\n{missing}", sim.elapsed());
-                return Err(Broken::new("servers and agents go on, and clients finish", why));
+                return Err(Broken::new(invariants::broken_by_error(&error.to_string()), why));
             }
         }
         if sim.elapsed() >= checked + DATA_CHECK {

@@ -20,7 +20,7 @@ const NARROW_FAULTS_END_MIN: Duration = Duration::from_secs(18);
 pub(crate) enum Feature {
     /// Jobs with each policy for a lost node.
     Jobs,
-    /// A ReplicaSet, a Deployment and a StatefulSet, which are scaled and updated.
+    /// A ReplicaSet, a Deployment and two StatefulSets, which are scaled and updated.
     Rollouts,
     CronJobs,
     /// A pipeline of three steps on a schedule.

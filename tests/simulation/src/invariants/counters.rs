@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bosun_core::kinds::job::{self, JobOutcome};
 use bosun_core::kinds::{is_controlled_by, pod};
 use bosun_proto::batch_v1::Job;
-use bosun_proto::core_v1::Pod;
+use bosun_proto::core_v1::{Event, Pod};
 use bosun_proto::{Kind, Resource};
 
 use crate::evidence::{Evidence, Notes};
@@ -75,7 +75,7 @@ fn succeeded_pods_have_ended_well(pods: &[&Arc<Pod>], well_ended: &BTreeSet<&str
     }
 }
 
-/// The uids of the pods of a Job that watchers have seen, and that are not among its `pods` any more. Empty unless the Job can be preempted.
+/// The uids of the pods of a Job that watchers or Events have shown, and that are not among its `pods` any more. Empty unless the Job can be preempted.
 fn preempted_and_gone<'a>(
     evidence: &Evidence,
     notes: &'a Notes,
@@ -89,7 +89,13 @@ fn preempted_and_gone<'a>(
     let uids = seen
         .filter(|metadata| is_controlled_by(metadata, job.metadata()))
         .map(|metadata| &*metadata.uid);
-    uids.filter(|uid| pods.iter().all(|pod| pod.metadata().uid != *uid))
+    // A watcher that has to list again may miss the whole life of a pod.
+    let events = notes.at_the_end(Kind::Event).filter_map(Event::from_object);
+    let name_start = format!("{}-", job.metadata().name);
+    let subjects = events.filter_map(|event| event.involved_object.as_ref());
+    let subjects = subjects.filter(|subject| subject.kind == "Pod" && subject.name.starts_with(&name_start));
+    uids.chain(subjects.map(|subject| &*subject.uid))
+        .filter(|uid| pods.iter().all(|pod| pod.metadata().uid != *uid))
         .collect()
 }
 

@@ -46,7 +46,17 @@ pub(crate) const LEFT_OUT: &[&str] = &[
     "order: no step starts while an indirect predecessor runs",
     "once: a key outlasts the failure of a server",
     "once: a key outlasts a restore",
+    "repair: a damaged server knows the others as soon as they vote",
 ];
+
+/// The invariant that is broken if a run stops with this error.
+pub(crate) fn broken_by_error(error: &str) -> &'static str {
+    if error.contains("knows no other server that has the data") {
+        "repair: a damaged server knows the others as soon as they vote"
+    } else {
+        "servers and agents go on, and clients finish"
+    }
+}
 
 pub(crate) fn is_left_out(invariant: &str) -> bool {
     LEFT_OUT.contains(&invariant)

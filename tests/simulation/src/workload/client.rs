@@ -167,7 +167,9 @@ impl Player {
         if self.has(Feature::Rollouts) {
             self.create(&manifests::replica_set("web", 3)).await;
             self.create(&manifests::deployment("shop", 2)).await;
-            self.create(&manifests::stateful_set("ledger", 2)).await;
+            self.create(&manifests::stateful_set_with_claims("ledger", 2))
+                .await;
+            self.create(&manifests::stateful_set("roster", 2)).await;
         }
     }
 
@@ -343,12 +345,15 @@ impl Player {
         // so does the end of the run.
         let (parallelism_max, milliseconds_max) = if has_claim { (2, 800) } else { (4, 2_000) };
         let parallelism = i32::try_from(1 + self.below(parallelism_max)).expect("few");
+        // Only a pod that outlasts its lease is fenced. Such pods all run at once, so that the run ends soon.
+        let is_long = self.jobs == 1 && self.below(2) == 0;
+        let completions = if is_long { parallelism } else { completions };
         let submitted = Submitted {
             completions,
             parallelism: parallelism.min(completions),
             indexed: self.below(2) == 0,
         };
-        let milliseconds = 50 + self.below(milliseconds_max);
+        let milliseconds = if is_long { 4_000 } else { 50 } + self.below(milliseconds_max);
         let job = manifests::job(&name, &submitted, milliseconds, has_claim);
         self.evidence.notes().jobs.insert(name, submitted);
         self.create(&job).await;

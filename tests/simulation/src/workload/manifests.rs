@@ -226,22 +226,31 @@ pub(super) fn deployment(name: &str, replicas: u64) -> Object {
     }))
 }
 
-/// A StatefulSet of such pods, each with a claim of its own.
+/// A StatefulSet of such pods. They are paused when their lease expires.
 pub(super) fn stateful_set(name: &str, replicas: u64) -> Object {
+    object(stateful_set_manifest(name, replicas))
+}
+
+/// A StatefulSet whose pods each have a claim of their own. They run on when their lease expires.
+pub(super) fn stateful_set_with_claims(name: &str, replicas: u64) -> Object {
+    let mut set = stateful_set_manifest(name, replicas);
+    mount_data(&mut set["spec"]["template"]);
+    set["spec"]["volumeClaimTemplates"] = json!([{"metadata": {"name": DATA}, "spec": claim_spec()}]);
+    object(set)
+}
+
+fn stateful_set_manifest(name: &str, replicas: u64) -> Value {
     let member = json!({"name": MEMBER, "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}});
-    let mut template = template(name, "Always", &json!(["serve"]), &json!([member]));
-    mount_data(&mut template);
-    object(json!({
+    json!({
         "apiVersion": "apps/v1",
         "kind": "StatefulSet",
         "metadata": {"name": name, "namespace": "default"},
         "spec": {
             "replicas": replicas,
             "selector": {"matchLabels": {APP: name}},
-            "template": template,
-            "volumeClaimTemplates": [{"metadata": {"name": DATA}, "spec": claim_spec()}],
+            "template": template(name, "Always", &json!(["serve"]), &json!([member])),
         },
-    }))
+    })
 }
 
 /// A LoadBalancer for the pods of a workload. All ask for the same port.

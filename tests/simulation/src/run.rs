@@ -67,7 +67,8 @@ pub(crate) fn run(seed: u64, shape: Shape, plan: Plan) -> Report {
         world.machine(node).lose_answer(address("server-1"));
     }
     let evidence = Arc::new(Evidence::new(seed, shape));
-    let broken = match play(&world, plan, &evidence) {
+    let may_lose_writes = plan.may_lose_writes();
+    let mut broken = match play(&world, plan, &evidence) {
         Ok(Some(notes)) => {
             note_rare_paths(&world, &evidence.shape, &notes);
             invariants::judge(&evidence, &notes)
@@ -75,6 +76,21 @@ pub(crate) fn run(seed: u64, shape: Shape, plan: Plan) -> Report {
         Ok(None) => Vec::new(),
         Err(broken) => vec![broken],
     };
+    let mut machines = world.machines.values();
+    if let Some(id) = machines.find_map(|machine| machine.containers.forgotten()) {
+        let invariant = if may_lose_writes {
+            invariants::KEEPS_FILES_AFTER_LOST_WRITES
+        } else {
+            invariants::KEEPS_FILES
+        };
+        broken.insert(
+            0,
+            Broken::new(
+                invariant,
+                format!("the agent has cleaned up the pod of {id}, which ran"),
+            ),
+        );
+    }
     Report {
         broken,
         reached: world.trace.reached(),

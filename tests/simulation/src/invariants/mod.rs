@@ -46,13 +46,20 @@ pub(crate) const LEFT_OUT: &[&str] = &[
     "order: no step starts while an indirect predecessor runs",
     "once: a key outlasts the failure of a server",
     "once: a key outlasts a restore",
-    "repair: a damaged server knows the others as soon as they vote",
+    KNOWS_PEERS,
+    KEEPS_FILES_AFTER_LOST_WRITES,
 ];
+
+// The run itself checks these, because they must hold also in a run that ends early.
+const KNOWS_PEERS: &str = "repair: a damaged server knows the others as soon as they vote";
+pub(crate) const KEEPS_FILES: &str = "an agent cleans up no running pod";
+pub(crate) const KEEPS_FILES_AFTER_LOST_WRITES: &str =
+    "an agent cleans up no running pod after the servers have lost writes";
 
 /// The invariant that is broken if a run stops with this error.
 pub(crate) fn broken_by_error(error: &str) -> &'static str {
     if error.contains("knows no other server that has the data") {
-        "repair: a damaged server knows the others as soon as they vote"
+        KNOWS_PEERS
     } else {
         "servers and agents go on, and clients finish"
     }

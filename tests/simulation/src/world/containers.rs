@@ -49,6 +49,7 @@ struct State {
     lease: Option<Duration>,
     /// When the agent last extended the lease.
     leased_at: Duration,
+    forgotten: Option<ContainerId>,
 }
 
 struct Container {
@@ -137,6 +138,11 @@ impl Containers {
     /// When a server last answered a heartbeat of the agent.
     pub(crate) fn leased_at(&self) -> Duration {
         self.lock().leased_at
+    }
+
+    /// The first container that still ran when the agent cleaned up its pod.
+    pub(crate) fn forgotten(&self) -> Option<ContainerId> {
+        self.lock().forgotten.clone()
     }
 
     /// Lets end what had to end by now. To be called outside of a machine, when all is over.
@@ -295,10 +301,9 @@ impl PlayedRuntime {
 fn drop_pod(state: &mut State, pod_uid: &Arc<str>) {
     state.containers.retain(|id, container| {
         let of_pod = id.pod_uid == *pod_uid;
-        assert!(
-            !of_pod || container.end.is_some(),
-            "the agent forgets {id}, which runs"
-        );
+        if of_pod && container.end.is_none() {
+            state.forgotten.get_or_insert_with(|| id.clone());
+        }
         // A supervisor reports every end.
         !of_pod || !container.end_told
     });

@@ -5,7 +5,8 @@
     reason = "seeds, files and processes of the sweep are outside; nothing below a simulated host touches the world"
 )]
 
-#[cfg(not(tokio_unstable))]
+// Cargo passes no flags to rustdoc.
+#[cfg(not(any(tokio_unstable, doc)))]
 compile_error!(
     "without --cfg tokio_unstable (.cargo/config.toml) the simulator cannot seed tokio, and no run repeats"
 );

@@ -10,7 +10,7 @@ use bosun_control_plane::TimeoutSettings;
 pub(crate) const TICK: Duration = Duration::from_millis(2);
 /// Until then nothing goes wrong: the cluster forms.
 pub(crate) const SETTLED: Duration = Duration::from_millis(1_500);
-/// So long after the faults, at the latest, everything has to be well again. Four pods of a Job that die together are replaced after 80 s.
+/// The longest time from the end of the faults until the cluster has converged. Four pods of a Job that die together are replaced after 80 s.
 pub(crate) const CONVERGENCE_MAX: Duration = Duration::from_secs(141);
 
 /// How often the CronJob is due.

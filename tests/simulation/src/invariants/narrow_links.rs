@@ -9,7 +9,7 @@ use crate::faults::Planned;
 const CROSSINGS_MAX: u64 = 3;
 /// For an election, and for the small write.
 const SLACK: Duration = Duration::from_secs(3);
-/// So long after another fault, the servers may still be recovering from it.
+/// The time that the servers may need to recover from an earlier fault.
 const RECOVERY: Duration = Duration::from_secs(5);
 
 pub(super) fn check(_: &Evidence, notes: &Notes) -> Result<(), String> {

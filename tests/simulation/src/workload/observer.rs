@@ -18,7 +18,7 @@ use crate::settings::CONVERGENCE_MAX;
 use crate::shape::Feature;
 use crate::world::elapsed;
 
-/// So long after everything has converged, the servers must have stopped writing.
+/// The longest time from convergence until the servers have stopped writing.
 const REST_WITHIN: Duration = Duration::from_secs(30);
 
 /// How often the end is looked for.

@@ -37,7 +37,7 @@ const PRIORITY_CLASS: &str = "urgent";
 
 /// The pause between two looks at the pods.
 const LOOK: Duration = Duration::from_millis(250);
-/// If no pod has changed for so long, and none is going to end, the scheduler has done all that it is going to do.
+/// The scheduler counts as idle after this time without a change of a pod, if no pod is going to end.
 const STANDSTILL: Duration = Duration::from_secs(3);
 
 /// The nodes that have slots.

@@ -9,11 +9,12 @@ use bosun_local_cluster::Layout;
 
 use crate::process::output_of;
 
-/// Invites nodes to the servers at `addresses`.
+/// Asks the servers at `addresses` for an invitation for nodes. Fails until they have formed their cluster.
 pub(crate) fn invite_nodes(layout: &Layout, addresses: &[String]) -> anyhow::Result<InvitationText> {
+    let addresses = addresses.join(",");
     let mut invite = Command::new(&layout.program);
-    invite.args(["invite", "node", "--quiet", "--address", &addresses.join(",")]);
-    Ok(output_of(invite.arg("--keys").arg(layout.keys()))?.parse()?)
+    invite.args(["invite", "node", "--quiet", "--address", &addresses]);
+    Ok(output_of(invite.args(["--server", &addresses]))?.parse()?)
 }
 
 /// The same machine, which speaks TLS with the servers of an invitation. Without a key, they know the client by its user, as in plain text.

@@ -66,11 +66,9 @@ impl Servers {
         let machines = layout.clone().start(None)?;
         let (mut host, mut invitation) = (Host::system(), None);
         if layout.has_keyring {
-            host = with_tls(
-                host,
-                invitation.insert(invite_nodes(&layout, &machines.addresses)?),
-                None,
-            )?;
+            let invite = async || invite_nodes(&layout, &machines.addresses);
+            let text = awaited("the servers invited no nodes", invite).await?;
+            host = with_tls(host, invitation.insert(text), None)?;
         }
         let servers = Self {
             machines,

@@ -130,6 +130,8 @@ fn services_and_the_quota_of_d392794e_keep_what_they_have_allocated() {
             .pipe("apply -f -", service)
             .refused(&[taken, "is already allocated"]);
     }
+    // The release has counted two pods. Any later night adds one of the CronJob `nightly`, which no node runs.
+    cluster.ok("delete cronjob/nightly -n shop --cascade=foreground");
     cluster.wait_field("quota/team -n shop", ".status.used.pods", "2");
 }
 

@@ -166,12 +166,13 @@ impl Write {
             Self::Bytes { offset, bytes } => {
                 let bytes = &bytes[..bytes.len().min(limit)];
                 let end = offset + bytes.len();
-                if content.len() < end {
-                    content.resize(end, 0);
-                }
+                grow(content, end);
                 content[*offset..end].copy_from_slice(bytes);
             }
-            Self::Length(length) => content.resize(*length, 0),
+            Self::Length(length) => {
+                content.truncate(*length);
+                grow(content, *length);
+            }
         }
     }
 
@@ -181,4 +182,9 @@ impl Write {
             Self::Length(_) => 0,
         }
     }
+}
+
+/// Appends zeros up to this length. Unoptimised, `Vec::resize` writes them one by one, which is slow for segments of the log.
+fn grow(content: &mut Vec<u8>, length: usize) {
+    content.append(&mut vec![0; length.saturating_sub(content.len())]);
 }

@@ -102,7 +102,7 @@ impl Recovered {
             );
             return Err(corrupt(path, &what));
         }
-        if bytes[offset..].iter().any(|byte| *byte != 0) {
+        if !is_zero(&bytes[offset..]) {
             if !is_last {
                 return Err(corrupt(path, "is damaged before its end"));
             }
@@ -172,10 +172,19 @@ impl Recovered {
 
 fn read_whole(file: &dyn DiskFile, bytes: &mut Vec<u8>) -> io::Result<()> {
     let length = usize::try_from(file.length()?).map_err(io::Error::other)?;
-    bytes.resize(length, 0);
+    if bytes.len() < length {
+        *bytes = vec![0; length];
+    }
+    bytes.truncate(length);
     let filled = read_fully(file, 0, bytes)?;
     bytes.truncate(filled);
     Ok(())
+}
+
+/// Compares blocks, because the unused part of a segment has many megabytes.
+fn is_zero(bytes: &[u8]) -> bool {
+    static ZEROS: [u8; 4096] = [0; 4096];
+    bytes.chunks(ZEROS.len()).all(|block| ZEROS.starts_with(block))
 }
 
 /// Clears what lies behind the last whole record, unless a later record proves that it was once durable.

@@ -9,6 +9,7 @@ mod server;
 mod state;
 mod world;
 
+use parking_lot::Mutex;
 use world::{MIXED_TIMES, Rules, SUSPENDING, World};
 
 /// How long each world goes on, in milliseconds.
@@ -16,6 +17,8 @@ const SPAN: u64 = 90_000;
 
 /// Worlds of each of the three kinds in which the rules as they are must hold. `BOSUN_FENCING_WORLDS` asks for more.
 const WORLDS: u64 = 90;
+/// How many worlds are played at once.
+const THREADS: usize = 4;
 /// Worlds that find a missing rule out. The rules as they are must hold in these, too.
 const TELLING: [u64; 7] = [
     7,
@@ -43,12 +46,15 @@ struct Seen {
 }
 
 /// Plays a world; the first pod that lives on after it was replaced, in words.
-fn play(seed: u64, rules: Rules, seen: &mut Seen) -> Option<String> {
+fn play(seed: u64, rules: Rules, seen: &Mutex<Seen>) -> Option<String> {
     let mut world = World::new(seed, rules);
+    let mut lived = 0;
     let violation = (0..SPAN / world::STEP).find_map(|_| {
-        seen.lived += u64::from(!world.agent.alive.is_empty()) * world::STEP;
+        lived += u64::from(!world.agent.alive.is_empty()) * world::STEP;
         world.step()
     });
+    let mut seen = seen.lock();
+    seen.lived += lived;
     seen.given_up += world.pods.given_up_count();
     seen.prolonged += world.agent.prolonged;
     seen.taken_over += world.agent.taken_over;
@@ -65,13 +71,21 @@ fn no_pod_lives_after_it_was_replaced() {
     let worlds = std::env::var("BOSUN_FENCING_WORLDS").map_or(WORLDS, |text| {
         text.parse().expect("BOSUN_FENCING_WORLDS is a number")
     });
-    let mut seen = Seen::default();
-    let mut seeds = [0, SUSPENDING, MIXED_TIMES]
+    let seeds = [0, SUSPENDING, MIXED_TIMES]
         .into_iter()
         .flat_map(|first| first..first + worlds)
         .chain(TELLING);
-    let violation = seeds.find_map(|seed| play(seed, Rules::default(), &mut seen));
-    assert_eq!(violation, None);
+    let (seeds, seen) = (Mutex::new(seeds), Mutex::new(Seen::default()));
+    std::thread::scope(|scope| {
+        for _ in 0..THREADS {
+            scope.spawn(|| {
+                for seed in std::iter::from_fn(|| seeds.lock().next()) {
+                    assert_eq!(play(seed, Rules::default(), &seen), None);
+                }
+            });
+        }
+    });
+    let seen = seen.into_inner();
     // A pod lives for at least a third of the time of all three kinds of worlds.
     assert!(seen.lived > worlds * SPAN, "{seen:?}");
     // The worlds are hard enough to mean something.
@@ -83,7 +97,7 @@ fn no_pod_lives_after_it_was_replaced() {
 
 /// After a change of the protocol, other worlds may be the telling ones. Then the error names one.
 fn assert_is_found_out(rules: Rules) {
-    let finds_out = |seed: &u64| play(*seed, rules, &mut Seen::default()).is_some();
+    let finds_out = |seed: &u64| play(*seed, rules, &Mutex::default()).is_some();
     if !TELLING.iter().any(finds_out) {
         let mut seeds = (0..2_000).flat_map(|seed| [seed, SUSPENDING + seed, MIXED_TIMES + seed]);
         panic!("add this seed to TELLING: {:?}", seeds.find(finds_out));

@@ -89,10 +89,18 @@ impl Cluster {
             .map_or_else(|| self.records(), |_| RECORDS.into())
     }
 
+    /// The last lines of each machine's log.
+    pub(crate) fn log_ends(&self) -> String {
+        match &self.compose {
+            Some(compose) => compose.logs("12"),
+            None => self.machines.log_ends(),
+        }
+    }
+
     /// Copies what ends with this test to where it can be looked at.
     pub(crate) fn keep(&self) -> Result<()> {
         if let Some(compose) = &self.compose {
-            compose.keep_logs(&self.directory.join("compose.log"));
+            std::fs::write(self.directory.join("compose.log"), compose.logs("all"))?;
         }
         self.on_small_disk("cp -a . ../data-kept")
             .context("keep the small disk")

@@ -97,10 +97,12 @@ impl Compose {
         bail!("the servers invite nobody")
     }
 
-    /// Writes the logs of all services to a file.
-    pub(crate) fn keep_logs(&self, file: &Path) {
-        if let Ok(output) = self.command().args(["logs", "--no-color"]).output() {
-            drop(std::fs::write(file, output.stdout));
+    /// The last lines that each service has logged: a number of them, or `all`.
+    pub(crate) fn logs(&self, lines: &str) -> String {
+        let mut command = self.command();
+        match command.args(["logs", "--no-color", "--tail", lines]).output() {
+            Ok(output) => String::from_utf8_lossy(&output.stdout).into_owned(),
+            Err(error) => format!("docker-compose logs: {error}"),
         }
     }
 }

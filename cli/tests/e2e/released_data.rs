@@ -103,7 +103,8 @@ fn the_runs_that_d392794e_has_recorded_stay_readable() {
 }
 
 fn assert_backup_is_restored(release: &str) {
-    let options = format!("--restore {RELEASED}/{release}/backup --lease 1s --lost-after 3s");
+    // Relative, because the path of the checkout may have a space.
+    let options = format!("--restore cli/tests/released/{release}/backup --lease 1s --lost-after 3s");
     assert_has_objects_of(&Cluster::of_server_with(&options), release);
 }
 

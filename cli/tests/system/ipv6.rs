@@ -48,7 +48,7 @@ async fn the_kernel_names_the_user_of_a_server_on_loopback_with_ipv6() {
 
     let (connecting, accepted) = connect().await;
     drop(accepted);
-    let closed = connecting.await.err().expect("the server has closed its end");
+    let closed = connecting.await.expect_err("the server has closed its end");
     assert_eq!(closed.kind(), ErrorKind::ConnectionAborted, "{closed}");
 
     let unaccepted = network.connect_identified(&address).await.unwrap();

@@ -59,7 +59,7 @@ impl<'a> Revisions<'a> {
         }
         old.sort_by_cached_key(|revision| (revision.revision, revision.metadata().name.clone()));
         let data = controller_revision::data(owner.template);
-        let found = position(&old, &data, owner.template).map(|position| old.remove(position));
+        let found = position(&old, &data, owner).map(|position| old.remove(position));
         let number = old.last().map_or(0, |newest| newest.revision).saturating_add(1);
         let mut writes: Vec<Write> = old
             .iter()
@@ -156,18 +156,27 @@ fn orphans<'a>(
     .take(ADOPTED_MAX)
 }
 
-/// The position of the oldest revision with this template.
+/// The position of the revision with the owner's template. A user may have copied that revision. The choice among such twins must not
+/// depend on their numbers, because the chosen one gets the highest number.
 fn position(
     revisions: &[&Arc<ControllerRevision>],
     data: &RawExtension,
-    template: &PodTemplateSpec,
+    owner: &RevisionOwner<'_>,
 ) -> Option<usize> {
-    let mut all = revisions.iter();
-    all.position(|revision| revision.data.as_ref() == Some(data))
-        .or_else(|| {
-            let mut all = revisions.iter();
-            all.position(|revision| controller_revision::is_of(revision, template))
-        })
+    let choose = |has_template: &dyn Fn(&ControllerRevision) -> bool| {
+        let twins = revisions
+            .iter()
+            .enumerate()
+            .filter(|(_, revision)| has_template(revision));
+        let original = twins.min_by_key(|(_, revision)| {
+            let metadata = revision.metadata();
+            let is_copy = metadata.name != format!("{}-{}", owner.metadata.name, hash(revision));
+            (is_copy, metadata.creation_timestamp, &metadata.name)
+        });
+        original.map(|(position, _)| position)
+    };
+    choose(&|revision| revision.data.as_ref() == Some(data))
+        .or_else(|| choose(&|revision| controller_revision::is_of(revision, owner.template)))
 }
 
 /// The revision with its owner.

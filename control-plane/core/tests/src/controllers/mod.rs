@@ -10,6 +10,7 @@ mod node_lifecycle;
 mod object_limit_tests;
 mod persistent_volume;
 mod replica_set;
+mod revisions_tests;
 mod stateful_set;
 mod taint_eviction_tests;
 mod ttl_tests;

@@ -35,8 +35,11 @@ pub(crate) fn prepare(
         disk.create_directory(data_directory)
             .with_context(|| format!("cannot create {}", data_directory.display()))?;
         let text = format!("{}@{}\n", invitation.authority, invitation.addresses.join(","));
-        disk.write_atomically(&path, text.as_bytes())
-            .with_context(|| format!("cannot write {}", path.display()))?;
+        // An agent has to start on a full disk, because only the agent can free it.
+        if !disk.read(&path).is_ok_and(|stored| stored == text.as_bytes()) {
+            disk.write_atomically(&path, text.as_bytes())
+                .with_context(|| format!("cannot write {}", path.display()))?;
+        }
     }
     let text = match disk.read(&path) {
         Ok(content) => String::from_utf8_lossy(&content).into_owned(),
@@ -74,14 +77,13 @@ fn parse(text: &str) -> Option<(AuthorityDigest, Vec<String>)> {
 mod tests {
     use super::*;
     use bosun_host::Host;
+    use bosun_host_testing::SimulatedDisk;
     use bosun_identity::Secret;
 
     #[test]
     fn an_agent_needs_its_invitation_once() {
-        let directory = tempfile::tempdir().unwrap();
-        let host = Host::system();
-        let path = directory.path().join("agent");
-        let prepare = |invitation| prepare(&*host.disk, &path, invitation).unwrap();
+        let (host, disk) = (Host::system(), SimulatedDisk::new());
+        let prepare = |invitation| prepare(&disk, Path::new("/agent"), invitation).unwrap();
         assert!(prepare(None).is_none());
         let invitation = InvitationText {
             id: "node-1".to_owned(),
@@ -94,6 +96,8 @@ mod tests {
             first.proof.map(|proof| proof.invitation).as_deref(),
             Some("node-1")
         );
+        disk.set_capacity(Some(disk.used()));
+        assert!(prepare(Some(&invitation)).is_some(), "it starts on a full disk");
         let later = prepare(None).unwrap();
         assert!(later.proof.is_none());
         assert_eq!(later.servers, ["a:1", "b:1"]);

@@ -29,6 +29,12 @@ const FLAGS: [&str; 12] = [
 
 fn main() {
     println!("cargo::rerun-if-changed=programs");
+    if std::env::var("CARGO_CFG_TARGET_OS").is_ok_and(|system| system != "linux") {
+        println!(
+            "cargo::error=servers and agents need Linux: use `docker compose up`, or build only the client with --no-default-features"
+        );
+        return;
+    }
     let output = PathBuf::from(std::env::var_os("OUT_DIR").expect("cargo sets OUT_DIR"));
     let compiler = cc::Build::new().get_compiler();
     for name in PROGRAMS {

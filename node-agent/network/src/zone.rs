@@ -6,11 +6,14 @@ use std::net::Ipv4Addr;
 use bosun_proto::Kind;
 use bosun_proto::network::{CLUSTER_DOMAIN, protocol_name, record_key};
 use bosun_proto::node::{NetworkBackend, NetworkService};
-use hickory_proto::rr::rdata::{CNAME, PTR, SRV, TXT};
-use hickory_proto::rr::{Name, RData};
+use hickory_proto::rr::rdata::{CNAME, NS, PTR, SOA, SRV, TXT};
+use hickory_proto::rr::{Name, RData, Record};
 
 use crate::View;
 use crate::endpoints::{hostname, port_number, port_of};
+
+/// How long clients may keep an answer. Short, because the addresses of pods change.
+pub(crate) const TTL_SECONDS: u32 = 5;
 
 /// What the cluster knows of a name.
 #[derive(Debug, PartialEq, Eq)]
@@ -41,9 +44,25 @@ pub(crate) fn lookup(view: &View, name: &Name) -> Lookup {
     }
 }
 
+/// Tells caches how long a name stays missing.
+pub(crate) fn start_of_authority() -> Option<Record> {
+    let zone = absolute(CLUSTER_DOMAIN)?;
+    let data = SOA::new(zone.clone(), zone.clone(), 1, 0, 0, 0, TTL_SECONDS);
+    Some(Record::from_rdata(zone, TTL_SECONDS, RData::SOA(data)))
+}
+
 fn in_cluster(view: &View, labels: &[&str]) -> Option<Vec<RData>> {
     match labels {
-        [] | ["svc" | "pod"] => Some(Vec::new()),
+        [] => {
+            let server = absolute(&format!("ns.dns.{CLUSTER_DOMAIN}"))?;
+            Some(vec![start_of_authority()?.data, RData::NS(NS(server))])
+        }
+        ["ns", "dns"] => Some(vec![RData::A(view.ranges()?.dns_address().into())]),
+        // A name with names below it exists. Source: RFC 8020.
+        ["svc" | "pod" | "dns"] | [_, "pod"] => Some(Vec::new()),
+        ["_tcp" | "_udp" | "_sctp", name, namespace, "svc"] => view
+            .service(&record_key(Kind::Service, namespace, name))
+            .map(|_| Vec::new()),
         ["dns-version"] => Some(vec![RData::TXT(TXT::try_new([*b"1.0.1"].into_iter()).ok()?)]),
         [address, _, "pod"] => Some(vec![RData::A(
             address.replace('-', ".").parse::<Ipv4Addr>().ok()?.into(),
@@ -177,6 +196,13 @@ mod tests {
             ("WEB.@", "10.96.0.20, 0 1 80 web.@."),
             ("_http._tcp.web.@", "0 1 80 web.@."),
             ("_http._udp.web.@", "Missing"),
+            ("_tcp.web.@", ""),
+            ("_tcp.other.@", "Missing"),
+            (
+                "cluster.local",
+                "cluster.local. cluster.local. 1 0 0 0 5, ns.dns.cluster.local.",
+            ),
+            ("ns.dns.cluster.local", "10.96.0.10"),
             (
                 "db.@",
                 "10.192.1.2, 10.192.1.3, 0 1 5432 db-0.db.@., 0 1 5432 10-192-1-3.db.@.",

@@ -1,7 +1,7 @@
 //! The bridge, the routes into the tunnel, and what the machine has of its own. Each function changes only what differs.
 
 use std::collections::BTreeSet;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 use std::process::Command;
@@ -48,7 +48,8 @@ pub(super) fn check_overlap(ranges: Ranges, servers: &[IpAddr]) -> Result<()> {
             reached.push(("route to", destination));
         }
     }
-    for (what, addresses) in [("name server", &*upstream_servers()), ("server", servers)] {
+    let name_servers: Vec<_> = upstream_servers().iter().map(SocketAddr::ip).collect();
+    for (what, addresses) in [("name server", &*name_servers), ("server", servers)] {
         for address in addresses {
             if let IpAddr::V4(address) = *address {
                 reached.push((what, address.into()));

@@ -1,15 +1,13 @@
 //! Answers the DNS queries of pods from the [zone](crate::zone), and forwards other names to the node's name servers.
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddrV4};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, ToSocketAddrs};
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use bosun_proto::network::CLUSTER_DOMAIN;
 use hickory_proto::op::{Edns, Message, MessageType, Metadata, OpCode, ResponseCode};
-use hickory_proto::rr::rdata::SOA;
 use hickory_proto::rr::{RData, Record, RecordType};
 use parking_lot::RwLock;
 use rustix::net::{self, AddressFamily, SocketFlags, SocketType, sockopt};
@@ -20,19 +18,20 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::probes;
-use crate::zone::{Lookup, absolute, lookup};
+use crate::zone::{Lookup, TTL_SECONDS, lookup, start_of_authority};
 use crate::{DNS_PORT, ResolverConfig, View};
 
-/// How long clients may keep an answer. Short, because the addresses of pods change.
-const TTL_SECONDS: u32 = 5;
 /// How long a name server of the node may take. Resolvers wait 5 s, so a second server gets its turn.
 const UPSTREAM_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a TCP client may take for a query and its response.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
-/// How many UDP queries and TCP connections are served at once, in all and for one client. Each may take two of the usual 1,024 open
-/// files. Further queries are dropped, and further connections are closed.
-const IN_PROGRESS_MAX: usize = 448;
-const OF_CLIENT_MAX: usize = 128;
+/// How many queries are forwarded at once, in all and for one client. Further ones are dropped.
+const FORWARDED_MAX: [usize; 2] = [448, 128];
+/// How many TCP connections are served at once, in all and for one client. Further ones are closed. Each connection and each
+/// forwarded query takes one of the usual 1,024 open files.
+const CONNECTIONS_MAX: [usize; 2] = [448, 128];
+/// A record takes at least this many bytes. Source: RFC 1035, section 4.1.3.
+const RECORD_BYTES_MIN: usize = 11;
 /// How many ExternalNames may lead to each other.
 const ALIASES_MAX: usize = 8;
 const MESSAGE_BYTES_MAX: usize = 1 << 16;
@@ -51,9 +50,32 @@ enum Transport {
 
 struct Resolver {
     view: Arc<RwLock<View>>,
-    slots: Semaphore,
+    /// Only forwarded queries are limited, so that silent name servers do not hold up the cluster's own names.
+    forwarded: ConcurrencyLimit,
+    connections: ConcurrencyLimit,
+}
+
+struct ConcurrencyLimit {
+    all: Semaphore,
     /// By the last byte of the address, in which the pods of a node differ.
-    client_slots: Vec<Semaphore>,
+    of_clients: Vec<Semaphore>,
+}
+
+impl ConcurrencyLimit {
+    fn new([all, of_client]: [usize; 2]) -> Self {
+        Self {
+            all: Semaphore::new(all),
+            of_clients: (0..=u8::MAX).map(|_| Semaphore::new(of_client)).collect(),
+        }
+    }
+
+    fn admit(&self, client: IpAddr) -> Option<[SemaphorePermit<'_>; 2]> {
+        let IpAddr::V4(client) = client else {
+            return None;
+        };
+        let own = &self.of_clients[usize::from(client.octets()[3])];
+        Some([own.try_acquire().ok()?, self.all.try_acquire().ok()?])
+    }
 }
 
 impl NameServer {
@@ -66,8 +88,8 @@ impl NameServer {
         net::listen(&tcp, 128)?;
         let resolver = Arc::new(Resolver {
             view,
-            slots: Semaphore::new(IN_PROGRESS_MAX),
-            client_slots: (0..=u8::MAX).map(|_| Semaphore::new(OF_CLIENT_MAX)).collect(),
+            forwarded: ConcurrencyLimit::new(FORWARDED_MAX),
+            connections: ConcurrencyLimit::new(CONNECTIONS_MAX),
         });
         let mut tasks = JoinSet::new();
         tasks.spawn(Arc::clone(&resolver).serve_udp(UdpSocket::from_std(udp.into())?));
@@ -102,10 +124,9 @@ impl Resolver {
             let (resolver, socket, query) =
                 (Arc::clone(&self), Arc::clone(&socket), buffer[..length].to_vec());
             tokio::spawn(async move {
-                let _slots = resolver.admit(client.ip())?;
                 let response = match probes::echo(&query) {
                     Some(echo) => echo,
-                    None => resolver.respond(&query, Transport::Udp).await?,
+                    None => resolver.respond(&query, client.ip(), Transport::Udp).await?,
                 };
                 socket.send_to(&response, client).await.ok()
             });
@@ -120,8 +141,8 @@ impl Resolver {
             };
             let resolver = Arc::clone(&self);
             tokio::spawn(async move {
-                let _slots = resolver.admit(address.ip())?;
-                while timeout(CLIENT_TIMEOUT, resolver.serve_query(&mut client))
+                let _permits = resolver.connections.admit(address.ip())?;
+                while timeout(CLIENT_TIMEOUT, resolver.serve_query(&mut client, address.ip()))
                     .await
                     .ok()?
                     .is_some()
@@ -131,46 +152,67 @@ impl Resolver {
         }
     }
 
-    fn admit(&self, client: IpAddr) -> Option<[SemaphorePermit<'_>; 2]> {
-        let IpAddr::V4(client) = client else {
-            return None;
-        };
-        let own = &self.client_slots[usize::from(client.octets()[3])];
-        Some([own.try_acquire().ok()?, self.slots.try_acquire().ok()?])
-    }
-
-    async fn serve_query(&self, client: &mut TcpStream) -> Option<()> {
+    async fn serve_query(&self, client: &mut TcpStream, address: IpAddr) -> Option<()> {
         let query = read_framed(client).await.ok()?;
-        write_framed(client, &self.respond(&query, Transport::Tcp).await?)
+        write_framed(client, &self.respond(&query, address, Transport::Tcp).await?)
             .await
             .ok()
     }
 
-    /// `None` if the bytes are no query.
-    async fn respond(&self, bytes: &[u8], transport: Transport) -> Option<Vec<u8>> {
+    /// `None` if the bytes are no query, or too many queries are being forwarded.
+    async fn respond(&self, bytes: &[u8], client: IpAddr, transport: Transport) -> Option<Vec<u8>> {
         let mut query = Message::from_vec(bytes)
             .ok()
             .filter(|query| query.metadata.message_type == MessageType::Query)?;
         let (mut response, is_complete) = answer(&self.view.read(), &mut query);
         if !is_complete {
-            let is_alias = !response.answers.is_empty();
-            let question = if is_alias { &query.to_vec().ok()? } else { bytes };
-            match forward(question, transport).await {
-                Some(forwarded) if !is_alias => return Some(forwarded),
-                None if !is_alias => response.metadata.response_code = ResponseCode::ServFail,
-                Some(forwarded) => {
-                    let forwarded = Message::from_vec(&forwarded).ok()?;
-                    response.metadata.truncation = forwarded.metadata.truncation;
-                    response.answers.extend(forwarded.answers);
+            let _permits = self.forwarded.admit(client)?;
+            if response.answers.is_empty() {
+                match forward(bytes, transport).await {
+                    Some(forwarded) => return Some(forwarded),
+                    None => response.metadata.response_code = ResponseCode::ServFail,
                 }
-                None => {}
+            } else {
+                let forwarded = forward(&query.to_vec().ok()?, transport).await;
+                complete_alias(
+                    &mut response,
+                    forwarded.and_then(|bytes| Message::from_vec(&bytes).ok()),
+                );
             }
         }
+        match transport {
+            Transport::Udp => encode_within(response, query.max_payload().into()),
+            Transport::Tcp => response.to_vec().ok(),
+        }
+    }
+}
+
+/// Adds the response for the target of an ExternalName. The response code is that of the target. Source: RFC 6604, section 3.
+fn complete_alias(response: &mut Message, of_target: Option<Message>) {
+    let Some(of_target) = of_target else {
+        response.metadata.response_code = ResponseCode::ServFail;
+        return;
+    };
+    response.metadata.response_code = of_target.metadata.response_code;
+    response.metadata.truncation = of_target.metadata.truncation;
+    response.answers.extend(of_target.answers);
+    response.authorities = of_target.authorities;
+}
+
+/// A truncated response keeps the records that fit, because musl before 1.2.4 does not ask again by TCP.
+fn encode_within(mut response: Message, bytes_max: usize) -> Option<Vec<u8>> {
+    loop {
         let encoded = response.to_vec().ok()?;
-        if transport == Transport::Udp && encoded.len() > query.max_payload().into() {
+        if encoded.len() <= bytes_max {
+            return Some(encoded);
+        }
+        response.metadata.truncation = true;
+        response.authorities.clear();
+        let kept = response.answers.len().saturating_sub(1);
+        if response.answers.is_empty() {
             return response.truncate().to_vec().ok();
         }
-        Some(encoded)
+        response.answers.truncate(kept.min(bytes_max / RECORD_BYTES_MIN));
     }
 }
 
@@ -222,19 +264,30 @@ fn answer(view: &View, query: &mut Message) -> (Message, bool) {
     (response, true)
 }
 
-/// Tells caches how long a name stays missing.
-fn start_of_authority() -> Option<Record> {
-    let zone = absolute(CLUSTER_DOMAIN)?;
-    let data = SOA::new(zone.clone(), zone.clone(), 1, 0, 0, 0, TTL_SECONDS);
-    Some(Record::from_rdata(zone, TTL_SECONDS, RData::SOA(data)))
+/// Read each time, because DHCP or a VPN may change them.
+pub(super) fn upstream_servers() -> Vec<SocketAddr> {
+    let text = std::fs::read(ResolverConfig::PATH).unwrap_or_default();
+    sockets_of(&ResolverConfig::parse(&String::from_utf8_lossy(&text)))
 }
 
-/// Read each time, because DHCP or a VPN may change them.
-pub(super) fn upstream_servers() -> Vec<IpAddr> {
-    let text = std::fs::read(ResolverConfig::PATH).unwrap_or_default();
-    ResolverConfig::parse(&String::from_utf8_lossy(&text))
-        .addresses()
-        .collect()
+/// Without a server, resolvers ask their own machine. Source: resolv.conf(5).
+fn sockets_of(config: &ResolverConfig) -> Vec<SocketAddr> {
+    let is_address = |server: &&String| {
+        server
+            .split('%')
+            .next()
+            .is_some_and(|ip| ip.parse::<IpAddr>().is_ok())
+    };
+    let servers = config.servers.iter().filter(is_address);
+    // The C library finds the interface that follows a `%`.
+    let sockets: Vec<_> = servers
+        .flat_map(|server| (server.as_str(), 53).to_socket_addrs())
+        .flatten()
+        .collect();
+    if sockets.is_empty() {
+        return vec![(Ipv4Addr::LOCALHOST, 53).into()];
+    }
+    sockets
 }
 
 /// Asks the node's name servers in turn, until one does not fail or refuse.
@@ -253,9 +306,9 @@ async fn forward(query: &[u8], transport: Transport) -> Option<Vec<u8>> {
     None
 }
 
-async fn exchange(server: IpAddr, query: &[u8], transport: Transport) -> io::Result<Vec<u8>> {
+async fn exchange(server: SocketAddr, query: &[u8], transport: Transport) -> io::Result<Vec<u8>> {
     if transport == Transport::Tcp {
-        let mut stream = TcpStream::connect((server, 53)).await?;
+        let mut stream = TcpStream::connect(server).await?;
         write_framed(&mut stream, query).await?;
         return read_framed(&mut stream).await;
     }
@@ -265,7 +318,7 @@ async fn exchange(server: IpAddr, query: &[u8], transport: Transport) -> io::Res
         Ipv6Addr::UNSPECIFIED.into()
     };
     let socket = UdpSocket::bind((any, 0)).await?;
-    socket.connect((server, 53)).await?;
+    socket.connect(server).await?;
     socket.send(query).await?;
     let mut response = vec![0; MESSAGE_BYTES_MAX];
     let length = socket.recv(&mut response).await?;
@@ -282,4 +335,79 @@ async fn read_framed(stream: &mut TcpStream) -> io::Result<Vec<u8>> {
 async fn write_framed(stream: &mut TcpStream, message: &[u8]) -> io::Result<()> {
     let length = u16::try_from(message.len()).map_err(io::Error::other)?;
     stream.write_all(&[&length.to_be_bytes(), message].concat()).await
+}
+
+#[cfg(test)]
+mod tests {
+    use hickory_proto::op::Query;
+
+    use super::*;
+    use crate::testing::{backend, service, view};
+    use crate::zone::absolute;
+
+    /// The response over UDP while no further query can be forwarded. The headless Service has 100 addresses.
+    async fn respond(name: &str) -> Option<Message> {
+        let backends: Vec<_> = (1..=100)
+            .map(|pod| backend(&format!("10.192.0.{pod}"), 80))
+            .collect();
+        let resolver = Resolver {
+            view: Arc::new(view([service("one", "10.96.0.2", []), service("many", "None", backends)]).into()),
+            forwarded: ConcurrencyLimit::new([0, 0]),
+            connections: ConcurrencyLimit::new([0, 0]),
+        };
+        let mut query = Message::new(1, MessageType::Query, OpCode::Query);
+        query
+            .queries
+            .push(Query::query(absolute(name).unwrap(), RecordType::A));
+        let (query, client) = (query.to_vec().unwrap(), Ipv4Addr::LOCALHOST.into());
+        let response = resolver.respond(&query, client, Transport::Udp).await?;
+        assert!(response.len() <= 512);
+        Some(Message::from_vec(&response).unwrap())
+    }
+
+    #[tokio::test]
+    async fn names_of_the_cluster_do_not_wait_for_forwarded_queries() {
+        assert!(respond("far.example").await.is_none());
+        assert_eq!(
+            respond("one.default.svc.cluster.local")
+                .await
+                .unwrap()
+                .answers
+                .len(),
+            1
+        );
+    }
+
+    #[tokio::test]
+    async fn a_truncated_response_has_the_records_that_fit() {
+        let response = respond("many.default.svc.cluster.local").await.unwrap();
+        assert_eq!((response.metadata.truncation, response.answers.len()), (true, 29));
+    }
+
+    #[test]
+    fn an_external_name_has_the_response_code_of_its_target() {
+        let missing = Message::error_msg(1, OpCode::Query, ResponseCode::NXDomain);
+        for (of_target, code) in [
+            (Some(missing), ResponseCode::NXDomain),
+            (None, ResponseCode::ServFail),
+        ] {
+            let mut response = Message::response(1, OpCode::Query);
+            complete_alias(&mut response, of_target);
+            assert_eq!(response.metadata.response_code, code);
+        }
+    }
+
+    #[test]
+    fn the_servers_are_those_that_the_resolver_of_the_node_asks() {
+        for (text, expected) in [
+            ("", "[127.0.0.1:53]"),
+            ("nameserver dns.example\nnameserver 192.0.2.1", "[192.0.2.1:53]"),
+            ("nameserver fe80::1%lo", "[[fe80::1%1]:53]"),
+        ] {
+            assert_eq!(
+                format!("{:?}", sockets_of(&ResolverConfig::parse(text))),
+                expected
+            );
+        }
+    }
 }

@@ -159,6 +159,7 @@ impl NetworkPod {
             address: address.map(Ipv4Addr::to_bits),
             ports: ports.collect(),
             paused: false,
+            host_ports: Vec::new(),
         }
     }
 }

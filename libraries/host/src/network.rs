@@ -1,6 +1,7 @@
 //! Sockets: listen and connect. Owns the traits and the byte stream they yield; what is spoken over it belongs to the
 //! callers. Streams are boxed so that a simulated network can be put underneath.
 
+use std::any::Any;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::Path;
@@ -100,8 +101,8 @@ pub trait Listener: Send + Sync {
 }
 
 /// What a byte stream must be able to do.
-pub trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> ByteStream for T {}
+pub trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin + Any {}
+impl<T: AsyncRead + AsyncWrite + Send + Unpin + Any> ByteStream for T {}
 
 /// The other end of a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -213,6 +214,12 @@ impl Connection {
     /// The other end.
     pub fn peer(&self) -> &Peer {
         &self.peer
+    }
+
+    /// Closes a plain TCP connection so that the peer gets a reset instead of the end of the data. Any other connection is closed
+    /// as usual.
+    pub fn reset(self) {
+        crate::system::reset_on_close(&*self.stream);
     }
 
     /// Waits for the next byte, which shows the protocol of a client. The next read returns it again.

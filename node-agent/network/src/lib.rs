@@ -5,6 +5,7 @@
 
 pub mod daemon;
 mod endpoints;
+pub mod listeners;
 pub mod relays;
 mod resolver_config;
 mod table;

@@ -1,6 +1,7 @@
 //! Services on a node that leaves routes and firewall alone: the names for hosts files, and the ports that the agent relays.
 //!
 //! A name leads straight to the backends if they listen on the ports of the Service. Otherwise it leads to a relay.
+//! A name that would reach another program leads [nowhere](NOWHERE).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -10,6 +11,10 @@ use bosun_proto::node::{NetworkBackend, NetworkService, NetworkWarning};
 
 use crate::View;
 use crate::endpoints::{choose, hostname, is_api, port_number, warning};
+
+/// The broadcast address of loopback. TCP cannot connect to it, so not even a program that listens on all addresses answers.
+/// A missing name would not do: the resolver would go on to ask the node's name servers for it.
+const NOWHERE: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 255, 255, 255));
 
 /// Where the relays of a node can listen.
 #[derive(Clone, Copy, Debug)]
@@ -31,11 +36,15 @@ pub struct Relay {
     pub warning: NetworkWarning,
 }
 
+/// A namespace, a name within it, and one of its addresses.
+type Name = (String, String, IpAddr);
+
 /// What a node does for all Services.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Plan {
-    /// The namespace, the name within it, and one of its addresses.
-    names: BTreeSet<(String, String, IpAddr)>,
+    names: BTreeSet<Name>,
+    /// The entries of `names` with a protocol and port on which neither a relay nor a backend of the Service listens.
+    unserved: BTreeSet<(Name, (u32, u16))>,
     /// By the address to listen on.
     pub relays: BTreeMap<SocketAddr, Relay>,
     /// What cannot work in this way.
@@ -61,26 +70,59 @@ impl Plan {
         plan
     }
 
-    /// The lines for the hosts file of pods in a namespace.
-    pub fn hosts(&self, of_namespace: &str) -> String {
-        let line = |(namespace, name, address): &(String, String, IpAddr)| {
+    /// The lines for the hosts file of pods in a namespace. `own` is a pod's own name in that namespace, with its address.
+    pub fn hosts(&self, of_namespace: &str, own: Option<&(String, IpAddr)>) -> String {
+        let line = |(namespace, name, address): &Name| {
+            let full = format!("{name}.{namespace}.svc.{CLUSTER_DOMAIN}");
             let short = if namespace == of_namespace { name } else { "" };
-            format!(
-                "{address}\t{name}.{namespace}.svc.{CLUSTER_DOMAIN} {name}.{namespace}.svc {name}.{namespace} {short}\n"
-            )
+            format!("{address}\t{full} {full}. {name}.{namespace}.svc {name}.{namespace} {short}\n")
         };
-        self.names.iter().map(line).collect()
+        let own = own.map(|(name, address)| (of_namespace.to_owned(), name.clone(), *address));
+        self.names.union(&BTreeSet::from_iter(own)).map(line).collect()
     }
 
-    /// Gives up a relay that cannot listen. Its Service loses the name, which would lead to the program that has the port.
+    /// Gives up a relay that cannot listen. The name of its Service would lead to the program that has the port.
     pub fn give_up(&mut self, address: SocketAddr, message: String) {
         if let Some(Relay { backends, warning }) = self.relays.remove(&address) {
             // A name that leads straight to a backend does not depend on the node ports there.
             if backends.iter().all(|backend| backend.ip() != address.ip()) {
-                self.names
-                    .remove(&(warning.namespace.clone(), warning.name.clone(), address.ip()));
+                self.lead_nowhere((warning.namespace.clone(), warning.name.clone(), address.ip()));
             }
             self.warnings.push(NetworkWarning { message, ..warning });
+        }
+    }
+
+    /// Gives up the relays on the TCP ports of these host processes, which could not listen on all addresses otherwise.
+    pub fn leave_to_pods(&mut self, ports: &BTreeSet<u16>) {
+        let taken = self
+            .relays
+            .keys()
+            .filter(|address| ports.contains(&address.port()));
+        for address in taken.copied().collect::<Vec<_>>() {
+            let message = format!(
+                "the agent cannot relay port {}, because a pod has it; choose another port",
+                address.port()
+            );
+            self.give_up(address, message);
+        }
+    }
+
+    /// Keeps names from leading to other programs. `listening` returns the protocols and ports on which programs of the node listen.
+    pub fn avoid_listeners(&mut self, listening: impl FnOnce() -> BTreeSet<(u32, u16)>) {
+        let unserved = std::mem::take(&mut self.unserved);
+        let listening = if unserved.is_empty() {
+            BTreeSet::new()
+        } else {
+            listening()
+        };
+        for (name, _) in unserved.into_iter().filter(|(_, port)| listening.contains(port)) {
+            self.lead_nowhere(name);
+        }
+    }
+
+    fn lead_nowhere(&mut self, name: Name) {
+        if self.names.remove(&name) {
+            self.names.insert((name.0, name.1, NOWHERE));
         }
     }
 
@@ -116,13 +158,45 @@ impl Plan {
                 self.warnings.push(lacks(what));
             }
             if front.is_some() || targets.is_empty() {
-                // Without backends, the name exists and connections are refused.
-                targets = BTreeSet::from([front.unwrap_or(loopback.into())]);
+                // The loopback address of a container leads to that container. That of a host process refuses connections now, and
+                // works later, so a client may keep it.
+                let idle = addresses.gateway.map_or(loopback.into(), |_| NOWHERE);
+                let address = front.unwrap_or(idle);
+                targets = BTreeSet::from([address]);
+                let unserved = self.unserved_ports(view, service, address, addresses.node);
+                self.unserved.extend(
+                    unserved
+                        .into_iter()
+                        .map(|port| (named(&service.name, address), port)),
+                );
             }
         }
+        let has_targets = !targets.is_empty();
         targets.retain(|address| !self.leads_elsewhere(service, *address));
+        if has_targets && targets.is_empty() {
+            targets.insert(NOWHERE);
+        }
         self.names
             .extend(targets.into_iter().map(|address| named(&service.name, address)));
+    }
+
+    /// The ports of a Service that have neither a relay at this address nor a backend that listens on the node.
+    fn unserved_ports(
+        &self,
+        view: &View,
+        service: &NetworkService,
+        address: IpAddr,
+        node: IpAddr,
+    ) -> Vec<(u32, u16)> {
+        let ports = service.ports.iter().enumerate().filter_map(|(index, port)| {
+            let number = port_number(port.port)?;
+            let has_relay = port.protocol == TCP && self.relays.contains_key(&(address, number).into());
+            let mut backends = choose(service, index, |_| true).into_iter();
+            let has_backend = backends
+                .any(|(backend, target)| (reachable_address(view, backend), target.port()) == (node, number));
+            (!has_relay && !has_backend).then_some((port.protocol, number))
+        });
+        ports.collect()
     }
 
     /// Adds the relays that are possible. The error names what is not.
@@ -228,12 +302,12 @@ mod tests {
                 offset: 0,
             },
         );
-        let describe =
-            |(_, name, address): &(String, String, IpAddr)| match plan.relays.get(&(*address, 80).into()) {
-                Some(relay) => format!("{name} relayed to {:?}", relay.backends),
-                None if address.to_string() == pod => format!("{name} direct"),
-                None => format!("{name} refused"),
-            };
+        let describe = |(_, name, address): &Name| match plan.relays.get(&(*address, 80).into()) {
+            Some(relay) => format!("{name} relayed to {:?}", relay.backends),
+            None if *address == NOWHERE => format!("{name} nowhere"),
+            None if address.to_string() == pod => format!("{name} direct"),
+            None => format!("{name} refused"),
+        };
         let services = plan.names.iter().filter(|(_, name, _)| !name.contains('.'));
         (services.map(describe).collect::<Vec<_>>().join(", "), plan)
     }
@@ -245,8 +319,21 @@ mod tests {
             names,
             "empty refused, other relayed to [127.0.0.1:8080], same direct, second relayed to [127.0.0.1:8081]"
         );
-        assert!(plan.hosts("default").contains(" same.default same\n"));
-        assert!(plan.hosts("far").contains(" same.default \n"));
+        assert!(plan.hosts("default", None).contains(" same.default same\n"));
+        assert!(plan.hosts("far", None).contains(" same.default \n"));
+    }
+
+    #[test]
+    fn a_name_without_backends_leads_nowhere_while_another_program_has_its_port() {
+        for (port, expected) in [(80, "empty"), (81, "")] {
+            let (_, mut plan) = plan(None, "127.0.0.1");
+            plan.avoid_listeners(|| [(TCP, port)].into());
+            let nowhere = plan.names.iter().filter(|(_, _, address)| *address == NOWHERE);
+            assert_eq!(
+                nowhere.map(|(_, name, _)| name.as_str()).collect::<String>(),
+                expected
+            );
+        }
     }
 
     #[test]
@@ -254,10 +341,10 @@ mod tests {
         let (names, mut plan) = plan(Some("172.17.0.1"), "172.17.0.2");
         assert_eq!(
             names,
-            "empty refused, other relayed to [172.17.0.2:8080], same direct"
+            "empty nowhere, other relayed to [172.17.0.2:8080], same direct, second nowhere"
         );
         plan.give_up("172.17.0.1:80".parse().unwrap(), "in use".to_owned());
-        assert!(!plan.hosts("default").contains("172.17.0.1"));
+        assert!(!plan.hosts("default", None).contains("172.17.0.1"));
         assert!(
             plan.warnings
                 .iter()

@@ -224,6 +224,9 @@ pub struct NetworkPod {
     /// Only for local pods.
     #[prost(bool, tag = "6")]
     pub paused: bool,
+    /// Only for local pods: the ports of the node that lead to the pod.
+    #[prost(message, repeated, tag = "7")]
+    pub host_ports: ::prost::alloc::vec::Vec<NetworkPort>,
 }
 impl ::prost::Name for NetworkPod {
     const NAME: &'static str = "NetworkPod";

@@ -1,6 +1,7 @@
 //! Real packets between machines that are network namespaces. Tests whose names begin with `should` stand for the conformance
 //! tests of Kubernetes with those names.
 
+mod both_ways;
 mod failures;
 mod names;
 mod policies;
@@ -40,8 +41,12 @@ struct Team {
 impl Team {
     fn new() -> Self {
         static SHARED: OnceLock<Lab> = OnceLock::new();
+        Self::within(SHARED.get_or_init(|| lab(&["process", "docker", "containerd"])))
+    }
+
+    /// A namespace in another cluster.
+    fn within(lab: &'static Lab) -> Self {
         static NEXT_PORT: AtomicU16 = AtomicU16::new(8000);
-        let lab = SHARED.get_or_init(|| lab(&["process", "docker", "containerd"]));
         let port = NEXT_PORT.fetch_add(1, Ordering::Relaxed);
         let namespace = format!("team-{port}");
         lab.hub.run(&format!("bosun create namespace {namespace}"));

@@ -27,6 +27,10 @@ impl AcceptedSocket {
         }
     }
 
+    pub(super) fn stream(&self) -> Option<&TcpStream> {
+        self.stream.as_ref()
+    }
+
     /// The stream, on the runtime of this thread. A thread without one leaves it where it is.
     fn here(&mut self) -> io::Result<Pin<&mut TcpStream>> {
         let current = Handle::try_current().map_or(self.runtime, |handle| handle.id());

@@ -20,7 +20,7 @@ use rustix::time::{ClockId, clock_gettime};
 use tokio::time::Instant;
 
 pub(crate) use disk::SystemDisk;
-pub(crate) use network::SystemNetwork;
+pub(crate) use network::{SystemNetwork, reset_on_close};
 pub(crate) use workers::SystemWorkers;
 
 use crate::clock::BOOT_CLOCK;

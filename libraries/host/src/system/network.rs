@@ -1,5 +1,6 @@
 //! Sockets of the machine: TCP here, local ones beside.
 
+use std::any::Any;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 #[cfg(target_os = "linux")]
@@ -119,6 +120,15 @@ fn connection(stream: TcpStream) -> io::Result<Connection> {
     stream.set_nodelay(true)?;
     let peer = stream.peer_addr()?;
     Ok(Connection::new(stream, Peer::unknown(peer)))
+}
+
+/// Does nothing unless the stream is a socket of this module.
+pub(crate) fn reset_on_close(stream: &dyn Any) {
+    let accepted = stream.downcast_ref().and_then(AcceptedSocket::stream);
+    if let Some(stream) = accepted.or(stream.downcast_ref::<TcpStream>()) {
+        // An error means that the connection has ended already.
+        sockopt::set_socket_linger(stream, Some(Duration::ZERO)).unwrap_or_default();
+    }
 }
 
 /// The source address that the kernel chooses for this target. Connecting a datagram socket sends nothing.

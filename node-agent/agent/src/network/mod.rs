@@ -28,7 +28,7 @@ use self::reports::Reports;
 use crate::api_forwarder::ApiForwarder;
 use crate::config::{Config, NetworkMode};
 use crate::pod::names::{NameFile, name_files};
-use crate::pod::network::{Reach, choose_host_address};
+use crate::pod::network::{Reach, choose_host_address, host_ports, process_ports};
 use crate::pod::{ContainerRecord, NodeFacts, PodRecord};
 use crate::reports::outbox::Outbox;
 use crate::sync::Pods;
@@ -141,10 +141,14 @@ impl Network {
         let (address, paused) = (record.own_address(), record.is_paused());
         let local = (address.is_some() || paused).then(|| NetworkPod {
             paused,
+            host_ports: host_ports(&record.pod),
             ..NetworkPod::new(&record.pod, address)
         });
         let is_new = self.set_record(node, &record.uid, local) || !self.pods.contains_key(&record.uid);
         if is_new {
+            // A relay may have to give its port up first.
+            self.has_changes |=
+                node.reach == Reach::Relayed && process_ports(&record.pod, node).next().is_some();
             let requests = self.daemon.as_ref().map_or(0, Daemon::requests_needed);
             self.pods.insert(
                 Arc::clone(&record.uid),
@@ -235,7 +239,7 @@ impl Network {
             }
         }
         let gateway = self.find_gateways().await;
-        let plan = match (node.reach, node.address.parse()) {
+        let mut plan = match (node.reach, node.address.parse()) {
             (Reach::Relayed, Ok(address)) => Plan::new(
                 &node.network,
                 &node.name,
@@ -247,8 +251,13 @@ impl Network {
             ),
             _ => Plan::default(),
         };
-        self.relays.follow(plan).await;
         let running = || pods.records.values().filter(|record| !record.stopped);
+        plan.leave_to_pods(
+            &running()
+                .flat_map(|record| process_ports(&record.pod, node))
+                .collect(),
+        );
+        self.relays.follow(plan).await;
         let files = running()
             .filter(|record| record.has_begun())
             .flat_map(|record| self.files_of(node, record))

@@ -1,13 +1,14 @@
 //! Relays TCP connections to the backends of Services, on a node without the routed network.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bosun_host::{Connection, Host, Listener};
+use bosun_host::{Connection, Host, Listener, OpenMode, read_fully};
+use bosun_network::listeners;
 use bosun_network::relays::Plan;
 use tokio::io::copy_bidirectional;
 use tokio::sync::{Semaphore, watch};
@@ -20,13 +21,15 @@ const CONNECTIONS_MAX: usize = 1_024;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The pause after an error of the listener, such as too many open files.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+/// How much of a file of sockets is read: about 3,000 lines. Listeners come first.
+const SOCKETS_BYTES_MAX: usize = 512 << 10;
 
 pub(super) struct Relays {
     host: Host,
     /// Follows from the data directory, so that the addresses of relays survive a restart.
     pub(super) offset: u32,
     plan: Plan,
-    /// The backends of each listener. Dropping them closes the listener, but not its connections.
+    /// The backends of each listener. An empty list closes the listener, but not its connections.
     listeners: BTreeMap<SocketAddr, watch::Sender<Vec<SocketAddr>>>,
     tasks: JoinSet<()>,
     slots: Arc<Semaphore>,
@@ -52,8 +55,14 @@ impl Relays {
 
     pub(super) async fn follow(&mut self, mut plan: Plan) {
         while self.tasks.try_join_next().is_some() {}
-        self.listeners
-            .retain(|address, _| plan.relays.contains_key(address));
+        let outdated = self
+            .listeners
+            .extract_if(.., |address, _| !plan.relays.contains_key(address));
+        for (_, backends) in outdated.collect::<Vec<_>>() {
+            backends.send_replace(Vec::new());
+            // A pod may be about to listen on the port.
+            backends.closed().await;
+        }
         for (address, relay) in plan.relays.clone() {
             if let Some(backends) = self.listeners.get(&address) {
                 backends.send_replace(relay.backends);
@@ -83,7 +92,22 @@ impl Relays {
                 }
             }
         }
+        plan.avoid_listeners(|| self.listening_ports());
         self.plan = plan;
+    }
+
+    fn listening_ports(&self) -> BTreeSet<(u32, u16)> {
+        let (mut ports, mut buffer) = (BTreeSet::new(), vec![0; SOCKETS_BYTES_MAX]);
+        for (protocol, path) in listeners::FILES {
+            let file = self.host.disk.open(path.as_ref(), OpenMode::Read);
+            // A kernel without IPv6 lacks two of the files.
+            let length = file
+                .and_then(|file| read_fully(&*file, 0, &mut buffer))
+                .unwrap_or(0);
+            let text = String::from_utf8_lossy(&buffer[..length]);
+            ports.extend(listeners::ports(protocol, text.lines()).map(|port| (protocol, port)));
+        }
+        ports
     }
 }
 
@@ -98,7 +122,7 @@ async fn serve(
         let accepted = tokio::select! {
             accepted = listener.accept() => accepted,
             Some(_ended) = connections.join_next() => continue,
-            changed = backends.changed() => if changed.is_ok() { continue } else { break },
+            _closed = async { backends.wait_for(Vec::is_empty).await.is_ok() } => break,
         };
         let (Ok(client), Ok(slot)) = (accepted, Arc::clone(&slots).try_acquire_owned()) else {
             tracing::warn!(address = %listener.address(), "cannot relay a connection to a Service, because too many are open");
@@ -113,18 +137,22 @@ async fn serve(
             drop(slot);
         });
     }
-    drop(listener);
+    drop((listener, backends));
     while connections.join_next().await.is_some() {}
 }
 
+/// A failure on one side reaches the other side as a reset. A clean end would make half a response look complete.
 async fn relay(host: &Host, mut client: Connection, backends: Vec<SocketAddr>) {
     for backend in backends {
         if let Ok(Ok(mut backend)) =
             timeout(CONNECT_TIMEOUT, host.network.connect(&backend.to_string())).await
         {
-            // An error means that one side has disconnected.
-            drop(copy_bidirectional(&mut client, &mut backend).await);
-            return;
+            if copy_bidirectional(&mut client, &mut backend).await.is_ok() {
+                return;
+            }
+            backend.reset();
+            break;
         }
     }
+    client.reset();
 }

@@ -5,13 +5,13 @@ use std::net::{IpAddr, Ipv4Addr};
 use bosun_network::ResolverConfig;
 use bosun_network::relays::Plan;
 use bosun_proto::Resource;
-use bosun_proto::core_v1::PodDnsConfig;
+use bosun_proto::core_v1::{PodDnsConfig, PodSpec};
 use bosun_proto::network::CLUSTER_DOMAIN;
 use bosun_runtime::{API_HOST, HOSTS, NSSWITCH, alias_lines, own_hosts};
 
 use super::container_spec::{host_aliases, hostname};
 use super::network::Reach;
-use super::{NodeFacts, PodRecord, enforcement};
+use super::{NodeFacts, PodRecord, enforcement, images};
 
 /// Resolvers ignore further servers. Source: resolv.conf(5).
 const SERVERS_MAX: usize = 3;
@@ -33,8 +33,8 @@ pub(crate) struct NameFile {
 #[derive(Clone, Debug, PartialEq)]
 enum Recipe {
     Resolver(Policy, Option<PodDnsConfig>),
-    /// With the lines of the pod itself.
-    Hosts(String),
+    /// With the lines of the pod itself, and its [name below its Service](name_of_process).
+    Hosts(String, Option<(String, IpAddr)>),
     NameSwitch,
 }
 
@@ -60,20 +60,7 @@ pub(crate) fn name_files(record: &PodRecord, node: &NodeFacts, gateway: Option<I
         _ => Policy::Node,
     };
     let (namespace, address) = (&record.pod.metadata().namespace, record.own_address());
-    // Nothing can be mounted later. But a cluster that only runs Jobs shall not pay for Services.
-    let may_see_services =
-        node.network.settings().is_some() || spec.restart_policy == "Always" || !spec.subdomain.is_empty();
-    let (by_dns, by_hosts) = match node.reach {
-        _ if policy != Policy::Cluster || !may_see_services => (false, false),
-        Reach::Off => (false, false),
-        Reach::Unused => (!node.has_images, false),
-        Reach::Starting | Reach::Routed(_) => (true, false),
-        // The node may enter the network later, once its problem is mended.
-        Reach::Relayed => (
-            !node.has_images && node.network.pod_cidr(&node.name).is_some(),
-            true,
-        ),
-    };
+    let (by_dns, by_hosts) = ways_to_services(spec, policy, node);
     let file = |extension: &str, is_plain: bool, is_wanted, recipe| {
         let is_shared = is_plain && !node.has_images;
         let name = if is_shared {
@@ -90,16 +77,28 @@ pub(crate) fn name_files(record: &PodRecord, node: &NodeFacts, gateway: Option<I
             recipe,
         }
     };
-    let own = address.map(|address| own_lines(record, &spec.subdomain, address, gateway));
-    let lines = own.unwrap_or_default() + &alias_lines(&host_aliases(&record.pod));
-    let wants_hosts = by_hosts || (address.is_some() && node.reach.bridge().is_some());
+    let own_name = name_of_process(record, &spec.subdomain, node);
+    let has_own_name = own_name.is_some();
+    let own = match (address, &own_name) {
+        (Some(address), _) => own_lines(record, &spec.subdomain, address, gateway),
+        (None, Some((_, address))) => format!("{address}\t{}\n", hostname(&record.pod)),
+        (None, None) => String::new(),
+    };
+    let lines = own + &alias_lines(&host_aliases(&record.pod));
+    let wants_hosts =
+        by_hosts || (has_own_name && by_dns) || (address.is_some() && node.reach.bridge().is_some());
     let config = spec.dns_config.as_deref().cloned();
     let (is_plain, wants_resolver) = (
         config.is_none() && policy == Policy::Cluster,
         by_dns || config.is_some(),
     );
-    vec![
-        file("hosts", lines.is_empty(), wants_hosts, Recipe::Hosts(lines)),
+    let mut files = vec![
+        file(
+            "hosts",
+            lines.is_empty(),
+            wants_hosts,
+            Recipe::Hosts(lines, own_name),
+        ),
         file(
             "resolv",
             is_plain,
@@ -112,7 +111,39 @@ pub(crate) fn name_files(record: &PodRecord, node: &NodeFacts, gateway: Option<I
             wants_resolver && !node.has_images,
             Recipe::NameSwitch,
         ),
-    ]
+    ];
+    if has_own_name {
+        // An agent of d392794e gave such a pod the shared file.
+        files.push(file("hosts", true, false, Recipe::Hosts(String::new(), None)));
+    }
+    files
+}
+
+/// Whether a pod that starts now finds Services by DNS, and by its hosts file.
+fn ways_to_services(spec: &PodSpec, policy: Policy, node: &NodeFacts) -> (bool, bool) {
+    // Nothing can be mounted later. But a cluster that only runs Jobs shall not pay for Services.
+    let may_see_services =
+        node.network.settings().is_some() || spec.restart_policy == "Always" || !spec.subdomain.is_empty();
+    match node.reach {
+        _ if policy != Policy::Cluster || !may_see_services => (false, false),
+        Reach::Off => (false, false),
+        Reach::Unused => (!node.has_images, false),
+        Reach::Starting | Reach::Routed(_) => (true, false),
+        // The node may enter the network later, once its problem is mended.
+        Reach::Relayed => (
+            !node.has_images && node.network.pod_cidr(&node.name).is_some(),
+            true,
+        ),
+    }
+}
+
+/// The name and address of a host process with a subdomain. Its Service has that name only after the pod has started.
+fn name_of_process(record: &PodRecord, subdomain: &str, node: &NodeFacts) -> Option<(String, IpAddr)> {
+    if node.has_images || subdomain.is_empty() {
+        return None;
+    }
+    let address = images::address(&record.pod, node).parse().ok()?;
+    Some((format!("{}.{subdomain}", hostname(&record.pod)), address))
 }
 
 fn own_lines(record: &PodRecord, subdomain: &str, address: Ipv4Addr, gateway: Option<IpAddr>) -> String {
@@ -134,7 +165,7 @@ impl NameFile {
     pub(crate) fn target(&self) -> &'static str {
         match self.recipe {
             Recipe::Resolver(..) => ResolverConfig::PATH,
-            Recipe::Hosts(_) => HOSTS,
+            Recipe::Hosts(..) => HOSTS,
             Recipe::NameSwitch => NSSWITCH,
         }
     }
@@ -154,10 +185,13 @@ impl NameFile {
             .filter(|_| node.reach.bridge().is_some())
             .map(|ranges| ranges.dns_address());
         match &self.recipe {
-            Recipe::Hosts(lines) if self.has_own_network => {
-                Some(format!("{lines}{}", plan.hosts(&self.namespace)))
+            Recipe::Hosts(lines, _) if self.has_own_network => {
+                Some(format!("{lines}{}", plan.hosts(&self.namespace, None)))
             }
-            Recipe::Hosts(lines) => Some(format!("{of_node}\n{lines}{}", plan.hosts(&self.namespace))),
+            Recipe::Hosts(lines, own) => Some(format!(
+                "{of_node}\n{lines}{}",
+                plan.hosts(&self.namespace, own.as_ref())
+            )),
             Recipe::NameSwitch => without_bypass(&of_node),
             Recipe::Resolver(_, None) if server.is_none() && !self.has_own_network => Some(of_node),
             Recipe::Resolver(policy, config) => {

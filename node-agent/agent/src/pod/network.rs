@@ -6,7 +6,8 @@ use std::net::Ipv4Addr;
 use bosun_host::WallTime;
 use bosun_proto::Resource;
 use bosun_proto::core_v1::Pod;
-use bosun_proto::network::{API_SERVICE, gateway, protocol_name};
+use bosun_proto::network::{API_SERVICE, TCP, gateway, protocol_name, protocol_number};
+use bosun_proto::node::NetworkPort;
 use bosun_runtime::PodBridge;
 use chrono::TimeDelta;
 
@@ -63,6 +64,30 @@ pub(crate) fn choose_host_address(record: &mut PodRecord, node: &NodeFacts) {
     {
         status.host_ip = std::mem::take(&mut status.pod_ip);
     }
+}
+
+/// The `hostPort`s of a pod on which other machines reach it.
+pub(crate) fn host_ports(pod: &Pod) -> Vec<NetworkPort> {
+    let ports = pod.spec.iter().flat_map(|spec| spec.running_ports());
+    let ports = ports.filter(|port| port.host_port != 0 && !port.host_ip.starts_with("127."));
+    let ports = ports.map(|port| NetworkPort {
+        protocol: protocol_number(&port.protocol),
+        port: port.host_port.unsigned_abs(),
+        ..NetworkPort::default()
+    });
+    ports.collect()
+}
+
+/// The TCP ports that a pod declares, if it shares the network of its node.
+pub(crate) fn process_ports<'a>(pod: &'a Pod, node: &NodeFacts) -> impl Iterator<Item = u16> + use<'a> {
+    let spec = pod
+        .spec
+        .as_ref()
+        .filter(|_| !node.has_images || uses_host_network(pod));
+    let ports = spec.into_iter().flat_map(|spec| spec.running_ports());
+    ports
+        .filter(|port| protocol_number(&port.protocol) == TCP)
+        .filter_map(|port| u16::try_from(port.container_port).ok())
 }
 
 /// Until when a pod that is being stopped goes on serving, so that no node sends a connection to a closed port. The wait takes at

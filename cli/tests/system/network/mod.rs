@@ -3,6 +3,7 @@
 
 mod both_ways;
 mod failures;
+mod isolation;
 mod names;
 mod policies;
 mod services;

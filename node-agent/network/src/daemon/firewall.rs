@@ -3,42 +3,68 @@
 use std::io::{self, Write};
 use std::process::{Command, Output, Stdio};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Error, Result, bail, ensure};
 use netlink_packet_core::NLM_F_DUMP;
 use netlink_packet_netfilter::nftables::{NfTablesMessage, RuleAttribute, RuleMessage};
 use netlink_packet_netfilter::{NetfilterHeader, NetfilterMessage, NetfilterProtoFamily};
 use rustix::net::netlink::NETFILTER;
 
 use crate::DNS_PORT;
+use crate::table::loader::Refusal;
 use crate::table::{NAME, REMOVAL, SERVICE_MARK};
 
 /// Docker's chain for the rules of others, and else the chain in which ufw drops.
 const CHAINS: [&str; 2] = ["DOCKER-USER", "FORWARD"];
 const INPUT: &str = "INPUT";
+/// nft repeats the refused line, which can be very long.
+const REFUSAL_CHARS_MAX: usize = 300;
 
 /// Carries out a script as one transaction.
-pub(super) fn run_nft(script: &str) -> Result<()> {
-    let output = run("nft", "-f -", script).context("cannot run nft; install the package nftables")?;
-    let message = String::from_utf8_lossy(&output.stderr);
-    ensure!(
-        output.status.success(),
-        "nft has refused Bosun's rules, which need nftables 1.0.6 and a kernel with its NAT modules: {}",
-        message
-            .lines()
-            .take(2)
-            .map(str::trim)
-            .collect::<Vec<_>>()
-            .join(": ")
-            .chars()
-            .take(300)
-            .collect::<String>()
-    );
+pub(super) fn run_nft(script: &str) -> Result<Result<(), Refusal>> {
+    nft("-f -", script)
+}
+
+/// Fails without `nft`, or if the kernel lacks what all Services need.
+pub(super) fn check_support() -> Result<()> {
+    for (rule, options) in [
+        ("accept", "NF_TABLES_INET"),
+        ("numgen random mod 2 0", "NFT_NUMGEN"),
+        ("fib daddr type local", "NFT_FIB_INET"),
+        ("dnat ip to 192.0.2.1", "NFT_NAT"),
+    ] {
+        if let Err(why) = check(&format!("chain check {{ {rule}; }}"))? {
+            bail!("nft has refused `{rule}`, which needs a kernel with {options}: {why}");
+        }
+    }
     Ok(())
 }
 
-/// Fails without `nft`, or without nftables in the kernel.
-pub(super) fn check_support() -> Result<()> {
-    run_nft(&format!("add table inet {NAME}\n"))
+/// Whether nft takes a random number in the key of a map. Version 1.0.2, which Ubuntu 22.04 has, does not.
+pub(super) fn has_shared_chains() -> Result<bool> {
+    let key = "ip daddr . numgen random mod 2";
+    let map = format!("map check {{ typeof {key} : ip daddr . th dport; }}");
+    let chain = format!("chain check {{ meta l4proto tcp dnat ip to {key} map @check; }}");
+    Ok(check(&format!("{map}\n{chain}"))?.is_ok())
+}
+
+/// Asks nft and the kernel whether they would take these declarations. Changes nothing.
+fn check(declarations: &str) -> Result<Result<(), Refusal>> {
+    nft(
+        "--check -f -",
+        &format!("table inet {NAME}-check {{\n{declarations}\n}}\n"),
+    )
+}
+
+fn nft(arguments: &str, script: &str) -> Result<Result<(), Refusal>> {
+    let output = run("nft", arguments, script).context("cannot run nft; install the package nftables")?;
+    if output.status.success() {
+        return Ok(Ok(()));
+    }
+    let message = String::from_utf8_lossy(&output.stderr);
+    // The place in the script differs with each attempt, and means nothing to users.
+    let message = message.split_once("Error: ").map_or(&*message, |(_, rest)| rest);
+    let lines: Vec<_> = message.lines().take(2).map(str::trim).collect();
+    Ok(Err(lines.join(": ").chars().take(REFUSAL_CHARS_MAX).collect()))
 }
 
 /// False if somebody has deleted or flushed the table. `nft list` would read all its elements.
@@ -93,7 +119,9 @@ pub(super) fn remove() -> Result<()> {
             change(&format!("-D {chain} {rule}"))?;
         }
     }
-    run_nft(REMOVAL)
+    run_nft(REMOVAL)?
+        .map_err(Error::msg)
+        .context("nft cannot remove Bosun's table")
 }
 
 /// As `iptables -S` prints them.

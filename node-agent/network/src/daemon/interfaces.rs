@@ -30,12 +30,15 @@ const LAN_PREFIX_MIN: u8 = 8;
 /// All nodes need the same MTU, and a path between two of them seldom carries more than Ethernet.
 const UPLINK_MTU_MAX: u32 = 1500;
 
+/// Exists while the module br_netfilter is loaded.
+const BRIDGE_SYSCTLS: &str = "/proc/sys/net/bridge";
+
 /// How the names of interfaces begin that lead to this machine's containers, for Docker and the usual CNI plugins.
 const INNER_INTERFACES: [&str; 8] = ["bosun", "docker", "br-", "cni", "veth", "cali", "lxc", "cilium"];
 
 /// The interfaces that lead to other machines.
 pub(super) struct Uplinks {
-    pub(super) indexes: BTreeSet<u32>,
+    pub(super) names: BTreeSet<String>,
     pub(super) mtu: u32,
 }
 
@@ -69,19 +72,18 @@ pub(super) fn check_overlap(ranges: Ranges, servers: &[IpAddr]) -> Result<()> {
 /// The MTU is that of the interface with the node's `address`.
 pub(super) fn uplinks(address: IpAddr) -> Result<Uplinks> {
     let mut uplinks = Uplinks {
-        indexes: BTreeSet::new(),
+        names: BTreeSet::new(),
         mtu: UPLINK_MTU_MAX,
     };
     let any_socket = UnixDatagram::unbound()?;
     for (destination, interface, _) in routes()? {
-        let Some((index, Ok(name))) = interface.map(|index| (index, index_to_name(&any_socket, index)))
-        else {
+        let Some(Ok(name)) = interface.map(|index| index_to_name(&any_socket, index)) else {
             continue;
         };
         let has_address = address == destination.addr();
         let is_outer = !INNER_INTERFACES.iter().any(|inner| name.starts_with(inner));
         if name != "lo" && (is_outer || has_address || destination.prefix_len() < LAN_PREFIX_MIN) {
-            uplinks.indexes.insert(index);
+            uplinks.names.insert(name.clone());
         }
         if has_address && let Some(mtu) = find(&name)?.as_ref().and_then(mtu_of) {
             uplinks.mtu = uplinks.mtu.min(mtu);
@@ -131,16 +133,9 @@ pub(super) fn set_up_bridge(pod_cidr: Ipv4Net, mtu: u32) -> Result<()> {
 
 /// Sends packets between pods of this node through nftables. Other bridges stay as they are.
 pub(super) fn filter_bridge() -> Result<()> {
-    let load = || {
-        Command::new("modprobe")
-            .arg("br_netfilter")
-            .status()
-            .is_ok_and(|status| status.success())
-    };
-    ensure!(
-        Path::new("/proc/sys/net/bridge").exists() || load(),
-        "the kernel does not filter packets on bridges; load the module br_netfilter"
-    );
+    if !Path::new(BRIDGE_SYSCTLS).exists() {
+        load_bridge_filter()?;
+    }
     let options = vec![
         InfoBridge::NfCallIpTables(true),
         InfoBridge::NfCallIp6Tables(true),
@@ -159,6 +154,20 @@ pub(super) fn filter_bridge() -> Result<()> {
             ],
         );
         send(Message::NewLink(link), 0).context("cannot turn on the filters of the bridge")?;
+    }
+    Ok(())
+}
+
+/// The module begins by filtering all bridges. A FORWARD chain that drops would then cut bridged virtual machines off.
+fn load_bridge_filter() -> Result<()> {
+    let loaded = Command::new("modprobe").arg("br_netfilter").status();
+    ensure!(
+        loaded.is_ok_and(|status| status.success()),
+        "the kernel does not filter packets on bridges; load the module br_netfilter"
+    );
+    for tables in ["iptables", "ip6tables", "arptables"] {
+        let path = format!("{BRIDGE_SYSCTLS}/bridge-nf-call-{tables}");
+        fs::write(&path, "0").with_context(|| format!("cannot write 0 to {path}"))?;
     }
     Ok(())
 }

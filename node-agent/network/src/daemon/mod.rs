@@ -148,7 +148,8 @@ impl Daemon {
         let problem = self
             .repair_problem
             .clone()
-            .or(applied.err().map(|error| format!("{error:#}")));
+            .or(applied.err().map(|error| format!("{error:#}")))
+            .or_else(|| self.rules.refusal());
         if problem != self.status.problem {
             tracing::warn!(problem, "the state of the network has changed");
         }
@@ -222,7 +223,7 @@ impl Daemon {
         let layout = Some(Layout {
             ranges,
             pod_cidr,
-            uplinks: uplinks.indexes,
+            uplinks: uplinks.names,
         });
         if layout != self.layout || !firewall::has_table()? {
             self.rules = Rules::default();

@@ -3,25 +3,28 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{BufRead, BufReader};
-use std::net::{Ipv4Addr, SocketAddrV4};
+use std::net::SocketAddrV4;
 use std::time::Instant;
 
-use anyhow::Result;
+use anyhow::{Context, Result, ensure};
 use bosun_proto::Kind;
 use bosun_proto::network::{TCP, UDP, gateway};
 use bosun_proto::node::NetworkWarning;
 
 use super::{Setup, conntrack, firewall};
-use crate::View;
 use crate::endpoints::port_number;
+use crate::table::loader::{Loader, Refusal, Wanted};
 use crate::table::services::{self, Frontend, LocalFacts};
-use crate::table::{Layout, Table, policies};
+use crate::table::{Layout, REMOVAL, policies};
 use crate::view::prefix_of;
+use crate::{View, listeners};
 
 /// What the kernel has. The default stands for a table of which nothing is known.
 #[derive(Default)]
 pub(super) struct Rules {
-    table: Table,
+    loader: Loader,
+    /// The names of the parts with policies.
+    policy_parts: BTreeSet<String>,
     /// `None` until the table is written.
     facts: Option<LocalFacts>,
     /// By the key of the Service, for those that have any.
@@ -41,8 +44,16 @@ impl Rules {
         changed: &BTreeSet<String>,
     ) -> Result<()> {
         let now = Instant::now();
-        let facts = local_facts(view, layout, setup);
+        let has_shared_chains = match &self.facts {
+            Some(facts) => facts.has_shared_chains,
+            None => firewall::has_shared_chains()?,
+        };
+        let facts = LocalFacts {
+            has_shared_chains,
+            ..local_facts(view, layout, setup)
+        };
         let mut keys = changed.clone();
+        keys.extend(self.loader.due(now));
         if self.facts.as_ref() != Some(&facts) {
             keys.append(&mut view.keys());
         }
@@ -55,9 +66,10 @@ impl Rules {
             let (mut frontends, warnings) = service
                 .map(|service| services::frontends(service, &facts))
                 .unwrap_or_default();
-            parts.push((
-                key.clone(),
-                services::part(&frontends, service.map_or(0, |service| service.affinity_seconds)),
+            parts.push(services::wanted(
+                &key,
+                service,
+                services::part(&frontends, &facts),
             ));
             let tcp: Vec<_> = frontends
                 .extract_if(.., |frontend| frontend.protocol == TCP)
@@ -73,15 +85,14 @@ impl Rules {
             replace(&mut self.warnings, &key, warnings);
         }
         if !others.is_empty() {
-            let (part, warnings) = policies::part(view, layout.pod_cidr);
-            parts.push(("policies".to_owned(), part));
-            replace(&mut self.warnings, "policies", warnings);
+            // First, because a transaction may have to be split.
+            parts.splice(..0, self.policy_parts(view, layout));
         }
         let base = self.facts.replace(facts).is_none().then(|| layout.script());
-        let script = base.unwrap_or_default() + &self.table.update(parts);
-        if !script.is_empty() {
-            firewall::run_nft(&script).inspect_err(|_| *self = Self::default())?;
-        }
+        let loaded = self.loader.load(base.as_deref(), parts, now, &mut run_nft);
+        loaded
+            .inspect_err(|_| *self = Self::default())
+            .context("cannot load Bosun's rules")?;
         let unanswered = self.removed_tcp_backends.forget_unanswered(now);
         if let Err(error) = conntrack::forget_stale_flows(&removed, &current).and(unanswered) {
             tracing::warn!(%error, "cannot delete conntrack entries; clients may stay with removed backends");
@@ -90,8 +101,46 @@ impl Rules {
     }
 
     pub(super) fn warnings(&self) -> Vec<NetworkWarning> {
-        self.warnings.values().flatten().cloned().collect()
+        let others = self.warnings.values().flatten().cloned();
+        self.loader.warnings().chain(others).collect()
     }
+
+    /// Names an object whose rules the kernel has refused, if there is one.
+    pub(super) fn refusal(&self) -> Option<String> {
+        let warning = self.loader.warnings().next()?;
+        let kind = if warning.is_policy {
+            "NetworkPolicy"
+        } else {
+            "Service"
+        };
+        Some(format!(
+            "{kind} {}/{}: {}",
+            warning.namespace, warning.name, warning.message
+        ))
+    }
+
+    /// The parts with policies, and an empty one for each namespace whose last pod has left the node.
+    fn policy_parts(&mut self, view: &View, layout: &Layout) -> Vec<Wanted> {
+        let (mut parts, warnings) = policies::parts(view, layout.pod_cidr);
+        replace(&mut self.warnings, "policies", warnings);
+        let names = parts.iter().map(|part| part.name.clone()).collect();
+        let before = std::mem::replace(&mut self.policy_parts, names);
+        parts.extend(before.difference(&self.policy_parts).map(|name| Wanted {
+            name: name.clone(),
+            ..Wanted::default()
+        }));
+        parts
+    }
+}
+
+/// No Service or policy is to blame for a refusal if another program has removed the table.
+fn run_nft(script: &str) -> Result<Result<(), Refusal>> {
+    let outcome = firewall::run_nft(script)?;
+    ensure!(
+        outcome.is_ok() || script.starts_with(REMOVAL) || firewall::has_table()?,
+        "another program has removed the table"
+    );
+    Ok(outcome)
 }
 
 /// Returns the old list. Stores no empty one.
@@ -116,13 +165,19 @@ fn local_facts(view: &View, layout: &Layout, setup: &Setup) -> LocalFacts {
                 .map(|number| (port.protocol, number)),
         );
     }
-    let mut taken_ports = BTreeSet::new();
-    for (protocol, file) in [(TCP, "tcp"), (TCP, "tcp6"), (UDP, "udp"), (UDP, "udp6")] {
-        if node_ports.iter().any(|(wanted, _)| *wanted == protocol) {
-            let listening = listening_ports(protocol, file).map(|port| (protocol, port));
-            taken_ports.extend(listening.filter(|port| node_ports.contains(port)));
+    let host_ports = view.local_pods().flat_map(|pod| &pod.host_ports);
+    let mut taken_ports: BTreeSet<_> = host_ports
+        .filter_map(|port| Some((port.protocol, port_number(port.port)?)))
+        .collect();
+    for (protocol, path) in listeners::FILES {
+        if node_ports.iter().any(|(wanted, _)| *wanted == protocol)
+            && let Ok(file) = File::open(path)
+        {
+            let lines = BufReader::new(file).lines().map_while(Result::ok);
+            taken_ports.extend(listeners::ports(protocol, lines).map(|port| (protocol, port)));
         }
     }
+    taken_ports.retain(|port| node_ports.contains(port));
     let paused = view.local_pods().filter(|pod| pod.paused);
     LocalFacts {
         node: setup.node.clone(),
@@ -132,23 +187,6 @@ fn local_facts(view: &View, layout: &Layout, setup: &Setup) -> LocalFacts {
             .map(|pod| (pod.namespace.clone(), pod.name.clone()))
             .collect(),
         taken_ports,
+        has_shared_chains: false,
     }
-}
-
-/// The ports in a file of /proc/net on which other machines reach a program. The files of TCP begin with the listeners.
-fn listening_ports(protocol: u32, file: &str) -> impl Iterator<Item = u16> + use<> {
-    const LISTEN: &str = "0A";
-    let lines = File::open(format!("/proc/net/{file}"))
-        .into_iter()
-        .flat_map(|file| BufReader::new(file).lines());
-    let sockets = lines.skip(1).map_while(Result::ok);
-    let listeners =
-        sockets.take_while(move |line| protocol != TCP || line.split_whitespace().nth(3) == Some(LISTEN));
-    listeners.filter_map(|line| {
-        let (address, port) = line.split_whitespace().nth(1)?.split_once(':')?;
-        // Of IPv6 addresses, only the unspecified one and ::1 fit into 32 bits.
-        let ipv4 = Ipv4Addr::from(u32::from_str_radix(address, 16).ok()?.to_ne_bytes());
-        let is_reached = ipv4.is_unspecified() || (address.len() == 8 && !ipv4.is_loopback());
-        u16::from_str_radix(port, 16).ok().filter(|_| is_reached)
-    })
 }

@@ -18,14 +18,15 @@ pub(crate) const REMOVAL: &str = "add table inet bosun\ndelete table inet bosun\
 pub(crate) struct Layout {
     pub(crate) ranges: Ranges,
     pub(crate) pod_cidr: Ipv4Net,
-    /// The indexes of the interfaces that lead to other machines.
-    pub(crate) uplinks: BTreeSet<u32>,
+    /// The names of the interfaces that lead to other machines. With indexes, a saved ruleset would not load while one of these
+    /// interfaces is missing, as at boot.
+    pub(crate) uplinks: BTreeSet<String>,
 }
 
 impl Layout {
     /// The script that replaces the whole table by its base.
     pub(crate) fn script(&self) -> String {
-        let uplinks = self.uplinks.iter().map(|index| ("uplinks", index.to_string()));
+        let uplinks = self.uplinks.iter().map(|name| ("uplinks", quoted(name)));
         let hairpins = self
             .pod_cidr
             .hosts()
@@ -36,7 +37,7 @@ impl Layout {
             .map(|(set, key)| super::Item::element(set, key).addition(""));
         format!(
             "{REMOVAL}table inet {NAME} {{
-                set uplinks {{ type iface_index; }}
+                set uplinks {{ type ifname; }}
                 set hairpins {{ type ipv4_addr . ipv4_addr; }}
                 map cluster-ips {{ type ipv4_addr . inet_proto . inet_service : verdict; }}
                 map node-ports {{ type inet_proto . inet_service : verdict; }}
@@ -71,7 +72,7 @@ impl Layout {
                 ip saddr . ip daddr @hairpins snat ip to {node}
                 ip saddr {own} ip daddr != {pods} oifname != {{ "lo", "{BRIDGE}" }} masquerade
                 # A backend outside the network of pods has to answer through this node.
-                ct mark & {SERVICE_MARK} != 0 oif @uplinks masquerade
+                ct mark & {SERVICE_MARK} != 0 oifname @uplinks masquerade
             }}"#
         )
     }
@@ -83,8 +84,8 @@ impl Layout {
             r#"chain entrance {{
                 type filter hook prerouting priority -300;
                 # Other machines come through the tunnel, or to a node port.
-                iif @uplinks ip daddr {{ {pods}, {services} }} drop
-                iif @uplinks ip saddr {pods} drop
+                iifname @uplinks ip daddr {{ {pods}, {services} }} drop
+                iifname @uplinks ip saddr {pods} drop
                 iifname "{BRIDGE}" ip saddr != {own} drop
                 # Policies do not cover link-local addresses.
                 iifname "{BRIDGE}" meta nfproto ipv6 drop
@@ -92,7 +93,7 @@ impl Layout {
             chain no-plain-text {{
                 type filter hook postrouting priority 0;
                 # Matches only if somebody has removed the routes into the tunnel.
-                oif @uplinks ip daddr {{ {pods}, {services} }} drop
+                oifname @uplinks ip daddr {{ {pods}, {services} }} drop
             }}
             chain no-backend {{
                 ct state new meta l4proto tcp reject with tcp reset
@@ -114,5 +115,14 @@ impl Layout {
                 ip daddr vmap @to-pods
             }}"#
         )
+    }
+}
+
+/// nft has no escape for a quotation mark, so an interface with one in its name is not matched. A final star would be a wildcard.
+fn quoted(interface: &str) -> String {
+    let name = interface.replace('"', "_");
+    match name.strip_suffix('*') {
+        Some(beginning) => format!(r#""{beginning}\*""#),
+        None => format!(r#""{name}""#),
     }
 }

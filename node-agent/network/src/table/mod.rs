@@ -1,9 +1,10 @@
 //! Bosun's nftables table, and the scripts for `nft` that bring it up to date.
 //!
-//! [`base`] is the part that never changes. Each Service adds a [`Part`], and all policies together add one. Names and rules
-//! are made of numbers and addresses only, so no text of a user reaches a script.
+//! [`base`] is the part that never changes. Each Service adds a [`Part`], and the policies of each namespace add one. Their
+//! names and rules are made of numbers and addresses only, so no text of a user reaches a script.
 
 mod base;
+pub(crate) mod loader;
 pub(crate) mod policies;
 pub(crate) mod services;
 #[cfg(test)]
@@ -12,10 +13,16 @@ mod tests;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
+use bosun_proto::network::Ipv4Net;
+use ring::digest::{SHA256, digest};
+
 pub(crate) use self::base::{Layout, REMOVAL, SERVICE_MARK};
 
 /// The name of the table, in the family `inet`.
 pub(crate) const NAME: &str = "bosun";
+
+/// The most address ranges of one Service, or of the policies of one namespace. `nft` reads all ranges again for each change.
+const RANGES_MAX: usize = 5_000;
 
 /// Something in the table. Each refers only to those of earlier variants.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -79,6 +86,33 @@ impl Table {
         let additions = before.keys().filter_map(|item| Some(item.addition(now(item)?)));
         removals.chain(additions).collect()
     }
+
+    /// The part of this name; empty if there is none.
+    fn part(&self, name: &str) -> Part {
+        let items = self.parts.get(name).into_iter().flatten();
+        items
+            .map(|item| (item.clone(), self.items[item].0.clone()))
+            .collect()
+    }
+}
+
+/// Adds a set of ranges that do not overlap, and returns its name. A rule holds only about 60 comparisons.
+fn add_ranges(part: &mut Part, ranges: &[Ipv4Net]) -> String {
+    let mut declaration = "type ipv4_addr; flags interval".to_owned();
+    if !ranges.is_empty() {
+        let elements: Vec<_> = ranges.iter().map(Ipv4Net::to_string).collect();
+        declaration = format!("{declaration}; elements = {{ {} }}", elements.join(", "));
+    }
+    let name = name_by_content("ranges", declaration.as_bytes());
+    part.insert(Item::Set(name.clone()), declaration);
+    name
+}
+
+/// Equal items share such a name. The digest keeps one team from choosing the name of another team's item.
+fn name_by_content(prefix: &str, content: &[u8]) -> String {
+    let digest = digest(&SHA256, content);
+    let first = digest.as_ref().first_chunk().expect("SHA-256 has 32 bytes");
+    format!("{prefix}-{:032x}", u128::from_be_bytes(*first))
 }
 
 impl Item {

@@ -1,22 +1,27 @@
-//! The part of the table that enforces NetworkPolicies for the pods of this node.
+//! The parts of the table that enforce NetworkPolicies for the pods of this node, one for each namespace.
 //!
-//! Each isolated pod has a chain for each direction. A rule that allows a connection returns, and the last rule drops.
+//! Each isolated pod has a chain for each direction, which pods with equal rules share. A rule that allows a connection returns,
+//! and the last rule drops.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
-use bosun_proto::Resource;
-use bosun_proto::meta_v1;
-use bosun_proto::network::{Ipv4Net, protocol_number};
+use bosun_proto::network::{Ipv4Net, protocol_number, record_key};
 use bosun_proto::networking_v1::{IpBlock, NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort};
 use bosun_proto::node::{NetworkPod, NetworkWarning};
 use bosun_proto::selector::LabelSelector;
+use bosun_proto::{Kind, Resource, meta_v1};
+use prost::Message;
 
-use super::{Item, Part};
+use super::loader::Wanted;
+use super::{Item, Part, RANGES_MAX, add_ranges, name_by_content};
 use crate::View;
 
 /// The most peers times ports for one pod and direction. More would keep the node from following changes.
 const RULES_MAX: usize = 1_000;
+/// The most rules in the different chains of one namespace, for the same reason.
+const NAMESPACE_RULES_MAX: usize = 20_000;
 
 #[derive(Clone, Copy)]
 enum Direction {
@@ -26,7 +31,6 @@ enum Direction {
 
 /// One ingress or egress rule. An empty list allows everything.
 struct Rule<'a> {
-    namespace: &'a str,
     policy: &'a str,
     peers: &'a [NetworkPolicyPeer],
     ports: &'a [NetworkPolicyPort],
@@ -37,90 +41,150 @@ pub fn selects(policy: &NetworkPolicy, labels: &BTreeMap<String, String>) -> boo
     matcher(policy.spec.as_ref().and_then(|spec| spec.pod_selector.as_ref()))(labels)
 }
 
-/// The part for all policies, and a warning for each rule that is left out.
-pub(crate) fn part(view: &View, pod_cidr: Ipv4Net) -> (Part, Vec<NetworkWarning>) {
-    let mut builder = Builder {
-        view,
-        pod_cidr,
-        part: Part::new(),
-        warnings: Vec::new(),
-        peer_sets: Vec::new(),
-    };
+/// The part for each namespace with a pod on this node, and a warning for each rule that is left out. The pods of a refused part
+/// are closed.
+pub(crate) fn parts(view: &View, pod_cidr: Ipv4Net) -> (Vec<Wanted>, Vec<NetworkWarning>) {
+    let mut builders = BTreeMap::new();
     for pod in view.local_pods() {
         if let Some(address) = address_of(pod).filter(|address| pod_cidr.contains(address)) {
+            let new = || Builder::new(view, pod_cidr, &pod.namespace);
+            let builder = builders.entry(&pod.namespace).or_insert_with(new);
             builder.add_chain(pod, address, Direction::Ingress);
             builder.add_chain(pod, address, Direction::Egress);
         }
     }
-    (builder.part, builder.warnings)
+    let (parts, warnings): (_, Vec<_>) = builders.into_values().map(Builder::finish).unzip();
+    (parts, warnings.concat())
 }
 
+/// Builds the part of one namespace.
 struct Builder<'a> {
     view: &'a View,
     pod_cidr: Ipv4Net,
+    namespace: &'a str,
     part: Part,
-    warnings: Vec<NetworkWarning>,
-    /// The peers that have a set already, with the namespace of their policy. The index names the set.
-    peer_sets: Vec<(&'a str, &'a NetworkPolicyPeer)>,
+    /// Drops all that the part would filter.
+    closed: Part,
+    /// The policies that select a pod.
+    policies: BTreeSet<&'a str>,
+    /// The policy and the message of each warning.
+    warnings: BTreeSet<(&'a str, String)>,
+    /// The match for each encoded ipBlock, but for its field.
+    blocks: BTreeMap<Vec<u8>, Option<(Ipv4Net, Option<String>)>>,
+    /// How many rules and ranges the part has.
+    rules: usize,
+    ranges: usize,
 }
 
 impl<'a> Builder<'a> {
-    fn add_chain(&mut self, pod: &NetworkPod, address: Ipv4Addr, direction: Direction) {
-        let policies = self
-            .view
-            .policies_in(&pod.namespace)
-            .filter(|policy| selects(policy, &pod.labels));
-        let isolating: Vec<_> = policies
-            .filter_map(|policy| rules_of(policy, direction))
-            .collect();
-        if isolating.is_empty() {
-            return;
+    fn new(view: &'a View, pod_cidr: Ipv4Net, namespace: &'a str) -> Self {
+        Self {
+            view,
+            pod_cidr,
+            namespace,
+            part: Part::new(),
+            closed: Part::new(),
+            policies: BTreeSet::new(),
+            warnings: BTreeSet::new(),
+            blocks: BTreeMap::new(),
+            rules: 0,
+            ranges: 0,
         }
+    }
+
+    fn finish(self) -> (Wanted, Vec<NetworkWarning>) {
+        let namespace = self.namespace;
+        let warning = |(policy, message): (&str, String)| NetworkWarning {
+            is_policy: true,
+            namespace: namespace.to_owned(),
+            name: policy.to_owned(),
+            message,
+        };
+        let closed = |policy| warning((policy, "the policies of the namespace allow nothing".to_owned()));
+        let wanted = Wanted {
+            name: record_key(Kind::NetworkPolicy, namespace, ""),
+            part: self.part,
+            fallback: self.closed,
+            warnings: self.policies.into_iter().map(closed).collect(),
+        };
+        (wanted, self.warnings.into_iter().map(warning).collect())
+    }
+
+    fn add_chain(&mut self, pod: &NetworkPod, address: Ipv4Addr, direction: Direction) {
+        let policies = self.view.policies_in(self.namespace);
+        let (names, rules): (Vec<_>, Vec<_>) = policies
+            .filter(|policy| selects(policy, &pod.labels))
+            .filter_map(|policy| Some((policy.metadata().name.as_str(), rules_of(policy, direction)?)))
+            .unzip();
+        let Some(first) = names.first().copied() else {
+            return;
+        };
+        self.policies.extend(names);
         let (map, peer_address) = match direction {
             Direction::Ingress => ("to-pods", "ip saddr"),
             Direction::Egress => ("from-pods", "ip daddr"),
         };
         let mut lines = Vec::new();
-        for rule in isolating.into_iter().flatten() {
+        for rule in rules.into_iter().flatten() {
             if lines.len() + rule.peers.len().max(1) * rule.ports.len().max(1) > RULES_MAX {
-                self.warnings.push(NetworkWarning {
-                    is_policy: true,
-                    namespace: rule.namespace.to_owned(),
-                    name: rule.policy.to_owned(),
-                    message: format!("a pod has over {RULES_MAX} pairs of peer and port, so its later rules allow nothing; join some"),
-                });
+                let message = format!(
+                    "a pod has over {RULES_MAX} pairs of peer and port, so its later rules allow nothing; join some"
+                );
+                self.warnings.insert((rule.policy, message));
                 break;
             }
             let ports = matches_or_all(rule.ports, |port| self.port_match(port, pod, direction));
             for peer in matches_or_all(rule.peers, |peer| {
-                self.peer_match(rule.namespace, peer, peer_address)
+                self.peer_match(rule.policy, peer, peer_address)
             }) {
                 lines.extend(ports.iter().map(|port| format!("{peer} {port} return")));
             }
         }
+        let element = Item::element(map, address.to_string());
+        self.closed.insert(element.clone(), ": drop".to_owned());
+        let verdict = self.add_rules(first, lines);
+        self.part.insert(element, format!(": {verdict}"));
+    }
+
+    /// Returns the verdict that leads to a chain with these rules.
+    fn add_rules(&mut self, policy: &'a str, mut lines: Vec<String>) -> String {
         lines.push("drop".to_owned());
-        let chain = format!("{map}-{address}");
-        self.part
-            .insert(Item::element(map, address.to_string()), format!(": jump {chain}"));
-        self.part.insert(Item::Chain(chain), lines.join("\n"));
+        let rules = lines.join("\n");
+        let name = name_by_content("policy", rules.as_bytes());
+        if let Entry::Vacant(entry) = self.part.entry(Item::Chain(name.clone())) {
+            if self.rules + lines.len() > NAMESPACE_RULES_MAX {
+                let message = format!(
+                    "the pods of the namespace need over {NAMESPACE_RULES_MAX} rules, so some allow nothing; join some"
+                );
+                self.warnings.insert((policy, message));
+                return "drop".to_owned();
+            }
+            self.rules += lines.len();
+            entry.insert(rules);
+        }
+        format!("jump {name}")
     }
 
     /// `None` if no packet can match.
-    fn peer_match(&mut self, namespace: &'a str, peer: &'a NetworkPolicyPeer, field: &str) -> Option<String> {
+    fn peer_match(&mut self, policy: &'a str, peer: &NetworkPolicyPeer, field: &str) -> Option<String> {
         if let Some(block) = &peer.ip_block {
-            return block_match(block, field);
+            let key = block.encode_to_vec();
+            if !self.blocks.contains_key(&key) {
+                let added = self.add_block(policy, block);
+                self.blocks.insert(key.clone(), added);
+            }
+            return self.blocks[&key]
+                .as_ref()
+                .map(|(range, exceptions)| match exceptions {
+                    Some(set) => format!("{field} {range} {field} != @{set}"),
+                    None => format!("{field} {range}"),
+                });
         }
-        let known = self
-            .peer_sets
-            .iter()
-            .position(|known| *known == (namespace, peer));
-        let set = format!("peers-{}", known.unwrap_or(self.peer_sets.len()));
-        if known.is_none() {
-            self.peer_sets.push((namespace, peer));
-            self.part
-                .insert(Item::Set(set.clone()), "type ipv4_addr".to_owned());
+        let identity = [self.namespace.as_bytes(), b"/", &peer.encode_to_vec()].concat();
+        let set = name_by_content("peers", &identity);
+        if self.add_set(&set, "ipv4_addr") {
             let namespaces = match &peer.namespace_selector {
-                None => vec![namespace],
+                None => vec![self.namespace],
                 selector => self.namespaces(selector.as_ref()),
             };
             let is_selected = matcher(peer.pod_selector.as_ref());
@@ -136,8 +200,32 @@ impl<'a> Builder<'a> {
         Some(format!("{field} @{set}"))
     }
 
+    /// The range of a block, and the set of its exceptions. `None` if the block allows nothing.
+    fn add_block(&mut self, policy: &'a str, block: &IpBlock) -> Option<(Ipv4Net, Option<String>)> {
+        let range = block.cidr.parse::<Ipv4Net>().ok()?.trunc();
+        let exceptions = block.except.iter().map(|range| range.parse().ok());
+        let exceptions = Ipv4Net::aggregate(&exceptions.collect::<Option<_>>()?);
+        if self.ranges + exceptions.len() > RANGES_MAX {
+            let message = format!(
+                "the ipBlocks of the namespace have over {RANGES_MAX} exceptions, so some allow nothing; join some"
+            );
+            self.warnings.insert((policy, message));
+            return None;
+        }
+        self.ranges += exceptions.len();
+        Some((
+            range,
+            (!exceptions.is_empty()).then(|| add_ranges(&mut self.part, &exceptions)),
+        ))
+    }
+
     /// `None` if no packet can match. A name stands for a port of the pod that gets the connection.
-    fn port_match(&self, port: &NetworkPolicyPort, pod: &NetworkPod, direction: Direction) -> Option<String> {
+    fn port_match(
+        &mut self,
+        port: &NetworkPolicyPort,
+        pod: &NetworkPod,
+        direction: Direction,
+    ) -> Option<String> {
         let protocol = protocol_number(port.protocol.as_deref().unwrap_or_default());
         let Some(wanted) = &port.port else {
             return Some(format!("meta l4proto {protocol}"));
@@ -149,23 +237,31 @@ impl<'a> Builder<'a> {
                 "meta l4proto {protocol} th dport >= {first} th dport <= {last}"
             ));
         }
-        let receivers = match direction {
-            Direction::Ingress => vec![pod],
-            Direction::Egress => self.pods(&self.namespaces(None)),
+        let number_in = |pod: &NetworkPod| {
+            let mut ports = pod.ports.iter();
+            let named = ports.find(|port| port.name == wanted.str_val && port.protocol == protocol)?;
+            u16::try_from(named.port).ok()
         };
-        let targets = receivers.into_iter().filter_map(|pod| {
-            let named = pod
-                .ports
-                .iter()
-                .find(|port| port.name == wanted.str_val && port.protocol == protocol)?;
-            Some(format!(
-                "{} . {}",
-                address_of(pod)?,
-                u16::try_from(named.port).ok()?
-            ))
-        });
-        let targets = Vec::from_iter(targets.collect::<BTreeSet<_>>()).join(", ");
-        (!targets.is_empty()).then(|| format!("meta l4proto {protocol} ip daddr . th dport {{ {targets} }}"))
+        match direction {
+            Direction::Ingress => Some(format!("meta l4proto {protocol} th dport {}", number_in(pod)?)),
+            Direction::Egress => {
+                let identity = format!("{}/{protocol}/{}", self.namespace, wanted.str_val);
+                let set = name_by_content("ports", identity.as_bytes());
+                if self.add_set(&set, "ipv4_addr . inet_service") {
+                    let target = |pod| Some(format!("{} . {}", address_of(pod)?, number_in(pod)?));
+                    let targets = self.pods(&self.namespaces(None)).into_iter().filter_map(target);
+                    self.part
+                        .extend(targets.map(|key| (Item::element(&set, key), String::new())));
+                }
+                Some(format!("meta l4proto {protocol} ip daddr . th dport @{set}"))
+            }
+        }
+    }
+
+    /// Returns whether the set is new.
+    fn add_set(&mut self, name: &str, key_type: &str) -> bool {
+        let set = Item::Set(name.to_owned());
+        self.part.insert(set, format!("type {key_type}")).is_none()
     }
 
     fn namespaces(&self, selector: Option<&meta_v1::LabelSelector>) -> Vec<&'a str> {
@@ -194,9 +290,8 @@ impl<'a> Builder<'a> {
 
 /// `None` if the policy does not isolate its pods in this direction.
 fn rules_of<'a>(policy: &'a NetworkPolicy, direction: Direction) -> Option<Vec<Rule<'a>>> {
-    let (spec, namespace) = (policy.spec.as_ref()?, policy.metadata().namespace.as_str());
+    let spec = policy.spec.as_ref()?;
     let rule = |peers: &'a [NetworkPolicyPeer], ports: &'a [NetworkPolicyPort]| Rule {
-        namespace,
         policy: &policy.metadata().name,
         peers,
         ports,
@@ -226,20 +321,6 @@ fn matches_or_all<'a, T>(list: &'a [T], to_match: impl FnMut(&'a T) -> Option<St
         return vec![String::new()];
     }
     list.iter().filter_map(to_match).collect()
-}
-
-fn block_match(block: &IpBlock, field: &str) -> Option<String> {
-    let compare = |operator, range: &String| {
-        Some(format!(
-            "{field} {operator} {} ",
-            range.parse::<Ipv4Net>().ok()?.trunc()
-        ))
-    };
-    let exceptions = block.except.iter().map(|range| compare("!=", range));
-    [compare("==", &block.cidr)]
-        .into_iter()
-        .chain(exceptions)
-        .collect()
 }
 
 /// An absent selector matches everything.

@@ -2,15 +2,19 @@
 
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddrV4};
+use std::sync::Arc;
 
 use bosun_proto::network::{Ipv4Net, protocol_name};
 use bosun_proto::node::{NetworkBackend, NetworkService, NetworkWarning};
 
-use super::{Item, Part, SERVICE_MARK};
+use super::loader::Wanted;
+use super::{Item, Part, RANGES_MAX, SERVICE_MARK, add_ranges};
 use crate::endpoints::{choose, is_api, port_number, warning};
 
 /// The most ports times backends of a Service. More would keep the node from following all other Services.
 const TARGETS_MAX: usize = 20_000;
+/// The most ports times backends with session affinity. Each needs a set, and nft is slow to create sets.
+const AFFINITY_TARGETS_MAX: usize = 2_000;
 
 /// What decides on this node, besides the Service itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -22,8 +26,10 @@ pub(crate) struct LocalFacts {
     pub(crate) api: Option<SocketAddrV4>,
     /// The namespaces and names of paused pods. The servers cannot withdraw them while they are away.
     pub(crate) paused: BTreeSet<(String, String)>,
-    /// The protocols and numbers of node ports on which a program of the machine listens.
+    /// The protocols and numbers of node ports on which a program of the machine listens, or that are the `hostPort` of a pod.
     pub(crate) taken_ports: BTreeSet<(u32, u16)>,
+    /// nft takes a random number in the key of a map, which shared chains need.
+    pub(crate) has_shared_chains: bool,
 }
 
 /// An address and port at which clients find a Service.
@@ -35,7 +41,9 @@ pub(crate) struct Frontend {
     pub(crate) port: u16,
     pub(crate) backends: BTreeSet<SocketAddrV4>,
     /// The clients that may connect; `None` for all.
-    pub(crate) sources: Option<Vec<Ipv4Net>>,
+    pub(crate) sources: Option<Arc<[Ipv4Net]>>,
+    /// 0 without session affinity.
+    affinity_seconds: u32,
 }
 
 /// The frontends of a Service, and a warning for each one that the node cannot have.
@@ -43,26 +51,17 @@ pub(crate) fn frontends(
     service: &NetworkService,
     facts: &LocalFacts,
 ) -> (Vec<Frontend>, Vec<NetworkWarning>) {
-    let (mut frontends, mut warnings) = (Vec::new(), Vec::new());
     let Some(cluster_ip) = service.cluster_ip else {
-        return (frontends, warnings);
+        return (Vec::new(), Vec::new());
     };
-    let sources = source_ranges(service);
-    if service
-        .backends
-        .iter()
-        .any(|backend| backend.node_local && backend.node == facts.node)
-    {
-        let message = "some backends are older than the network of pods, so other nodes cannot reach them; recreate these pods";
-        warnings.push(warning(service, message.to_owned()));
+    let (mut frontends, mut warnings) = (Vec::new(), Vec::new());
+    let mut warn = |message: String| warnings.push(warning(service, message));
+    let is_old = |backend: &NetworkBackend| backend.node_local && backend.node == facts.node;
+    if service.backends.iter().any(is_old) {
+        warn("some backends are older than the network of pods, so other nodes cannot reach them; recreate these pods".to_owned());
     }
-    let ports_max = (TARGETS_MAX / service.backends.len().max(1)).max(1);
-    if service.ports.len() > ports_max {
-        warnings.push(warning(
-            service,
-            format!("with this many backends, only the first {ports_max} ports work; split the Service"),
-        ));
-    }
+    let (ports_max, affinity_seconds) = within_limits(service, &mut warn);
+    let sources = source_ranges(service, &mut warn);
     for (index, port) in service.ports.iter().enumerate().take(ports_max) {
         let protocol = port.protocol;
         let balanced = if port.load_balancer { port.port } else { 0 };
@@ -81,10 +80,9 @@ pub(crate) fn frontends(
                 .any(|backend| backend.address == facts.gateway && backend.ports.get(index) == Some(&number));
             if address.is_none() && !is_own && facts.taken_ports.contains(&(protocol, port)) {
                 let protocol = protocol_name(protocol);
-                let message = format!(
-                    "another program listens on port {port}/{protocol}; stop that program, or choose another port"
-                );
-                warnings.push(warning(service, message));
+                warn(format!(
+                    "another program listens on port {port}/{protocol}, or a pod has it as hostPort; stop that one, or choose another port"
+                ));
                 continue;
             }
             let usable = |backend: &NetworkBackend| {
@@ -96,6 +94,7 @@ pub(crate) fn frontends(
                 choose(service, index, usable)
                     .into_iter()
                     .map(|(_, target)| target)
+                    .take(TARGETS_MAX)
                     .collect()
             };
             frontends.push(Frontend {
@@ -104,18 +103,49 @@ pub(crate) fn frontends(
                 port,
                 backends,
                 sources,
+                affinity_seconds,
             });
         }
     }
     (frontends, warnings)
 }
 
-fn source_ranges(service: &NetworkService) -> Option<Vec<Ipv4Net>> {
+/// How many ports of the Service work, and the time of its session affinity.
+fn within_limits(service: &NetworkService, warn: &mut dyn FnMut(String)) -> (usize, u32) {
+    let (ports, backends) = (service.ports.len(), service.backends.len());
+    let ports_max = (TARGETS_MAX / backends.max(1)).max(1);
+    if ports > ports_max {
+        warn(format!(
+            "with this many backends, only the first {ports_max} ports work; split the Service"
+        ));
+    }
+    if backends > TARGETS_MAX {
+        warn(format!(
+            "only {TARGETS_MAX} backends get connections; split the Service"
+        ));
+    }
+    if service.affinity_seconds > 0 && ports * backends > AFFINITY_TARGETS_MAX {
+        warn(format!(
+            "session affinity is off above {AFFINITY_TARGETS_MAX} ports times backends; split the Service"
+        ));
+        return (ports_max, 0);
+    }
+    (ports_max, service.affinity_seconds)
+}
+
+fn source_ranges(service: &NetworkService, warn: &mut dyn FnMut(String)) -> Option<Arc<[Ipv4Net]>> {
     let ranges = service
         .source_ranges
         .iter()
         .flat_map(|range| range.trim().parse());
-    (!service.source_ranges.is_empty()).then(|| Ipv4Net::aggregate(&ranges.collect()))
+    let mut ranges = Ipv4Net::aggregate(&ranges.collect());
+    if ranges.len() > RANGES_MAX {
+        warn(format!(
+            "only the lowest {RANGES_MAX} of loadBalancerSourceRanges may connect; join some"
+        ));
+        ranges.truncate(RANGES_MAX);
+    }
+    (!service.source_ranges.is_empty()).then(|| ranges.into())
 }
 
 fn can_answer(service: &NetworkService, backend: &NetworkBackend, facts: &LocalFacts) -> bool {
@@ -129,9 +159,22 @@ fn can_answer(service: &NetworkService, backend: &NetworkBackend, facts: &LocalF
     is_reachable && !Ipv4Addr::from(backend.address).is_loopback()
 }
 
+/// What the table should have for the Service with this key. A refused Service is left out.
+pub(crate) fn wanted(key: &str, service: Option<&NetworkService>, part: Part) -> Wanted {
+    let left_out = |service| warning(service, "the Service is left out".to_owned());
+    Wanted {
+        name: key.to_owned(),
+        part,
+        fallback: Part::new(),
+        warnings: Vec::from_iter(service.map(left_out)),
+    }
+}
+
 /// The part of the table for the frontends of one Service. The base refuses connections to a cluster IP without backends.
-pub(crate) fn part(frontends: &[Frontend], affinity_seconds: u32) -> Part {
+pub(crate) fn part(frontends: &[Frontend], facts: &LocalFacts) -> Part {
     let mut part = Part::new();
+    let sources = frontends.iter().find_map(|frontend| frontend.sources.as_ref());
+    let sources = sources.map(|ranges| add_ranges(&mut part, ranges));
     for frontend in frontends.iter().filter(|frontend| !frontend.backends.is_empty()) {
         let Frontend {
             address,
@@ -143,10 +186,11 @@ pub(crate) fn part(frontends: &[Frontend], affinity_seconds: u32) -> Part {
             Some(address) => ("cluster-ips", format!("{address} . {protocol} . {port}")),
             None => ("node-ports", format!("{protocol} . {port}")),
         };
-        let chain = if address.is_some() && affinity_seconds == 0 {
+        let chain = if address.is_some() && frontend.affinity_seconds == 0 && facts.has_shared_chains {
             add_to_shared_chain(&mut part, &key, frontend)
         } else {
-            add_own_chain(&mut part, &key, frontend, affinity_seconds)
+            let sources = sources.as_deref().filter(|_| frontend.sources.is_some());
+            add_own_chain(&mut part, &key, frontend, sources)
         };
         part.insert(Item::element(map, key), format!(": goto {chain}"));
     }
@@ -172,13 +216,14 @@ fn add_to_shared_chain(part: &mut Part, key: &str, frontend: &Frontend) -> Strin
     name
 }
 
-fn add_own_chain(part: &mut Part, key: &str, frontend: &Frontend, affinity_seconds: u32) -> String {
-    let name = format!("service-{}", key.replace(" . ", "-"));
+/// `sources` is the set of the clients that may connect.
+fn add_own_chain(part: &mut Part, key: &str, frontend: &Frontend, sources: Option<&str>) -> String {
+    let (name, affinity_seconds) = (
+        format!("service-{}", key.replace(" . ", "-")),
+        frontend.affinity_seconds,
+    );
     let mut rules = vec![format!("ct mark set ct mark | {SERVICE_MARK}")];
-    if let Some(sources) = &frontend.sources {
-        let others = sources.iter().map(|range| format!("ip saddr != {range} "));
-        rules.push(others.chain(["drop".to_owned()]).collect());
-    }
+    rules.extend(sources.map(|set| format!("ip saddr != @{set} drop")));
     let mut choices = Vec::new();
     for (number, backend) in frontend.backends.iter().enumerate() {
         let mut action = format!("meta l4proto {} dnat ip to {backend}", frontend.protocol);

@@ -12,11 +12,12 @@ use super::*;
 use crate::testing::{address, backend, put, service, view};
 
 fn part(service: &NetworkService) -> (String, Part) {
-    let (frontends, _) = frontends(service, &LocalFacts::default());
-    (
-        service.name.clone(),
-        services::part(&frontends, service.affinity_seconds),
-    )
+    let facts = LocalFacts {
+        has_shared_chains: true,
+        ..LocalFacts::default()
+    };
+    let (frontends, _) = frontends(service, &facts);
+    (service.name.clone(), services::part(&frontends, &facts))
 }
 
 #[test]
@@ -114,6 +115,28 @@ fn a_node_chooses_only_backends_that_can_answer() {
     }
 }
 
+/// Ranges that cannot be joined.
+fn addresses(count: usize) -> Vec<String> {
+    let address = |number| format!("1.{}.{}.1/32", number / 256, number % 256);
+    (0..count).map(address).collect()
+}
+
+#[test]
+fn a_service_beyond_a_limit_says_so_and_keeps_its_backends() {
+    let mut service = service("a", "10.96.0.2", []);
+    service.backends = (1..=2_001).map(|port| backend("10.192.0.2", port)).collect();
+    (service.affinity_seconds, service.ports[0].load_balancer) = (1, true);
+    service.source_ranges = addresses(RANGES_MAX + 1);
+    let (frontends, warnings) = frontends(&service, &LocalFacts::default());
+    assert_eq!((frontends[1].backends.len(), warnings.len()), (2_001, 2));
+    assert_eq!(frontends[1].sources.as_ref().unwrap().len(), RANGES_MAX);
+    let sets = part(&service)
+        .1
+        .into_keys()
+        .filter(|item| matches!(item, Item::Set(_)));
+    assert_eq!(sets.count(), 1);
+}
+
 /// The rules and set members that one policy gives to the local pod, which has the label `app: db`.
 fn policy_rules(spec: serde_json::Value) -> String {
     let mut view = view([]);
@@ -156,12 +179,15 @@ fn policy_rules(spec: serde_json::Value) -> String {
         record_key(Kind::NetworkPolicy, "a", "p"),
         Value::Policy(policy),
     );
-    let (part, _) = policies::part(&view, "10.192.0.0/24".parse().unwrap());
-    let words = part.iter().flat_map(|(item, content)| match item {
+    let (parts, _) = policies::parts(&view, "10.192.0.0/24".parse().unwrap());
+    let words = parts[0].part.iter().flat_map(|(item, content)| match item {
         Item::Chain(_) => content.split_whitespace().collect(),
+        Item::Set(_) => content.split(['{', '}']).skip(1).take(1).map(str::trim).collect(),
         Item::Element { key, .. } if content.is_empty() => vec![key.as_str()],
         _ => Vec::new(),
     });
+    // Without the digests in the names of sets.
+    let words = words.map(|word| word.split('-').next().unwrap());
     words.collect::<Vec<_>>().join(" ")
 }
 
@@ -173,21 +199,25 @@ fn policies_allow_what_they_name_and_their_text_stays_out_of_rules() {
         (json!({"ports": vec![json!({}); 1001]}), "drop"),
         (
             json!({"from": [{"podSelector": app("web")}]}),
-            "ip saddr @peers-0 return drop 10.192.1.2",
+            "ip saddr @peers return drop 10.192.1.2",
         ),
         (
             json!({"from": [{"namespaceSelector": app("b")}]}),
-            "ip saddr @peers-0 return drop 10.192.1.3",
+            "ip saddr @peers return drop 10.192.1.3",
         ),
         (
             json!({"from": [{"namespaceSelector": app("b"), "podSelector": app("db")}]}),
-            "ip saddr @peers-0 return drop",
+            "ip saddr @peers return drop",
         ),
         (
             json!({"from": [{"ipBlock": {"cidr": "1.2.3.4/8", "except": ["1.1.0.0/16"]}}]}),
-            "ip saddr == 1.0.0.0/8 ip saddr != 1.1.0.0/16 return drop",
+            "1.1.0.0/16 ip saddr 1.0.0.0/8 ip saddr != @ranges return drop",
         ),
         (json!({"from": [{"ipBlock": {"cidr": "::/0"}}]}), "drop"),
+        (
+            json!({"from": [{"ipBlock": {"cidr": "0.0.0.0/0", "except": addresses(RANGES_MAX + 1)}}]}),
+            "drop",
+        ),
         (
             json!({"from": [{"ipBlock": {"cidr": "1.0.0.0/8", "except": ["1.1.0.0/16; flush ruleset"]}}]}),
             "drop",
@@ -198,7 +228,7 @@ fn policies_allow_what_they_name_and_their_text_stays_out_of_rules() {
         ),
         (
             json!({"ports": [{"port": "db"}]}),
-            "meta l4proto 6 ip daddr . th dport { 10.192.0.2 . 99 } return drop",
+            "meta l4proto 6 th dport 99 return drop",
         ),
         (json!({"ports": [{"port": "web"}]}), "drop"),
     ] {
@@ -209,7 +239,7 @@ fn policies_allow_what_they_name_and_their_text_stays_out_of_rules() {
     }
     assert_eq!(
         policy_rules(json!({"policyTypes": ["Ingress", "Egress"]})),
-        "drop drop"
+        "drop"
     );
     assert_eq!(
         policy_rules(json!({"policyTypes": ["Ingress"], "podSelector": app("web")})),
@@ -217,6 +247,6 @@ fn policies_allow_what_they_name_and_their_text_stays_out_of_rules() {
     );
     assert_eq!(
         policy_rules(json!({"policyTypes": ["Egress"], "egress": [{"ports": [{"port": "web"}]}]})),
-        "meta l4proto 6 ip daddr . th dport { 10.192.1.2 . 99, 10.192.1.3 . 99 } return drop"
+        "meta l4proto 6 ip daddr . th dport @ports return drop 10.192.1.2 . 99 10.192.1.3 . 99"
     );
 }

@@ -22,7 +22,7 @@ use netlink_packet_route::{AddressFamily, RouteNetlinkMessage as Message};
 use rustix::io::Errno;
 use rustix::net::netdevice::index_to_name;
 
-use super::name_server::upstream_servers;
+use super::upstream::upstream_servers;
 use crate::{BRIDGE, TUNNEL};
 
 /// Shorter prefixes stand for the default route, as the two halves that a VPN adds.

@@ -19,6 +19,7 @@ mod netlink;
 mod probes;
 mod rules;
 mod tunnel;
+mod upstream;
 mod user_tunnel;
 
 use std::collections::BTreeSet;

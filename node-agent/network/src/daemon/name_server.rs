@@ -1,7 +1,7 @@
 //! Answers the DNS queries of pods from the [zone](crate::zone), and forwards other names to the node's name servers.
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, ToSocketAddrs};
+use std::net::{IpAddr, Ipv4Addr, SocketAddrV4};
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,18 +11,18 @@ use hickory_proto::op::{Edns, Message, MessageType, Metadata, OpCode, ResponseCo
 use hickory_proto::rr::{RData, Record, RecordType};
 use parking_lot::RwLock;
 use rustix::net::{self, AddressFamily, SocketFlags, SocketType, sockopt};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::probes;
+use super::upstream::{MESSAGE_BYTES_MAX, Transport, forward, read_framed, write_framed};
 use crate::zone::{Lookup, TTL_SECONDS, lookup, start_of_authority};
-use crate::{DNS_PORT, ResolverConfig, View};
+use crate::{DNS_PORT, View};
 
-/// How long a name server of the node may take. Resolvers wait 5 s, so a second server gets its turn.
-const UPSTREAM_TIMEOUT: Duration = Duration::from_secs(2);
+/// The pause after an error of the listener, such as too many open files.
+const ACCEPT_PAUSE: Duration = Duration::from_secs(2);
 /// How long a TCP client may take for a query and its response.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How many queries are forwarded at once, in all and for one client. Further ones are dropped.
@@ -34,18 +34,11 @@ const CONNECTIONS_MAX: [usize; 2] = [448, 128];
 const RECORD_BYTES_MIN: usize = 11;
 /// How many ExternalNames may lead to each other.
 const ALIASES_MAX: usize = 8;
-const MESSAGE_BYTES_MAX: usize = 1 << 16;
 
 /// Serves until it is dropped.
 pub(super) struct NameServer {
     pub(super) address: Ipv4Addr,
     _tasks: JoinSet<()>,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Transport {
-    Udp,
-    Tcp,
 }
 
 struct Resolver {
@@ -136,7 +129,7 @@ impl Resolver {
     async fn serve_tcp(self: Arc<Self>, listener: TcpListener) {
         loop {
             let Ok((mut client, address)) = listener.accept().await else {
-                sleep(UPSTREAM_TIMEOUT).await;
+                sleep(ACCEPT_PAUSE).await;
                 continue;
             };
             let resolver = Arc::clone(&self);
@@ -264,79 +257,6 @@ fn answer(view: &View, query: &mut Message) -> (Message, bool) {
     (response, true)
 }
 
-/// Read each time, because DHCP or a VPN may change them.
-pub(super) fn upstream_servers() -> Vec<SocketAddr> {
-    let text = std::fs::read(ResolverConfig::PATH).unwrap_or_default();
-    sockets_of(&ResolverConfig::parse(&String::from_utf8_lossy(&text)))
-}
-
-/// Without a server, resolvers ask their own machine. Source: resolv.conf(5).
-fn sockets_of(config: &ResolverConfig) -> Vec<SocketAddr> {
-    let is_address = |server: &&String| {
-        server
-            .split('%')
-            .next()
-            .is_some_and(|ip| ip.parse::<IpAddr>().is_ok())
-    };
-    let servers = config.servers.iter().filter(is_address);
-    // The C library finds the interface that follows a `%`.
-    let sockets: Vec<_> = servers
-        .flat_map(|server| (server.as_str(), 53).to_socket_addrs())
-        .flatten()
-        .collect();
-    if sockets.is_empty() {
-        return vec![(Ipv4Addr::LOCALHOST, 53).into()];
-    }
-    sockets
-}
-
-/// Asks the node's name servers in turn, until one does not fail or refuse.
-async fn forward(query: &[u8], transport: Transport) -> Option<Vec<u8>> {
-    let failures = [ResponseCode::ServFail.low(), ResponseCode::Refused.low()];
-    for server in upstream_servers() {
-        // The low half of the fourth byte is the response code.
-        if let Ok(Ok(response)) = timeout(UPSTREAM_TIMEOUT, exchange(server, query, transport)).await
-            && response
-                .get(3)
-                .is_some_and(|flags| !failures.contains(&(flags & 0xf)))
-        {
-            return Some(response);
-        }
-    }
-    None
-}
-
-async fn exchange(server: SocketAddr, query: &[u8], transport: Transport) -> io::Result<Vec<u8>> {
-    if transport == Transport::Tcp {
-        let mut stream = TcpStream::connect(server).await?;
-        write_framed(&mut stream, query).await?;
-        return read_framed(&mut stream).await;
-    }
-    let any: IpAddr = if server.is_ipv4() {
-        Ipv4Addr::UNSPECIFIED.into()
-    } else {
-        Ipv6Addr::UNSPECIFIED.into()
-    };
-    let socket = UdpSocket::bind((any, 0)).await?;
-    socket.connect(server).await?;
-    socket.send(query).await?;
-    let mut response = vec![0; MESSAGE_BYTES_MAX];
-    let length = socket.recv(&mut response).await?;
-    response.truncate(length);
-    Ok(response)
-}
-
-async fn read_framed(stream: &mut TcpStream) -> io::Result<Vec<u8>> {
-    let mut message = vec![0; stream.read_u16().await?.into()];
-    stream.read_exact(&mut message).await?;
-    Ok(message)
-}
-
-async fn write_framed(stream: &mut TcpStream, message: &[u8]) -> io::Result<()> {
-    let length = u16::try_from(message.len()).map_err(io::Error::other)?;
-    stream.write_all(&[&length.to_be_bytes(), message].concat()).await
-}
-
 #[cfg(test)]
 mod tests {
     use hickory_proto::op::Query;
@@ -394,20 +314,6 @@ mod tests {
             let mut response = Message::response(1, OpCode::Query);
             complete_alias(&mut response, of_target);
             assert_eq!(response.metadata.response_code, code);
-        }
-    }
-
-    #[test]
-    fn the_servers_are_those_that_the_resolver_of_the_node_asks() {
-        for (text, expected) in [
-            ("", "[127.0.0.1:53]"),
-            ("nameserver dns.example\nnameserver 192.0.2.1", "[192.0.2.1:53]"),
-            ("nameserver fe80::1%lo", "[[fe80::1%1]:53]"),
-        ] {
-            assert_eq!(
-                format!("{:?}", sockets_of(&ResolverConfig::parse(text))),
-                expected
-            );
         }
     }
 }

@@ -59,10 +59,25 @@ fn descriptors_of_the_caller_reach_neither_supervisor_nor_container() {
     let place = TestDirectory::new();
     let held = std::fs::File::create(place.path("held-by-caller")).expect("a file");
     fcntl_setfd(&held, FdFlags::empty()).expect("what is started from here on inherits it");
-    let look = "ls -l /proc/self/fd /proc/$PPID/fd";
-    let manifest = seeing_processes(job("look", look));
-    let manifest = place.file("look.yaml", manifest.to_string());
-    let said = place.bosun(&format!("run {manifest}")).succeeded();
+    let look = format!(
+        "ls -l /proc/self/fd; echo parent $PPID; until [ -e {} ]; do sleep 0.05; done",
+        place.path("seen").display()
+    );
+    let manifest = place.file("look.yaml", seeing_processes(job("look", &look)).to_string());
+    let mut run = place.start(&format!("run {manifest}"));
+    // From outside, because a container with a user namespace may not read the descriptors of its supervisor.
+    let line = run.until("| parent ");
+    let supervisor = line.split_whitespace().last().expect("a process id");
+    let descriptors = std::fs::read_dir(format!("/proc/{supervisor}/fd")).expect("the supervisor runs");
+    let files: Vec<_> = descriptors
+        .flat_map(|entry| std::fs::read_link(entry?.path()))
+        .collect();
+    assert!(
+        !files.is_empty() && !files.iter().any(|file| file.ends_with("held-by-caller")),
+        "{files:?}"
+    );
+    place.file("seen", "");
+    let said = run.end().succeeded();
     assert!(
         said.contains("pipe:") && !said.contains("held-by-caller"),
         "{said}"

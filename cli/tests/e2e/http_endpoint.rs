@@ -29,7 +29,10 @@ pub(crate) fn http_endpoint(answer: &'static str) -> (String, Receiver<Request>)
                 .lines()
                 .find_map(|line| line.to_lowercase().strip_prefix("content-length: ")?.parse().ok());
             let mut body = vec![0; length.unwrap_or(0)];
-            stream.read_exact(&mut body).expect("the whole body");
+            if !head.ends_with("\r\n\r\n") || stream.read_exact(&mut body).is_err() {
+                // The program has ended while it was beginning a request.
+                continue;
+            }
             // Before the answer, because the client may end after it.
             let sent = sender.send(Request { head, body });
             stream

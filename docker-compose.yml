@@ -39,7 +39,7 @@ x-node: &node
   depends_on: *after-keys
   # NET_ADMIN is for the network of pods, and the rest for their mounts, such as resolv.conf. Pods inherit these rights, with which
   # they could leave the container: run only what you trust.
-  cap_add: [NET_ADMIN, SYS_ADMIN]
+  cap_add: [NET_ADMIN, SYS_ADMIN, SYS_NICE]
   security_opt: ["apparmor:unconfined"]
   devices: [/dev/net/tun]
   sysctls: {net.ipv4.ip_forward: 1}

@@ -10,9 +10,11 @@ use tokio::sync::watch;
 use crate::container::{ContainerSpec, StopSignal};
 use crate::exit::Expiry;
 
-/// How long the kernel may take to confirm a pause. docs/design/fencing.md gives a container 1 s to stop, and SIGKILL needs the rest.
+/// How long before a pause the supervisor prepares it. Preparing hundreds of containers takes longer than [`PAUSING_MAX`].
+pub(crate) const PREPARING_AHEAD: Duration = Duration::from_secs(3);
+/// How long pausing may take. docs/design/fencing.md gives a container 1 s to stop, and SIGKILL needs the rest.
 const PAUSING_MAX: Duration = Duration::from_millis(500);
-/// The time between two checks whether it has.
+/// The time between two attempts.
 const PAUSING_INTERVAL: Duration = Duration::from_millis(2);
 
 /// The terms on which a fenced container runs.
@@ -87,6 +89,8 @@ impl Phase {
 pub(crate) enum Due {
     /// Nothing before this time, if there is one.
     Nothing(Option<Duration>),
+    /// Prepare the pause that is due at this time.
+    Prepare(Duration),
     /// Begin to pause it, or go on with that. Check again at this time.
     Pause(Pause, Duration),
     Kill(Expiry),
@@ -127,7 +131,7 @@ impl Fence {
         matches!(*self.phase.borrow(), Phase::Killed { .. })
     }
 
-    /// The pause, if the kernel has confirmed it.
+    /// The pause, if no process runs any more.
     pub(crate) fn pause(&self) -> Option<Pause> {
         match *self.phase.borrow() {
             Phase::Paused(pause) => Some(pause),
@@ -160,7 +164,14 @@ impl Fence {
         };
         match *self.phase.borrow() {
             Phase::Running => match lease_end.map(|end| end.saturating_add(delay)) {
-                Some(deadline) if new_pause.since_boot < deadline => Due::Nothing(Some(deadline)),
+                Some(deadline) if new_pause.since_boot < deadline => {
+                    let is_near = now < deadline && deadline <= now + PREPARING_AHEAD;
+                    if is_near && !pause_limit.is_zero() {
+                        Due::Prepare(deadline)
+                    } else {
+                        Due::Nothing(Some(deadline))
+                    }
+                }
                 _ if pause_limit.is_zero() => Due::Kill(Expiry::Lease),
                 _ => pausing(new_pause),
             },
@@ -249,6 +260,18 @@ mod tests {
         assert_eq!(due(&fence, lease, 15), Due::Nothing(None));
         assert_eq!(fence.expiry(), Some(Expiry::Lease));
         assert_eq!(due(&Fence::new(None), None, 15), Due::Nothing(None));
+    }
+
+    #[test]
+    fn a_pause_is_prepared_shortly_before_it_and_preparing_does_not_delay_it() {
+        let (fence, lease) = (fence(5, 60), Some(seconds(10)));
+        assert_eq!(due(&fence, lease, 11), Due::Nothing(Some(seconds(15))));
+        assert_eq!(due(&fence, lease, 12), Due::Prepare(seconds(15)));
+        // Preparing other containers has taken until the deadline.
+        assert_eq!(
+            fence.due(lease, at(14), seconds(15)),
+            Due::Nothing(Some(seconds(15)))
+        );
     }
 
     #[test]

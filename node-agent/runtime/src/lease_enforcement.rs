@@ -15,7 +15,8 @@ use tokio::time::{Instant, sleep};
 
 use crate::container::{ContainerId, StopSignal};
 use crate::exit::Expiry;
-use crate::fence::{Due, Fence, Pause};
+use crate::fence::{Due, Fence, PREPARING_AHEAD, Pause};
+use crate::linux::priority::with_highest_priority;
 use crate::linux::proc::boot_id;
 use crate::run_table::RunTable;
 
@@ -35,6 +36,9 @@ pub(crate) trait Fenced: Send + Sync + 'static {
 
     /// Sends a signal. A paused container runs no instruction before it dies of SIGKILL.
     fn signal(self: &Arc<Self>, container: &Self::Container, signal: StopSignal);
+
+    /// Does the slow part of a pause beforehand. The container runs on. [`Fenced::pause`] works without this call, too.
+    fn prepare_pause(&self, container: &mut Self::Container);
 
     /// Begins to pause a container, or goes on with that. Returns true once none of its processes runs any more. The error
     /// completes "it could not be paused, because".
@@ -118,6 +122,17 @@ async fn keep_checking<F: Fenced>(fenced: Weak<F>, mut lease: watch::Receiver<Op
 
 /// Does what is due for each container. Returns when to check again.
 fn check<F: Fenced>(fenced: &Arc<F>) -> Option<Duration> {
+    let lease = fenced.lease();
+    let lease_end = *lease.until.borrow();
+    if lease_end.is_some_and(|end| end <= lease.clock.since_boot() + PREPARING_AHEAD) {
+        // At the usual priority, the supervisor of a busy node gets too little CPU time to pause all containers in time.
+        with_highest_priority(|| check_each(fenced))
+    } else {
+        check_each(fenced)
+    }
+}
+
+fn check_each<F: Fenced>(fenced: &Arc<F>) -> Option<Duration> {
     let clock = &*fenced.lease().clock;
     // One beginning for all pauses, so that their time limit holds however many containers there are.
     let began = Pause::new(clock.since_boot(), clock.wall());
@@ -128,6 +143,15 @@ fn check<F: Fenced>(fenced: &Arc<F>) -> Option<Duration> {
         let due = fence.due(lease_end, began, clock.since_boot());
         let check_at = carry_out(fenced, id, fence, container, due);
         next = next.into_iter().chain(check_at).min();
+    });
+    // Preparing is slow, so it gets only the time in which nothing is due for any container.
+    fenced.runs().for_each_fence(|_, fence, container| {
+        let now = clock.since_boot();
+        if let (Due::Prepare(_), Some(container)) = (fence.due(lease_end, began, now), container)
+            && next.is_some_and(|next| now < next)
+        {
+            fenced.prepare_pause(container);
+        }
     });
     next
 }
@@ -143,6 +167,7 @@ fn carry_out<F: Fenced>(
     let not_paused = |why: &str| Expiry::NotPaused(why.to_owned());
     let expiry = match (due, container.as_deref_mut()) {
         (Due::Nothing(check_at), _) => return check_at,
+        (Due::Prepare(deadline), _) => return Some(deadline),
         (Due::Kill(expiry), _) => expiry,
         (Due::Pause(..), None) => not_paused("it was still starting, or its supervisor was"),
         (Due::Pause(..), Some(_)) if fenced.runs().is_stopping() => not_paused("its node was stopping"),

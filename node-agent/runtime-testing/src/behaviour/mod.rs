@@ -29,13 +29,16 @@ use bosun_runtime::{
     Prepared, Runtime, RuntimeEvent, RuntimeKind, SandboxSpec, StreamRequest,
 };
 use futures::FutureExt as _;
-use tokio::sync::mpsc;
+use tokio::sync::{RwLock, mpsc};
 use tokio::time::{Instant, timeout};
 
 use crate::{InProcess, engines};
 
 /// How long to wait for an event.
 const WAIT_TIMEOUT: Duration = Duration::from_mins(1);
+
+/// The CPUs, which the checks of one test program share.
+static MACHINE: RwLock<()> = RwLock::const_new(());
 
 /// The machine's clock, which tests can advance.
 #[derive(Default)]
@@ -90,7 +93,18 @@ impl Rig {
     }
 
     /// Runs a check. Cleans up also after a failure, because an engine keeps what tests leave in it.
-    pub async fn check(mut self, check: impl AsyncFnOnce(&mut Self)) {
+    pub async fn check(self, check: impl AsyncFnOnce(&mut Self)) {
+        let _shared = MACHINE.read().await;
+        self.check_and_clean_up(check).await;
+    }
+
+    /// Runs a check that overloads the machine, while no other check runs.
+    pub async fn check_alone(self, check: impl AsyncFnOnce(&mut Self)) {
+        let _exclusive = MACHINE.write().await;
+        self.check_and_clean_up(check).await;
+    }
+
+    async fn check_and_clean_up(mut self, check: impl AsyncFnOnce(&mut Self)) {
         let result = AssertUnwindSafe(check(&mut self)).catch_unwind().await;
         self.clean_up().await;
         result.unwrap_or_else(|panic| std::panic::resume_unwind(panic));

@@ -96,7 +96,7 @@ pub async fn only_a_timely_request_under_a_lease_ends_a_pause(rig: &mut Rig) {
     rig.run_another("late").await;
     rig.connect().await;
     assert!(matches!(rig.found(&spec), RunState::Paused { .. }));
-    assert_eq!(ticks.count(), count);
+    ticks.assert_stopped_at(count);
     rig.resume(&spec).await;
     assert_eq!(rig.ended().await.exit_code, 7, "it gets SIGTERM after the pause");
 }
@@ -119,7 +119,8 @@ pub async fn commands_are_paused_with_their_container(rig: &mut Rig) {
         // The hang-up of a command includes SIGCONT.
         drop(command);
         rig.run_another(name).await;
-        assert_eq!((ticks.count(), of_command.count()), counts);
+        ticks.assert_stopped_at(counts.0);
+        of_command.assert_stopped_at(counts.1);
         rig.resume(&spec).await;
         ticks.go_on().await;
         of_command.end().await;
@@ -129,13 +130,64 @@ pub async fn commands_are_paused_with_their_container(rig: &mut Rig) {
     assert_eq!(rig.ended().await.reason, "Error");
 }
 
+/// The supervisor has prepared the pause by then.
+pub async fn a_container_runs_until_its_lease_ends(rig: &mut Rig) {
+    let (spec, ticks) = rig.ticking(|spec| spec.lease_delay = LEASE).await;
+    let end = rig.clock.instant() + LEASE;
+    rig.runtime().extend_lease(end);
+    rig.run_another("extended").await;
+    rig.clock
+        .go_ahead(end + LEASE - Duration::from_secs(2) - rig.clock.instant());
+    // The supervisor checks all containers before it takes a lease.
+    rig.extend_lease();
+    rig.run_another("prepared").await;
+    ticks.go_on().await;
+    rig.clock.go_ahead(2 * LEASE);
+    rig.paused().await;
+    let count = ticks.count();
+    rig.run_another("paused").await;
+    ticks.assert_stopped_at(count);
+    rig.resume(&spec).await;
+    ticks.go_on().await;
+}
+
+/// The busy processes are in the supervisor's session, so the kernel does not treat them as one group.
+pub async fn hundreds_of_containers_are_paused_on_a_busy_node(rig: &mut Rig) {
+    const PAUSED: usize = 250;
+    const BUSY_FOR_EACH_CPU: usize = 25;
+    let end = rig.clock.instant() + LEASE;
+    rig.runtime().extend_lease(end);
+    for number in 0..PAUSED {
+        let spec = ContainerSpec {
+            fenced: true,
+            pause_limit: LIMIT,
+            ..rig.shell(&format!("p{number}"), "sleep 1000; true")
+        };
+        rig.start(&spec).await;
+        rig.started().await;
+    }
+    let busy = BUSY_FOR_EACH_CPU * std::thread::available_parallelism().unwrap().get();
+    let spin = format!("for i in $(seq {busy}); do (while :; do :; done) & done; wait");
+    let load = rig.shell("load", &spin);
+    rig.start(&load).await;
+    rig.started().await;
+    // The last seconds pass in real time, because the supervisor uses them.
+    rig.clock
+        .go_ahead(end - Duration::from_secs(4) - rig.clock.instant());
+    for _ in 0..PAUSED {
+        rig.paused().await;
+    }
+    rig.runtime().signal(&load.id, StopSignal::Kill);
+    rig.ended().await;
+}
+
 pub async fn a_paused_container_is_killed_without_running_again(rig: &mut Rig) {
     let (spec, ticks, count) = rig.with_paused().await;
     rig.runtime().signal(&spec.id, StopSignal::Kill);
     let ended = rig.ended().await;
     assert_eq!((ended.exit_code, ended.reason.as_str()), (137, "Error"));
     ticks.end().await;
-    assert_eq!(ticks.count(), count);
+    ticks.assert_stopped_at(count);
     assert_no_control_group_is_left(rig);
 }
 
@@ -144,14 +196,14 @@ pub async fn a_node_that_stops_kills_paused_containers(rig: &mut Rig) {
     rig.runtime.take().unwrap().stop_all().await;
     let ended = rig.ended().await;
     assert_eq!((ended.exit_code, ended.reason.as_str()), (137, NODE_SHUTDOWN));
-    assert_eq!(ticks.count(), count);
+    ticks.assert_stopped_at(count);
 }
 
 pub async fn the_paused_containers_of_a_finished_pod_are_killed(rig: &mut Rig) {
     let (spec, ticks, count) = rig.with_paused().await;
     rig.runtime().clean_up(Cleanup::AllButOutput(spec.id.pod_uid));
     assert_eq!(rig.ended().await.exit_code, 137);
-    assert_eq!(ticks.count(), count);
+    ticks.assert_stopped_at(count);
 }
 
 pub async fn the_delay_and_the_pause_limit_hold_without_an_agent(rig: &mut Rig) {
@@ -168,7 +220,7 @@ pub async fn the_delay_and_the_pause_limit_hold_without_an_agent(rig: &mut Rig) 
     drop(rig.runtime.take());
     rig.clock.go_ahead(LIMIT);
     ticks.end().await;
-    assert_eq!(ticks.count(), count);
+    ticks.assert_stopped_at(count);
     rig.connect().await;
     assert_eq!(rig.reason(&spec).await, LEASE_EXPIRED);
 }
@@ -180,7 +232,7 @@ pub async fn paused_containers_after_the_death_of_their_supervisor(rig: &mut Rig
         let count = ticks.count();
         rig.replace_supervisor(|_| {}).await;
         ticks.end().await;
-        assert_eq!(ticks.count(), count);
+        ticks.assert_stopped_at(count);
         assert_no_control_group_is_left(rig);
         return;
     }
@@ -199,7 +251,7 @@ pub async fn paused_containers_after_the_death_of_their_supervisor(rig: &mut Rig
     let ended = rig.ended().await;
     assert_eq!(ended.reason, LEASE_EXPIRED);
     assert!(ended.message.contains("pause limit"), "{ended:?}");
-    assert_eq!(ticks.count(), count);
+    ticks.assert_stopped_at(count);
 }
 
 /// Such a container may have run beside its replacement.
@@ -217,7 +269,7 @@ pub async fn a_frozen_container_without_a_record_is_killed(rig: &mut Rig) {
     let lose_records = |rig: &Rig| std::fs::remove_dir_all(rig.supervisor.path().join("paused")).unwrap();
     rig.replace_supervisor(lose_records).await;
     assert_eq!(rig.reason(&spec).await, LEASE_EXPIRED);
-    assert_eq!(ticks.count(), count);
+    ticks.assert_stopped_at(count);
 }
 
 /// An engine can pause it all the same.
@@ -229,7 +281,7 @@ pub async fn a_process_without_a_pid_namespace_is_killed_and_says_why(rig: &mut 
         let count = ticks.count();
         rig.runtime().signal(&spec.id, StopSignal::Kill);
         assert_eq!(rig.ended().await.exit_code, 137);
-        assert_eq!(ticks.count(), count);
+        ticks.assert_stopped_at(count);
     } else {
         let ended = rig.ended().await;
         assert_eq!(ended.reason, LEASE_EXPIRED);

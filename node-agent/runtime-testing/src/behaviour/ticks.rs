@@ -50,6 +50,13 @@ impl Ticks {
         std::fs::metadata(&self.0).map_or(0, |metadata| metadata.len())
     }
 
+    /// Asserts that the process has not run since it had this count. A write that had begun may have ended since.
+    #[track_caller]
+    pub fn assert_stopped_at(&self, count: u64) {
+        let now = self.count();
+        assert!(now <= count + 1, "{count} ticks have become {now}");
+    }
+
     /// Waits for the next tick.
     pub async fn go_on(&self) {
         let before = self.count();

@@ -36,14 +36,19 @@ impl<E: Engine> Fenced for Shared<E> {
         self.send_signal(container, signal);
     }
 
-    fn pause(&self, container: &mut EngineContainer) -> Result<bool, String> {
+    fn prepare_pause(&self, container: &mut EngineContainer) {
         if container.freezer.is_none() {
             container.freezer = self.find_freezer(container);
         }
+    }
+
+    fn pause(&self, container: &mut EngineContainer) -> Result<bool, String> {
+        self.prepare_pause(container);
         let freezer = container.freezer.as_ref();
         let freezer = freezer.ok_or("the supervisor does not see its processes, or their control group")?;
-        let is_frozen = freezer.freeze(&*self.host.disk);
-        is_frozen.map_err(|error| format!("its control group cannot be frozen ({error})"))
+        let frozen = freezer.freeze(&*self.host.disk);
+        frozen.map_err(|error| format!("its control group cannot be frozen ({error})"))?;
+        Ok(true)
     }
 
     fn resume(&self, container: &mut EngineContainer) -> io::Result<()> {

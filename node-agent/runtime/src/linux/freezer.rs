@@ -71,22 +71,23 @@ impl Freezer {
         Ok(())
     }
 
-    /// Asks the kernel to freeze the group. Returns whether all its processes are frozen by now.
-    pub(crate) fn freeze(&self, disk: &dyn Disk) -> io::Result<bool> {
+    /// Freezes the group. Afterwards none of its processes runs another instruction: the kernel interrupts those that are on a CPU, and
+    /// stops each before it returns to user mode.
+    ///
+    /// Does not wait until the kernel reports the group as frozen. For that, each process has to get a CPU and finish its system
+    /// call, which can take seconds on a busy node.
+    pub(crate) fn freeze(&self, disk: &dyn Disk) -> io::Result<()> {
         let Control { file, frozen, .. } = self.control();
-        write(disk, &self.directory.join(file), frozen)?;
-        Ok(self.is_frozen(disk))
+        write(disk, &self.directory.join(file), frozen)
     }
 
-    /// Whether the kernel confirms that all processes are frozen.
+    /// Whether the group is frozen, in the sense of [`Self::freeze`].
     pub(crate) fn is_frozen(&self, disk: &dyn Disk) -> bool {
-        match self.version {
-            Version::One => self.has_line(disk, "freezer.state", "FROZEN"),
-            Version::Two => self.has_line(disk, "cgroup.events", "frozen 1"),
-        }
+        let Control { file, frozen, .. } = self.control();
+        self.has_line(disk, file, frozen) || self.has_line(disk, file, "FREEZING")
     }
 
-    /// Whether the group is neither frozen nor about to be.
+    /// Whether the group exists and is not frozen.
     pub(crate) fn is_thawed(&self, disk: &dyn Disk) -> bool {
         let Control { file, thawed, .. } = self.control();
         self.has_line(disk, file, thawed)

@@ -16,6 +16,7 @@ pub(crate) mod namespace_pause;
 pub mod namespaces;
 pub(crate) mod orphans;
 pub(crate) mod pid_namespace;
+pub(crate) mod priority;
 pub mod proc;
 pub(crate) mod process_tree;
 pub(crate) mod propagation;

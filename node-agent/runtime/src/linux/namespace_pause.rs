@@ -1,6 +1,6 @@
 //! Pauses all processes of a PID namespace except its init process, which still has to end the namespace when the supervisor
-//! dies. Nothing is prepared for that at the start of a container. The processes are moved into a frozen control group or, where
-//! none can be created, get SIGSTOP.
+//! dies. The processes are moved into a control group that is then frozen or, where none can be created, get SIGSTOP. They
+//! do not start in that group, because joining one takes longer than the rest of a container's start.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -14,7 +14,10 @@ use super::freezer::Freezer;
 use super::pid_namespace::PidNamespace;
 use super::proc::{descendants, thread_states};
 
-/// A pause that has begun.
+/// How many rounds follow each other at once. Under load, the supervisor may wait long for its next turn.
+const ROUNDS_AT_ONCE_MAX: usize = 4;
+
+/// A pause that is prepared, or has begun.
 pub(crate) struct NamespacePause {
     means: Means,
     /// The processes of the previous round, if none of them ran.
@@ -28,47 +31,60 @@ enum Means {
 }
 
 impl NamespacePause {
-    /// Changes nothing yet.
-    pub(crate) fn new(freezer: Option<Freezer>) -> Self {
+    /// Moves the processes into the group, where they run on. `entered` are those whose parent is outside the namespace.
+    pub(crate) fn prepare(
+        disk: &dyn Disk,
+        freezer: Option<Freezer>,
+        namespace: &PidNamespace,
+        entered: &[i32],
+    ) -> Self {
+        if let Some(freezer) = &freezer
+            && let Some(pids) = processes(disk, namespace, entered)
+        {
+            // The pause moves what is missing, and reports the error.
+            drop(freezer.add(disk, &pids));
+        }
         Self {
             means: freezer.map_or(Means::Signals(BTreeSet::new()), Means::Freezer),
             standing: None,
         }
     }
 
-    /// Does one round: pauses the processes that are found. `entered` are those whose parent is outside the namespace.
+    /// Pauses the processes that are found, in rounds. Returns true when nothing runs any more.
     ///
-    /// Returns true when nothing runs any more. Processes fork and exit while they are listed, so two rounds have to find the same
-    /// ones standing still, and the namespace must have no others.
+    /// Processes fork and exit while they are listed, so two rounds have to find the same ones standing still, and the namespace
+    /// must have no others.
     pub(crate) fn advance(
         &mut self,
         disk: &dyn Disk,
         namespace: &PidNamespace,
         entered: &[i32],
     ) -> io::Result<bool> {
-        let before = self.standing.take();
-        let init = namespace.init_pid();
-        let mut pids = BTreeSet::new();
-        for root in entered.iter().chain([&init]) {
-            let Some(family) = descendants(disk, *root) else {
+        if let Means::Freezer(freezer) = &self.means {
+            // First, so that each further process stops as soon as it is moved.
+            freezer.freeze(disk)?;
+        }
+        for _ in 0..ROUNDS_AT_ONCE_MAX {
+            let before = self.standing.take();
+            let Some(pids) = processes(disk, namespace, entered) else {
                 return Ok(false);
             };
-            pids.extend(family);
-        }
-        pids.remove(&init);
-        let stand_still = match &mut self.means {
-            Means::Freezer(freezer) => {
-                // First, so that each process stops as soon as it is moved.
-                freezer.freeze(disk)?;
-                freezer.add(disk, &pids)?;
-                freezer.is_frozen(disk)
+            let is_unchanged = before.as_ref() == Some(&pids);
+            match &mut self.means {
+                Means::Freezer(_) if is_unchanged => {}
+                Means::Freezer(freezer) => freezer.add(disk, &pids)?,
+                Means::Signals(stopped) => {
+                    if !stop(disk, &pids, stopped)? {
+                        return Ok(false);
+                    }
+                }
             }
-            Means::Signals(stopped) => stop(disk, &pids, stopped)?,
-        };
-        let is_paused =
-            stand_still && before.as_ref() == Some(&pids) && count_processes(disk, init)? == pids.len() + 1;
-        self.standing = stand_still.then_some(pids);
-        Ok(is_paused)
+            let count = self.standing.insert(pids).len();
+            if is_unchanged && count_processes(disk, namespace.init_pid())? == count + 1 {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Lets the processes go on.
@@ -93,6 +109,17 @@ impl NamespacePause {
             freezer.kill(disk);
         }
     }
+}
+
+/// The processes of the namespace, without its init process. `None` if the kernel does not list the children of one.
+fn processes(disk: &dyn Disk, namespace: &PidNamespace, entered: &[i32]) -> Option<BTreeSet<i32>> {
+    let init = namespace.init_pid();
+    let mut pids = BTreeSet::new();
+    for root in entered.iter().chain([&init]) {
+        pids.extend(descendants(disk, *root)?);
+    }
+    pids.remove(&init);
+    Some(pids)
 }
 
 /// Sends SIGSTOP to the processes that run, and adds them to `stopped`. Returns true if none ran.

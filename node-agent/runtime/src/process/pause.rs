@@ -31,22 +31,37 @@ impl Fenced for Shared {
         container.signal(&*self.host.disk, signal);
     }
 
+    fn prepare_pause(&self, container: &mut ProcessContainer) {
+        let disk = &*self.host.disk;
+        let (None, Some(namespace), Some(recovered)) =
+            (&container.pause, &container.pid_namespace, self.recovered.get())
+        else {
+            return;
+        };
+        let (namespace, name) = (
+            Arc::clone(namespace),
+            cgroup_name(&container.spec.id, &recovered.owner),
+        );
+        container.freezer = Freezer::create(disk, &name);
+        let entered = container.entered_processes(disk);
+        container.pause = Some(NamespacePause::prepare(
+            disk,
+            container.freezer.clone(),
+            &namespace,
+            &entered,
+        ));
+    }
+
     fn pause(&self, container: &mut ProcessContainer) -> Result<bool, String> {
         let disk = &*self.host.disk;
-        let (Some(namespace), Some(recovered)) = (container.pid_namespace.clone(), self.recovered.get())
-        else {
-            return Err("it has no PID namespace of its own".to_owned());
-        };
+        self.prepare_pause(container);
         // Such a command is not among the container's commands yet.
         let is_command_starting = container.exec_starts.available_permits() < EXEC_STARTS_MAX;
-        container.forget_ended_commands(disk);
-        let mut entered = vec![container.pid.as_raw_nonzero().get()];
-        entered.extend(container.commands.iter().map(|command| command.pid));
-        let pause = container.pause.get_or_insert_with(|| {
-            container.freezer = Freezer::create(disk, &cgroup_name(&container.spec.id, &recovered.owner));
-            NamespacePause::new(container.freezer.clone())
-        });
-        let is_paused = pause.advance(disk, &namespace, &entered);
+        let entered = container.entered_processes(disk);
+        let (Some(namespace), Some(pause)) = (&container.pid_namespace, &mut container.pause) else {
+            return Err("it has no PID namespace of its own".to_owned());
+        };
+        let is_paused = pause.advance(disk, namespace, &entered);
         let is_paused = is_paused.map_err(|error| format!("its processes cannot be stopped ({error})"))?;
         Ok(is_paused && !is_command_starting)
     }
@@ -67,6 +82,13 @@ impl ProcessContainer {
             self.forget_ended_commands(disk);
             self.commands.push(command);
         }
+    }
+
+    /// Its processes whose parent is the supervisor.
+    fn entered_processes(&mut self, disk: &dyn Disk) -> Vec<i32> {
+        self.forget_ended_commands(disk);
+        let commands = self.commands.iter().map(|command| command.pid);
+        commands.chain([self.pid.as_raw_nonzero().get()]).collect()
     }
 
     fn forget_ended_commands(&mut self, disk: &dyn Disk) {

@@ -1,6 +1,6 @@
 //! Runs the checks of behaviour with each runtime.
 
-use bosun_runtime_testing::behaviour::Rig;
+use bosun_runtime_testing::behaviour::{Rig, pause_tests};
 use bosun_runtime_testing::{checks, unprivileged_checks};
 
 /// The checks for each way to pause containers.
@@ -8,6 +8,7 @@ macro_rules! pause_checks {
     ($rig:expr) => {
         checks!($rig;
             pause_tests::only_a_timely_request_under_a_lease_ends_a_pause,
+            pause_tests::a_container_runs_until_its_lease_ends,
             pause_tests::commands_are_paused_with_their_container,
             pause_tests::a_paused_container_is_killed_without_running_again,
             pause_tests::a_node_that_stops_kills_paused_containers,
@@ -67,6 +68,12 @@ mod process {
     checks!(Rig::privileged("process");
         network_tests::a_pod_without_a_network_of_its_own_has_no_address,
     );
+
+    #[tokio::test]
+    async fn hundreds_of_containers_are_paused_on_a_busy_node() {
+        let check = pause_tests::hundreds_of_containers_are_paused_on_a_busy_node;
+        Rig::privileged("process").await.check_alone(check).await;
+    }
 }
 
 mod docker {

@@ -161,7 +161,7 @@ async fn a_container_that_cannot_be_inspected_can_be_paused_and_killed() {
         let count = ticks.count();
         rig.runtime().signal(&spec.id, StopSignal::Kill);
         ticks.end().await;
-        assert_eq!(ticks.count(), count);
+        ticks.assert_stopped_at(count);
     })
     .await;
 }

@@ -131,6 +131,22 @@ fn system_crontabs_name_their_users() {
 }
 
 #[test]
+fn a_crontab_of_alpine_is_named_after_its_user() {
+    let place = TestDirectory::new();
+    std::fs::create_dir_all(place.path("etc/crontabs")).unwrap();
+    let file = place.file("etc/crontabs/nobody", "@daily a\n@daily a\n@daily a");
+    let manifests = place
+        .bosun(&format!("import crontab {file} --time-zone UTC"))
+        .succeeded();
+    let user = "/spec/jobTemplate/spec/template/spec/securityContext/runAsUser";
+    assert_eq!(fields(&manifests, user), [65_534; 3]);
+    assert_eq!(
+        fields(&manifests, "/metadata/name"),
+        ["nobody-a", "nobody-a-2", "nobody-a-3"]
+    );
+}
+
+#[test]
 fn long_names_stay_apart() {
     let name = |end: &str| {
         let manifests = import(&format!("--name {}{end}", "n".repeat(60)), "@daily a").succeeded();

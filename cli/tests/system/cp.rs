@@ -78,6 +78,18 @@ fn a_folder_comes_back_as_it_went() {
 }
 
 #[test]
+fn a_backslash_is_part_of_a_name_and_a_named_pipe_does_not_become_a_file() {
+    let cluster = with_claim(&format!(r"echo one >'/mnt/back\tslash'; {WAIT}"));
+    cluster.wait("pod/writer", "condition=Ready");
+    let (place, here) = (&cluster.place, text(&cluster.place.path("")));
+    cluster.ok("exec writer -- mkfifo /mnt/pipe");
+    let output = cluster.bosun(&format!("cp writer:/mnt {here}all"));
+    assert!(output.stderr.contains("pipe is left out") && !place.path("all/pipe").exists());
+    cluster.ok(&format!(r"cp writer:/mnt/back\tslash {here}one"));
+    assert_eq!(fs::read(place.path("one")).unwrap(), b"one\n");
+}
+
+#[test]
 fn a_claim_is_reached_after_its_pod_has_ended_and_within_limits() {
     let cluster = with_claim("echo rows >/mnt/dump");
     cluster.wait_field("pod/writer", ".status.phase", "Succeeded");

@@ -13,6 +13,7 @@ use std::fs;
 use std::io::{self, BufWriter, Read, Write};
 use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
+use tar::EntryType;
 use tokio::sync::mpsc;
 
 /// The most bytes in one message.
@@ -61,16 +62,32 @@ pub(super) fn pack(source: &Path, name: &str, chunks: mpsc::Sender<Bytes>) -> io
     builder.into_inner()?.flush()
 }
 
-/// Unpacks an archive into a new folder. Succeeds only after the last chunk.
-pub(super) fn unpack(chunks: mpsc::Receiver<Bytes>, folder: &Path) -> io::Result<()> {
+/// Unpacks an archive into a new folder. Succeeds only after the last chunk. Returns the named pipes and devices, which it leaves out.
+pub(super) fn unpack(chunks: mpsc::Receiver<Bytes>, folder: &Path) -> io::Result<Vec<PathBuf>> {
     let mut archive = tar::Archive::new(ChunkReader {
         chunks,
         rest: Bytes::new(),
     });
     // Everybody may write in a volume, but not in its copy.
     archive.set_mask(0o022);
-    archive.unpack(folder)?;
-    io::copy(&mut archive.into_inner(), &mut io::sink()).map(drop)
+    fs::create_dir_all(folder)?;
+    let (mut folders, mut left_out) = (Vec::new(), Vec::new());
+    for entry in archive.entries()? {
+        let mut entry = entry?;
+        match entry.header().entry_type() {
+            // The crate would create an empty file.
+            EntryType::Fifo | EntryType::Char | EntryType::Block => left_out.push(entry.path()?.into_owned()),
+            EntryType::Directory => folders.push(entry),
+            _ => drop(entry.unpack_in(folder)?),
+        }
+    }
+    // Last, and from the inside, because their modes may forbid writing.
+    folders.sort_by(|one, other| other.path_bytes().cmp(&one.path_bytes()));
+    for mut entry in folders {
+        entry.unpack_in(folder)?;
+    }
+    io::copy(&mut archive.into_inner(), &mut io::sink())?;
+    Ok(left_out)
 }
 
 /// A private folder for a download, on the file system of its target. It is removed when dropped.

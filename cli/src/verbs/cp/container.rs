@@ -98,9 +98,15 @@ impl Container<'_> {
             }
             exit => exit?.check()?,
         }
-        unpacked?
-            .and_then(|()| staging.finish(member, target))
-            .with_context(unwritable)
+        for path in unpacked?.with_context(unwritable)? {
+            let path = path.to_string_lossy();
+            let warning = format!(
+                "{} is left out, because it is a named pipe or a device",
+                path.escape_debug()
+            );
+            self.context.terminal.warning(&warning);
+        }
+        staging.finish(member, target).with_context(unwritable)
     }
 
     async fn upload(&self, local: &str, folder: &str, name: &str) -> Result<()> {
@@ -148,7 +154,10 @@ impl Container<'_> {
     }
 
     async fn exec(&self, mut start: DialogueStart, words: &[&str]) -> Result<(StreamSender, StreamReceiver)> {
-        start.command = words.iter().map(|&word| word.to_owned()).collect();
+        // GNU tar reads a backslash in a name as an escape. The tar of BusyBox does not, and would refuse the option.
+        let is_escaped = words[0] == "tar" && words.iter().any(|word| word.contains('\\'));
+        let prefix = ["env", "TAR_OPTIONS=--no-unquote"].iter().filter(|_| is_escaped);
+        start.command = prefix.chain(words).map(|&word| word.to_owned()).collect();
         let streams = self.client.exec(start).await;
         streams.with_context(|| format!("cannot run {} in pod {}", words[0], self.start.pod))
     }

@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result, ensure};
 use bosun_core::cron::TimeZones;
 use bosun_core::kinds::cron_job::SCHEDULE_RULES_ANNOTATION;
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 /// Label: the crontab that a CronJob comes from.
@@ -50,7 +50,8 @@ pub(super) struct Converter<'a> {
     options: &'a Options,
     machine: &'a Machine,
     zone: &'a str,
-    names: BTreeSet<String>,
+    /// The names that were given, each with the last number that was put behind it.
+    names: BTreeMap<String, usize>,
 }
 
 impl<'a> Converter<'a> {
@@ -59,7 +60,7 @@ impl<'a> Converter<'a> {
             options,
             machine,
             zone,
-            names: BTreeSet::new(),
+            names: BTreeMap::new(),
         }
     }
 
@@ -78,7 +79,7 @@ impl<'a> Converter<'a> {
                     variables.insert(name.clone(), value.clone());
                 }
                 Ok(Line::Entry { schedule, rest }) => {
-                    if rest.contains("+%") {
+                    if rest.contains("+%") && self.machine.dialect != Dialect::Busybox {
                         let warning =
                             r"the command ends at the first %, as in cron; write \% in the format of a date";
                         converted.warnings.push((number, warning.to_owned()));
@@ -131,7 +132,7 @@ impl<'a> Converter<'a> {
         let job = self.job_spec(user, &words, variables.clone())?;
         let prefix = prefix(&crontab.name);
         let name = self.unused_name(&format!("{prefix}-{}", program_name(&command)));
-        Ok(json!({
+        let mut cron_job = json!({
             "apiVersion": "batch/v1",
             "kind": "CronJob",
             "metadata": {"name": name, "labels": {CRONTAB_LABEL: prefix}, "annotations": annotations},
@@ -145,7 +146,11 @@ impl<'a> Converter<'a> {
                     "spec": job,
                 },
             },
-        }))
+        });
+        if self.machine.dialect == Dialect::Busybox {
+            cron_job["spec"]["concurrencyPolicy"] = json!("Forbid");
+        }
+        Ok(cron_job)
     }
 
     fn job_spec(
@@ -184,11 +189,13 @@ impl<'a> Converter<'a> {
     }
 
     fn unused_name(&mut self, wanted: &str) -> String {
-        let (mut name, mut number) = (wanted.to_owned(), 1);
-        while !self.names.insert(name.clone()) {
+        let (mut name, mut number) = (wanted.to_owned(), self.names.get(wanted).copied().unwrap_or(1));
+        while self.names.contains_key(&name) {
             number += 1;
             name = format!("{wanted}-{number}");
         }
+        self.names
+            .extend([(name.clone(), 1), (wanted.to_owned(), number)]);
         name
     }
 }
@@ -197,8 +204,8 @@ fn variable_warning(name: &str, value: &str, dialect: Dialect) -> Option<&'stati
     match name {
         _ if value.is_empty() => None,
         "MAILTO" => Some("has no effect: `bosun logs` shows the output, and a Notification reports failures"),
-        "CRON_TZ" | "RANDOM_DELAY" if dialect == Dialect::Debian => {
-            Some("takes effect, as in cronie; Debian's cron ignores it")
+        "CRON_TZ" | "RANDOM_DELAY" if dialect != Dialect::Cronie => {
+            Some("takes effect, as in cronie; the crons of Debian and BusyBox ignore it")
         }
         "PATH" if value.contains('$') => Some("keeps its $ as text, as in cron; write out the folders"),
         _ => None,

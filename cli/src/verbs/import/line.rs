@@ -14,13 +14,15 @@ pub(super) enum Line {
     Entry { schedule: String, rest: String },
 }
 
-/// Whose rules count where the two programs differ.
+/// Whose rules count where the programs differ.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Dialect {
     /// Ignores CRON_TZ and RANDOM_DELAY, and reads `\\` in a command as `\`.
     Debian,
     /// The cron of Red Hat, SUSE and Arch.
     Cronie,
+    /// The crond of Alpine. `%` is plain text, and a line does not start while its last run goes on.
+    Busybox,
 }
 
 /// Each line of a file, or why it cannot be imported. Fails if the file is not text.
@@ -102,6 +104,9 @@ fn unquoted(text: &str) -> Result<String> {
 
 /// The text for the shell, and its standard input, which follows the first `%` without a backslash.
 pub(super) fn command_and_input(text: &str, dialect: Dialect) -> (String, String) {
+    if dialect == Dialect::Busybox {
+        return (text.trim_end().to_owned(), String::new());
+    }
     let mut command = String::new();
     let mut chars = text.chars();
     while let Some(char) = chars.next() {
@@ -135,5 +140,9 @@ mod tests {
     fn only_debian_halves_backslashes() {
         assert_eq!(command_and_input(r"a\\b\\%c", Dialect::Debian).0, r"a\b\");
         assert_eq!(command_and_input(r"a\\b\\%c", Dialect::Cronie).0, r"a\\b\\");
+        assert_eq!(
+            command_and_input("echo 100%done", Dialect::Busybox).0,
+            "echo 100%done"
+        );
     }
 }

@@ -43,7 +43,20 @@ pub(super) struct Machine {
 impl Machine {
     /// Reads the settings of this machine.
     pub(super) fn read() -> Self {
-        let defaults = [("SHELL", "/bin/sh"), ("PATH", "/usr/bin:/bin")];
+        let is_busybox =
+            fs::canonicalize("/usr/sbin/crond").is_ok_and(|program| program.ends_with("busybox"));
+        let (dialect, path) = if is_busybox {
+            // Its commands inherit the PATH of the service.
+            (
+                Dialect::Busybox,
+                "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
+            )
+        } else if Path::new("/etc/debian_version").exists() {
+            (Dialect::Debian, "/usr/bin:/bin")
+        } else {
+            (Dialect::Cronie, "/usr/bin:/bin")
+        };
+        let defaults = [("SHELL", "/bin/sh"), ("PATH", path)];
         let mut variables = BTreeMap::from(defaults.map(|(name, value)| (name.to_owned(), value.to_owned())));
         for path in VARIABLE_FILES {
             for text in fs::read_to_string(path).unwrap_or_default().lines() {
@@ -52,13 +65,8 @@ impl Machine {
                 }
             }
         }
-        let is_debian = Path::new("/etc/debian_version").exists();
         Self {
-            dialect: if is_debian {
-                Dialect::Debian
-            } else {
-                Dialect::Cronie
-            },
+            dialect,
             variables,
             users: RefCell::default(),
         }
@@ -106,6 +114,7 @@ impl Machine {
             Dialect::Debian => name
                 .chars()
                 .all(|char| char.is_ascii_alphanumeric() || "-_".contains(char)),
+            Dialect::Busybox => self.user(name).is_ok(),
             Dialect::Cronie => {
                 !name.starts_with(['.', '#']) && !BACKUP_ENDINGS.iter().any(|end| name.ends_with(end))
             }

@@ -153,7 +153,11 @@ fn owner(
     if options.system || options.user.is_some() || is_system_path {
         return Ok(options.user.clone());
     }
-    if path.starts_with("/var/spool/cron") {
+    if path.starts_with("/var/spool/cron")
+        || path
+            .parent()
+            .is_some_and(|folder| folder.ends_with("etc/crontabs"))
+    {
         return Ok(path.file_name().map(|name| name.to_string_lossy().into_owned()));
     }
     let first_words: Vec<&str> = lines

@@ -47,6 +47,8 @@ pub(super) fn devices(disk: &dyn Disk) -> BTreeMap<String, Vec<Device>> {
         .collect()
 }
 
+const ALL: &str = "all";
+
 /// Entries with the same files and variables are one device. NVIDIA lists each GPU by its index and by its UUID.
 fn merge_aliases(entries: Vec<Device>) -> Vec<Device> {
     let mut devices: Vec<Device> = Vec::new();
@@ -72,8 +74,12 @@ fn read(disk: &dyn Disk, path: &Path) -> Result<(String, Vec<Device>), String> {
     let specification: Specification =
         serde_json::from_value(document.to_json()).map_err(|error| error.to_string())?;
     check_resource(&specification.kind)?;
-    // By convention, this entry stands for all the others together.
-    let entries = specification.devices.iter().filter(|entry| entry.name != "all");
+    // By convention, this entry stands for all the others together. On WSL 2, there are no others.
+    let is_alone = specification.devices.len() == 1;
+    let entries = specification
+        .devices
+        .iter()
+        .filter(|entry| is_alone || entry.name != ALL);
     let devices = entries
         .map(|entry| specification.device(entry))
         .collect::<Result<_, _>>()?;
@@ -123,6 +129,8 @@ impl Specification {
             .name
             .as_str()
             .map_or_else(|| entry.name.to_string(), str::to_owned);
+        let cdi_name = Some(format!("{}={name}", self.kind));
+        let name = if name == ALL { "0".to_owned() } else { name };
         check_device(&name)?;
         let edits = [&self.container_edits, &entry.container_edits];
         let variables = edits.iter().flat_map(|edits| &edits.env).map(|variable| {
@@ -142,7 +150,7 @@ impl Specification {
         Ok(Device {
             variables: variables.collect::<Result<_, String>>()?,
             for_engine: ContainerDevice {
-                cdi_name: Some(format!("{}={name}", self.kind)),
+                cdi_name,
                 needs_cdi: edits.iter().any(|edits| !edits.others.is_empty()),
                 files: files.collect(),
                 nvidia_id: None,

@@ -172,6 +172,18 @@ fn each_device_of_cdi_specifications_counts_once() {
 }
 
 #[test]
+fn the_entry_all_is_one_device_if_there_is_no_other() {
+    let wsl =
+        "{kind: nvidia.com/gpu, devices: [{name: all, containerEdits: {deviceNodes: [{path: /dev/dxg}]}}]}";
+    let devices = start(&machine(&[("/etc/cdi/nvidia.yaml", wsl)]), "").unwrap();
+    let names = devices.offers[RESOURCE]
+        .devices
+        .iter()
+        .map(|gpu| gpu.for_engine.cdi_name.as_deref());
+    assert!(names.eq([Some("nvidia.com/gpu=all")]));
+}
+
+#[test]
 fn gpus_are_hidden_only_where_the_operator_has_named_them() {
     let check = |options, pod: &Pod| visible(&start(&machine(&DRIVER), options).unwrap(), pod);
     assert_eq!(check("", &pod("p", 0)), ["unset"; 2]);

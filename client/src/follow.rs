@@ -65,6 +65,7 @@ impl Follow {
                 continue;
             };
             match watch.next().await {
+                Ok(change) if is_known(&self.known, &change) => {}
                 Ok(change) => {
                     match change.kind {
                         ChangeKind::Added | ChangeKind::Modified => {
@@ -81,6 +82,18 @@ impl Follow {
             }
         }
     }
+}
+
+/// Later pages of a list are newer than its version, so the watch from there repeats changes that they have.
+fn is_known(known: &BTreeMap<Key, Object>, change: &Change) -> bool {
+    let version = |object: &Object| object.metadata().resource_version.parse::<u64>().ok();
+    let versions = known
+        .get(&change.object.key())
+        .and_then(version)
+        .zip(version(&change.object));
+    versions.is_some_and(|(known, changed)| {
+        changed < known || (changed == known && change.kind != ChangeKind::Deleted)
+    })
 }
 
 /// The changes between the known objects and a list, ordered by key, deletions first.
@@ -129,6 +142,21 @@ mod tests {
         let mut pod = scripted_server::pod(name, version);
         pod.metadata_mut().uid = uid.to_owned();
         pod
+    }
+
+    #[test]
+    fn a_change_that_a_later_page_had_is_not_told_again() {
+        let listed = pod("a", "1", "7");
+        let known = BTreeMap::from([(listed.key(), listed)]);
+        for (kind, version, expected) in [
+            (ChangeKind::Deleted, "5", true),
+            (ChangeKind::Added, "6", true),
+            (ChangeKind::Modified, "7", true),
+            (ChangeKind::Modified, "10", false),
+        ] {
+            let object = pod("a", "1", version);
+            assert_eq!(is_known(&known, &Change { kind, object }), expected, "{version}");
+        }
     }
 
     #[test]

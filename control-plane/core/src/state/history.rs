@@ -4,6 +4,8 @@ use bosun_proto::{Key, Kind, Object, Shared};
 use imbl::Vector;
 use prost::Message;
 
+use super::write::version_of;
+
 /// At most this many changes are kept.
 pub(super) const HISTORY_CHANGES_MAX: usize = 50_000;
 /// The most memory that the changes may occupy, in bytes; then the oldest are dropped. About 4,000 changes of pods
@@ -12,6 +14,8 @@ pub(super) const HISTORY_CHANGES_MAX: usize = 50_000;
 pub(super) const HISTORY_BYTES_MAX: usize = 24 << 20;
 /// The same while a reader still needs the oldest change, see [`History::keep_after`].
 const NEEDED_BYTES_MAX: usize = 8 * HISTORY_BYTES_MAX;
+/// A change that costs more is large: that of an object with about 64 KiB.
+const LARGE_BYTES: usize = MEMORY_PER_ENCODED * (64 << 10);
 /// How much more memory an object takes than its encoding: measured 7.0 for a finished pod of a Job, 6.6 for the Job, 4.6 for
 /// an Event, 7.6 for a Node.
 const MEMORY_PER_ENCODED: usize = 7;
@@ -93,15 +97,38 @@ pub struct TooOld {
 }
 
 /// A window of changes that ends with the newest one.
+///
+/// Changes of large objects have a budget of their own. When that is used up, they are dropped from the middle of the window. So they
+/// end only the watches that would see them.
 #[derive(Clone, Debug)]
 pub struct History {
-    /// Changes are complete after this version.
+    /// The window begins after this version.
     floor: u64,
-    /// Each with its [`Change::cost`], which takes a walk through the object to know.
-    changes: Vector<(Change, usize)>,
+    changes: Vector<Slot>,
+    /// The cost of the changes that are not large.
     bytes: usize,
+    /// The version and the cost of each large change that is kept, and the sum of these costs.
+    large: Vector<(u64, usize)>,
+    large_bytes: usize,
+    /// No change after this version was dropped.
+    complete_after: u64,
     /// A reader has not got the changes after this version yet.
     needed_after: Option<u64>,
+}
+
+/// One version in the window.
+#[derive(Clone, Debug)]
+struct Slot {
+    /// Has neither an old nor a new object if it was dropped.
+    change: Change,
+    /// Its part of [`History::bytes`], which takes a walk through the object to know.
+    cost: usize,
+}
+
+impl Slot {
+    fn is_dropped(&self) -> bool {
+        self.change.old.is_none() && self.change.new.is_none()
+    }
 }
 
 impl History {
@@ -111,6 +138,9 @@ impl History {
             floor: version,
             changes: Vector::new(),
             bytes: 0,
+            large: Vector::new(),
+            large_bytes: 0,
+            complete_after: version,
             needed_after: None,
         }
     }
@@ -121,14 +151,16 @@ impl History {
         self.needed_after = version;
     }
 
-    fn is_too_long(&self) -> bool {
-        let is_oldest_needed = self.needed_after == Some(self.floor);
-        let bytes_max = if is_oldest_needed {
+    /// The budget, if the change with this version is the next to go.
+    fn bytes_max(&self, oldest: u64) -> usize {
+        if self
+            .needed_after
+            .is_some_and(|after| (self.complete_after..oldest).contains(&after))
+        {
             NEEDED_BYTES_MAX
         } else {
             HISTORY_BYTES_MAX
-        };
-        self.changes.len() > HISTORY_CHANGES_MAX || self.bytes > bytes_max
+        }
     }
 
     pub(super) fn push(&mut self, change: Change) {
@@ -137,38 +169,94 @@ impl History {
             self.floor + self.changes.len() as u64 + 1,
             "versions have no gaps"
         );
-        let cost = change.cost();
+        let mut cost = change.cost();
+        if cost > LARGE_BYTES {
+            self.large.push_back((change.version, cost));
+            self.large_bytes += std::mem::replace(&mut cost, size_of::<Slot>());
+        }
         self.bytes += cost;
-        self.changes.push_back((change, cost));
-        while self.is_too_long() {
-            let Some((oldest, cost)) = self.changes.pop_front() else {
+        self.changes.push_back(Slot { change, cost });
+        while self.changes.len() > HISTORY_CHANGES_MAX || self.bytes > self.bytes_max(self.floor + 1) {
+            let Some(oldest) = self.changes.pop_front() else {
                 break;
             };
-            self.bytes -= cost;
-            self.floor = oldest.version;
+            self.bytes -= oldest.cost;
+            self.floor = oldest.change.version;
+            self.complete_after = self.complete_after.max(self.floor);
+        }
+        while let Some((version, cost)) = self.large.front().copied()
+            && (version <= self.floor || self.large_bytes > self.bytes_max(version))
+        {
+            self.large.pop_front();
+            self.large_bytes -= cost;
+            self.drop_up_to(version);
+        }
+    }
+
+    /// Drops a change, and the earlier changes of its object, which share memory with it.
+    fn drop_up_to(&mut self, version: u64) {
+        self.complete_after = self.complete_after.max(version);
+        let mut next = Some(version);
+        while let Some(place) = next.and_then(|version| version.checked_sub(self.floor + 1))
+            && let Some(slot) = usize::try_from(place)
+                .ok()
+                .and_then(|place| self.changes.get_mut(place))
+        {
+            slot.change.new = None;
+            next = slot.change.old.take().as_ref().map(version_of);
         }
     }
 
     /// The changes after `version`, oldest first.
     pub fn since(&self, version: u64) -> Result<impl Iterator<Item = &Change>, TooOld> {
-        if version < self.floor {
+        let slots = self.slots_since(version, self.complete_after)?;
+        Ok(slots.map(|slot| &slot.change))
+    }
+
+    /// The same for the objects of one kind, in one namespace or in all. It may reach further back.
+    pub fn since_of<'a>(
+        &'a self,
+        version: u64,
+        kind: Kind,
+        namespace: Option<&'a str>,
+    ) -> Result<impl Iterator<Item = &'a Change>, TooOld> {
+        let is_wanted = move |slot: &&Slot| {
+            let key = &slot.change.key;
+            key.kind == kind
+                && namespace.is_none_or(|wanted| key.namespace == wanted || key.namespace.is_empty())
+        };
+        let mut oldest = self.floor;
+        if version < self.complete_after {
+            let dropped = self
+                .slots_since(version, oldest)?
+                .filter(is_wanted)
+                .filter(|slot| slot.is_dropped());
+            oldest = dropped.last().map_or(oldest, |slot| slot.change.version);
+        }
+        Ok(self
+            .slots_since(version, oldest)?
+            .filter(is_wanted)
+            .map(|slot| &slot.change))
+    }
+
+    fn slots_since(&self, version: u64, oldest: u64) -> Result<impl Iterator<Item = &Slot>, TooOld> {
+        if version < oldest {
             return Err(TooOld {
                 asked: version,
-                oldest: self.floor,
+                oldest,
             });
         }
         let skip = usize::try_from(version - self.floor)
             .unwrap_or(usize::MAX)
             .min(self.changes.len());
-        let changes = self.changes.focus().narrow(skip..).into_iter();
-        Ok(changes.map(|(change, _)| change))
+        Ok(self.changes.focus().narrow(skip..).into_iter())
     }
 }
 
 #[cfg(test)]
 mod tests {
     use bosun_proto::Resource;
-    use bosun_proto::core_v1::Namespace;
+    use bosun_proto::core_v1::{ConfigMap, Namespace};
 
     use super::*;
 
@@ -217,7 +305,7 @@ mod tests {
         let mut oldest_after = |needed_after, versions: std::ops::RangeInclusive<u64>| {
             history.keep_after(needed_after);
             versions.for_each(|version| history.push(replaced(version)));
-            history.floor
+            history.complete_after
         };
         assert_eq!(oldest_after(Some(2), 1..=20), 2);
         assert_eq!(oldest_after(Some(10), 21..=21), 10);
@@ -245,6 +333,43 @@ mod tests {
             });
         }
         assert_eq!(history.since(2).map(Iterator::count), Ok(18));
+    }
+
+    #[test]
+    fn a_large_object_ends_only_the_watches_that_would_see_it_and_its_memory_is_freed() {
+        let mut history = History::starting_at(0);
+        let mut stored: Option<Object> = None;
+        let mut first = None;
+        for version in 1..=100 {
+            if version % 2 == 0 {
+                history.push(change(version));
+                continue;
+            }
+            let mut large = ConfigMap::default();
+            large.data.insert("a".to_owned(), "x".repeat(1 << 20));
+            large.metadata_mut().namespace = "team".to_owned();
+            large.metadata_mut().resource_version = version.to_string();
+            let large = Object::from(large);
+            first.get_or_insert_with(|| std::sync::Arc::downgrade(ConfigMap::from_object(&large).unwrap()));
+            history.push(Change {
+                version,
+                key: large.key(),
+                old: stored.replace(large.clone()),
+                new: Some(large),
+            });
+        }
+        let count = |version, kind, namespace| {
+            history
+                .since_of(version, kind, namespace)
+                .map(Iterator::count)
+                .ok()
+        };
+        assert_eq!(count(0, Kind::Namespace, None), Some(50));
+        assert_eq!(count(0, Kind::ConfigMap, Some("other")), Some(0));
+        assert_eq!(count(92, Kind::ConfigMap, Some("team")), None);
+        assert_eq!(count(92, Kind::ConfigMap, None), None);
+        assert_eq!(count(93, Kind::ConfigMap, None), Some(3));
+        assert!(history.since(92).is_err() && first.unwrap().upgrade().is_none());
     }
 
     #[test]

@@ -82,7 +82,11 @@ impl Watch {
             Freshness::NotOlderThan(version) | Freshness::Exactly(version) => {
                 let snapshot = replica.snapshot();
                 // Refused here rather than in the stream, after a successful status.
-                if let Err(too_old) = snapshot.history().since(version) {
+                if let Err(too_old) =
+                    snapshot
+                        .history()
+                        .since_of(version, selection.kind, selection.namespace.as_deref())
+                {
                     return Err(Refusal::Expired(too_old.to_string()));
                 }
                 Some(version)
@@ -161,7 +165,10 @@ impl Watch {
 /// The next events after a version, and the version up to which they are complete.
 fn changes_in(snapshot: &Snapshot, selection: &Selection, after: u64) -> Result<(Vec<Event>, u64), TooOld> {
     let mut events = Vec::new();
-    for change in snapshot.history().since(after)? {
+    for change in snapshot
+        .history()
+        .since_of(after, selection.kind, selection.namespace.as_deref())?
+    {
         events.extend(seen(change, selection));
         if events.len() == CHANGES_AT_ONCE {
             return Ok((events, change.version));
@@ -171,9 +178,6 @@ fn changes_in(snapshot: &Snapshot, selection: &Selection, after: u64) -> Result<
 }
 
 fn seen(change: &Change, selection: &Selection) -> Option<Event> {
-    if change.key.kind != selection.kind {
-        return None;
-    }
     let before = change.old.as_ref().filter(|object| selection.matches(object));
     let after = change.new.as_ref().filter(|object| selection.matches(object));
     match (before, after) {

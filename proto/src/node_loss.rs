@@ -28,6 +28,8 @@ pub const LEASE_EXPIRED: &str = "LeaseExpired";
 pub const NODE_SHUTDOWN: &str = "NodeShutdown";
 /// Part of `status.declaredFeatures` of a node whose agent follows `status.onNodeLoss` of pods.
 pub const NODE_LOSS_POLICIES: &str = "bosun.dev/node-loss-policies";
+/// Part of `status.declaredFeatures` of a node that can pause no container.
+pub const CANNOT_PAUSE: &str = "bosun.dev/cannot-pause";
 /// The annotation of a Node that tells its agent's data directory from a copy of that directory.
 pub const DATA_DIRECTORY_ANNOTATION: &str = "bosun.dev/data-directory";
 /// The taint by which an operator says that the machine of a node is off. Source: Kubernetes.

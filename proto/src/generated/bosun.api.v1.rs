@@ -2489,7 +2489,8 @@ pub struct RunJobRequest {
     #[prost(string, tag = "1")]
     pub namespace: ::prost::alloc::string::String,
     /// Any text of up to 256 bytes that names this run, such as "invoices-2026-12". Requests with the same key and the same work start one
-    /// Job, also if it was deleted meanwhile, as long as the servers keep its record. The Job's name gets a digest of the key at its end.
+    /// Job, also if it was deleted meanwhile. The servers keep a key for a year, and the newest 100,000 of a namespace.
+    /// The Job's name gets a digest of the key at its end.
     /// Without a key, a Job with a name keeps it and is started once while it exists. Other work is started with each request.
     #[prost(string, tag = "2")]
     pub key: ::prost::alloc::string::String,

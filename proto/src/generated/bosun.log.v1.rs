@@ -100,7 +100,7 @@ impl ::prost::Name for Command {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Write {
-    #[prost(oneof = "write::Write", tags = "1, 2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "write::Write", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
     pub write: ::core::option::Option<write::Write>,
 }
 /// Nested message and enum types in `Write`.
@@ -121,6 +121,8 @@ pub mod write {
         Expect(super::Expect),
         #[prost(message, tag = "7")]
         Progress(super::Progress),
+        #[prost(message, tag = "8")]
+        UseKey(super::UseKey),
     }
 }
 impl ::prost::Name for Write {
@@ -333,6 +335,27 @@ impl ::prost::Name for Progress {
         "/bosun.log.v1.Progress".into()
     }
 }
+/// Records that the key of a request has started this Job; belongs in the transaction that creates the Job. The Job's name stands for
+/// the key. Fails if the key has started a Job before. From format 7 on.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UseKey {
+    #[prost(string, tag = "1")]
+    pub namespace: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub job: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub job_uid: ::prost::alloc::string::String,
+}
+impl ::prost::Name for UseKey {
+    const NAME: &'static str = "UseKey";
+    const PACKAGE: &'static str = "bosun.log.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.log.v1.UseKey".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.log.v1.UseKey".into()
+    }
+}
 /// No write: the transaction fails unless the object is at that version (0: does not exist).
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Expect {
@@ -351,7 +374,7 @@ impl ::prost::Name for Expect {
         "/bosun.log.v1.Expect".into()
     }
 }
-/// The head of a snapshot of the state, before its objects and then the remembered requests.
+/// The head of a snapshot of the state, before its objects, the remembered requests and the used keys.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StateHeader {
     #[prost(uint64, tag = "1")]
@@ -368,6 +391,9 @@ pub struct StateHeader {
     pub newest_format: u32,
     #[prost(uint64, tag = "21")]
     pub newest_format_since: u64,
+    /// 0 before format 7.
+    #[prost(uint64, tag = "22")]
+    pub used_key_count: u64,
 }
 impl ::prost::Name for StateHeader {
     const NAME: &'static str = "StateHeader";
@@ -377,6 +403,52 @@ impl ::prost::Name for StateHeader {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/bosun.log.v1.StateHeader".into()
+    }
+}
+/// A key that has started a Job.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UsedKey {
+    #[prost(message, optional, tag = "1")]
+    pub key: ::core::option::Option<UseKey>,
+    #[prost(message, optional, tag = "2")]
+    pub time: ::core::option::Option<
+        super::super::super::k8s::io::apimachinery::pkg::apis::meta::v1::Time,
+    >,
+    /// Absent while the Job exists, and if it was deleted before it had ended.
+    #[prost(message, optional, tag = "3")]
+    pub end: ::core::option::Option<JobEnd>,
+}
+impl ::prost::Name for UsedKey {
+    const NAME: &'static str = "UsedKey";
+    const PACKAGE: &'static str = "bosun.log.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.log.v1.UsedKey".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.log.v1.UsedKey".into()
+    }
+}
+/// How a Job has ended.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct JobEnd {
+    #[prost(bool, tag = "1")]
+    pub is_complete: bool,
+    /// The reason of its condition Failed.
+    #[prost(string, tag = "2")]
+    pub reason: ::prost::alloc::string::String,
+    #[prost(int32, tag = "3")]
+    pub succeeded: i32,
+    #[prost(int32, tag = "4")]
+    pub failed: i32,
+}
+impl ::prost::Name for JobEnd {
+    const NAME: &'static str = "JobEnd";
+    const PACKAGE: &'static str = "bosun.log.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.log.v1.JobEnd".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.log.v1.JobEnd".into()
     }
 }
 /// What a client's request did, to answer its repetitions.

@@ -65,6 +65,9 @@ pub struct Welcome {
     /// Containers can have volumes. Supervisors from before this field do not say it.
     #[prost(bool, tag = "6")]
     pub mounts_volumes: bool,
+    /// No container can be paused. Supervisors from before this field do not say it.
+    #[prost(bool, tag = "7")]
+    pub cannot_pause: bool,
 }
 impl ::prost::Name for Welcome {
     const NAME: &'static str = "Welcome";

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
-use std::ops::Range;
 
 use bosun_proto::core_v1::{Node, Service, ServiceSpec};
 use bosun_proto::networking_v1::{Ingress, IngressClass, NetworkPolicy};
@@ -14,9 +13,6 @@ use crate::kinds::{ingress, ingress_class, node, service};
 use crate::network::FreeNumbers;
 use crate::refusal::Refusal;
 use crate::state::{Allocation, Snapshot};
-
-/// Source: Kubernetes' default.
-const NODE_PORTS: Range<u32> = 30_000..32_768;
 
 /// Gives a valid Service the address and node ports that it lacks, and checks those that it asks for.
 pub(super) fn allocate(snapshot: &Snapshot, object: &mut Object) -> Result<(), Refusal> {
@@ -72,7 +68,7 @@ fn allocate_node_ports(
     spec: &mut ServiceSpec,
     free: &mut FreeNumbers,
 ) -> Result<(), FieldError> {
-    let (first, last) = (NODE_PORTS.start, NODE_PORTS.end - 1);
+    let (first, last) = (service::NODE_PORTS.start, service::NODE_PORTS.end - 1);
     let holder =
         |port: i32| Allocation::node_port(port).find_map(|wanted| snapshot.other_holder(wanted, key));
     let mut own: BTreeSet<i32> = spec
@@ -88,10 +84,13 @@ fn allocate_node_ports(
             let used_up = || {
                 format!("the node ports from {first} to {last} are used up: delete a Service that has one")
             };
-            let port = free.pick(NODE_PORTS, is_free).ok_or_else(used_up)?.cast_signed();
+            let port = free
+                .pick(service::NODE_PORTS, is_free)
+                .ok_or_else(used_up)?
+                .cast_signed();
             own.insert(port);
             Ok(port)
-        } else if !NODE_PORTS.contains(&asked.cast_unsigned()) {
+        } else if !service::NODE_PORTS.contains(&asked.cast_unsigned()) {
             Err(format!(
                 "{asked} is out of range: must be from {first} to {last}; the type LoadBalancer listens on other ports"
             ))

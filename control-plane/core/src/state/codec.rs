@@ -29,7 +29,9 @@ use crate::kinds::job::node_losses::NODE_LOSSES_FORMAT;
 /// The state records at which version the newest format began, for its digest.
 /// Services, Endpoints, EndpointSlices, Ingresses, IngressClasses and NetworkPolicies. No write takes an address, port or range that another
 /// object has.
-pub const ENTRY_FORMAT: u32 = 6;
+/// 7: a write uses the key of a Job, and the state keeps the used keys.
+/// The ports of a LoadBalancer in the range of node ports count against `services.nodeports`.
+pub const ENTRY_FORMAT: u32 = 7;
 
 /// From this format on, writes leave out parts of objects.
 const OMITTING_FORMAT: u32 = 5;
@@ -39,7 +41,7 @@ const WRITE_BYTES_MAX: usize = 700;
 /// A command in the log that this version of the program cannot read.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 #[error("{0}")]
-pub struct UnreadableCommand(&'static str);
+pub struct UnreadableCommand(pub(super) &'static str);
 
 /// An entry of the log that this version of the program cannot read.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
@@ -61,6 +63,7 @@ impl Command {
             | Write::Bind { .. }
             | Write::Count(_)
             | Write::Progress(_)
+            | Write::UseKey { .. }
             | Write::Expect { .. } => 0,
         };
         let writes = self.writes.iter();
@@ -149,7 +152,12 @@ fn omitted_from(wire: &log::Write) -> Option<OmittedParts> {
     match wire.write.as_ref()? {
         Wire::Create(create) => create.omitted,
         Wire::Replace(replace) => replace.omitted,
-        Wire::Delete(_) | Wire::Bind(_) | Wire::Count(_) | Wire::Progress(_) | Wire::Expect(_) => None,
+        Wire::Delete(_)
+        | Wire::Bind(_)
+        | Wire::Count(_)
+        | Wire::Progress(_)
+        | Wire::UseKey(_)
+        | Wire::Expect(_) => None,
     }
 }
 
@@ -221,6 +229,11 @@ fn write_to_wire(write: Write, omitted: Option<OmittedParts>) -> log::write::Wri
         }),
         Write::Count(count) => Wire::Count(count),
         Write::Progress(progress) => Wire::Progress(progress),
+        Write::UseKey { job, job_uid } => Wire::UseKey(log::UseKey {
+            namespace: job.namespace.to_string(),
+            job: job.name.to_string(),
+            job_uid,
+        }),
         Write::Expect { key, version } => Wire::Expect(log::Expect {
             key: Some(key_to_wire(&key)),
             version,
@@ -256,6 +269,10 @@ fn write_from_wire(wire: log::Write, format: u32) -> Result<Write, UnreadableCom
             }),
             Wire::Count(count) => Write::Count(count),
             Wire::Progress(progress) => Write::Progress(progress),
+            Wire::UseKey(used) => Write::UseKey {
+                job: Key::new(Kind::Job, &used.namespace, &used.job),
+                job_uid: used.job_uid,
+            },
             Wire::Expect(expect) => Write::Expect {
                 key: key_from_wire(expect.key.as_ref())?,
                 version: expect.version,

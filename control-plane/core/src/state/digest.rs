@@ -34,7 +34,7 @@ impl NewestFormat {
     }
 }
 
-/// Writes the bytes that a digest covers: the version of the state, and its objects. Of an object that was last written before the newest
+/// Writes the bytes that a digest covers: the version of the state, its objects and its used keys. Of an object that was last written before the newest
 /// format began, only uid and version count, because an older release may have dropped fields that it did not know.
 pub fn write_digested(state: &Snapshot, out: &mut dyn Write) -> io::Result<()> {
     out.write_all(&state.version().to_le_bytes())?;
@@ -47,7 +47,10 @@ pub fn write_digested(state: &Snapshot, out: &mut dyn Write) -> io::Result<()> {
             out.write_all(&version.to_le_bytes())?;
         }
     }
-    Ok(())
+    state
+        .used_keys
+        .to_wire()
+        .try_for_each(|used| write_message(&used, out))
 }
 
 #[cfg(test)]

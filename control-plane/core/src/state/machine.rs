@@ -69,6 +69,11 @@ impl Machine {
     fn execute_as(&mut self, command: Command, format: u32) -> Outcome {
         let kept = if format < 5 { 0 } else { REQUESTS_KEPT };
         self.state.requests_mut().forget(command.time, kept);
+        for write in &command.writes {
+            if let Write::UseKey { job, .. } = write {
+                self.state.used_keys.expire(&job.namespace, command.time);
+            }
+        }
         if let Some(done) = self.state.done(&command.request_id) {
             return Outcome::Rejected(Rejection {
                 key: done.key.clone(),
@@ -195,6 +200,10 @@ fn perform(draft: &mut Snapshot, write: Write, time: Time) -> u64 {
         }
         Write::Count(count) => count_finished_pod(draft, &count, time),
         Write::Progress(progress) => note_progress(draft, &progress),
+        Write::UseKey { job, job_uid } => {
+            draft.used_keys.add(&job, job_uid, None, time);
+            0
+        }
         Write::Expect { .. } => 0,
     }
 }

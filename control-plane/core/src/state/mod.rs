@@ -30,6 +30,7 @@ mod requests_tests;
 mod services;
 mod snapshot;
 mod unassigned_pods;
+mod used_keys;
 mod waiting_pods;
 mod write;
 
@@ -48,6 +49,7 @@ pub use requests::{CompletedRequest, NO_REQUEST, RequestId};
 pub use snapshot::Snapshot;
 pub use unassigned_pods::Backlog;
 pub use unassigned_pods::BacklogPart;
+pub use used_keys::{USED_KEYS_FORMAT, UsedKey};
 pub use waiting_pods::WaitingPods;
 pub use write::{Command, Outcome, Reason, Rejection, Write};
 

@@ -34,6 +34,7 @@ pub(super) fn omit(writes: &mut [Write], state: &Snapshot) -> Vec<Option<Omitted
             | Write::Bind { .. }
             | Write::Count(_)
             | Write::Progress(_)
+            | Write::UseKey { .. }
             | Write::Expect { .. } => None,
         };
     }

@@ -1,4 +1,4 @@
-//! The state as bytes, for raft snapshots: a header, the objects and the remembered requests, each with its length in front.
+//! The state as bytes, for raft snapshots: a header, the objects, the remembered requests and the used keys, each with its length in front.
 //!
 //! The history is not part of it: a server that starts from a snapshot answers older watches with "too old".
 
@@ -34,7 +34,7 @@ pub enum DamagedSnapshot {
     /// A length in it makes no sense.
     #[error("the snapshot of the state says that a message in it has {0} bytes")]
     ImpossibleLength(usize),
-    /// A remembered request in it makes no sense.
+    /// A remembered request or a used key in it makes no sense.
     #[error("the snapshot of the state holds a request that cannot be read: {0}")]
     Request(#[from] UnreadableCommand),
     /// An object in it is of a kind this version does not know.
@@ -54,6 +54,7 @@ pub fn encode_snapshot(state: &Snapshot, out: &mut dyn Write) -> io::Result<()> 
         entry_format: state.entry_format(),
         newest_format: state.newest_format.format,
         newest_format_since: state.newest_format.since,
+        used_key_count: state.used_keys.len() as u64,
     };
     write_message(&header, out)?;
     for object in Kind::ALL.iter().flat_map(|kind| state.list(*kind, None)) {
@@ -62,7 +63,10 @@ pub fn encode_snapshot(state: &Snapshot, out: &mut dyn Write) -> io::Result<()> 
     for (request_id, done) in state.requests().iter() {
         write_message(&done.to_wire(request_id), out)?;
     }
-    Ok(())
+    state
+        .used_keys
+        .to_wire()
+        .try_for_each(|used| write_message(&used, out))
 }
 
 impl Snapshot {
@@ -109,6 +113,9 @@ impl Snapshot {
             let (request_id, mut done) = CompletedRequest::from_wire(&wire)?;
             done.version = done.version.saturating_add(skipped);
             state.requests_mut().remember(request_id, done);
+        }
+        for _ in 0..header.used_key_count {
+            state.used_keys.restore(read_message(bytes)?)?;
         }
         Ok(state)
     }

@@ -60,6 +60,7 @@ pub(super) fn check(state: &Snapshot, write: &Write) -> Result<(), Reason> {
                 })
             }
         }
+        Write::UseKey { job, .. } => state.used_key(job).map_or(Ok(()), |_| Err(Reason::AlreadyExists)),
         Write::Expect { key, version } => match state.version_of(key) {
             current if current == *version => Ok(()),
             0 => Err(Reason::NotFound),

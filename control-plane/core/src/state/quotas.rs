@@ -34,11 +34,11 @@ struct Limit {
 }
 
 impl QuotaUsage {
-    fn unused(name: Name, spec: &ResourceQuotaSpec) -> Self {
+    fn unused(name: Name, spec: &ResourceQuotaSpec, entry_format: u32) -> Self {
         let limits = spec.hard.iter().filter_map(|(resource, hard)| {
             Some(Limit {
                 resource: resource.clone(),
-                measure: Measure::named(resource)?,
+                measure: Measure::named(resource)?.in_format(entry_format),
                 hard: nanos(hard),
             })
         });
@@ -162,7 +162,11 @@ impl Snapshot {
                     Some(object),
                 ),
                 Write::Delete { key, .. } => (&*key.namespace, self.get(key), None),
-                Write::Bind { .. } | Write::Count(_) | Write::Progress(_) | Write::Expect { .. } => continue,
+                Write::Bind { .. }
+                | Write::Count(_)
+                | Write::Progress(_)
+                | Write::UseKey { .. }
+                | Write::Expect { .. } => continue,
             };
             for quota in self.quotas(namespace) {
                 for (place, more) in quota.differences(old, new) {
@@ -239,7 +243,21 @@ impl Snapshot {
             self.index.quotas.remove(&key.namespace, &key.name);
             return;
         };
-        let mut quota = QuotaUsage::unused(key.name.clone(), spec);
+        self.count_quota(key, spec, new);
+    }
+
+    /// Counts again by the rules of the present entry format.
+    pub(super) fn recount_quotas(&mut self) {
+        let quotas: Vec<Object> = self.list(Kind::ResourceQuota, None).cloned().collect();
+        for quota in &quotas {
+            if let Some(spec) = spec_of(Some(quota)) {
+                self.count_quota(&quota.key(), spec, Some(quota));
+            }
+        }
+    }
+
+    fn count_quota(&mut self, key: &Key, spec: &ResourceQuotaSpec, new: Option<&Object>) {
+        let mut quota = QuotaUsage::unused(key.name.clone(), spec, self.entry_format());
         let all = Kind::ALL
             .iter()
             .flat_map(|kind| self.list(*kind, Some(&key.namespace)));

@@ -50,9 +50,11 @@ impl CompletedRequest {
         let (uid, removed) = match write {
             Write::Create(object) | Write::Replace { object, .. } => (uid(object), false),
             Write::Delete { uid, .. } => (uid.clone(), true),
-            Write::Bind { .. } | Write::Count(_) | Write::Progress(_) | Write::Expect { .. } => {
-                (String::new(), false)
-            }
+            Write::Bind { .. }
+            | Write::Count(_)
+            | Write::Progress(_)
+            | Write::UseKey { .. }
+            | Write::Expect { .. } => (String::new(), false),
         };
         Self {
             time,

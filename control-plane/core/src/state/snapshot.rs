@@ -18,6 +18,7 @@ use super::open_pod::OpenPod;
 use super::placement::PlacementIndex;
 use super::protected_pods::ProtectedPodsByBudget;
 use super::requests::{CompletedRequest, RequestId, Requests};
+use super::used_keys::{UsedKey, UsedKeys};
 use super::waiting_pods::WaitingPods;
 use super::write::version_of;
 use crate::cron::TimeZones;
@@ -36,6 +37,7 @@ pub struct Snapshot {
     pub(super) index: Index,
     history: History,
     requests: Requests,
+    pub(super) used_keys: UsedKeys,
     time_zones: TimeZones,
 }
 
@@ -56,6 +58,7 @@ impl Snapshot {
             index: Index::default(),
             history: History::starting_at(version),
             requests: Requests::default(),
+            used_keys: UsedKeys::default(),
             time_zones: TimeZones::default(),
         }
     }
@@ -84,7 +87,9 @@ impl Snapshot {
     }
 
     pub(super) fn set_entry_format(&mut self, format: u32) {
-        self.entry_format = format;
+        if mem::replace(&mut self.entry_format, format) != format {
+            self.recount_quotas();
+        }
     }
 
     /// While this number stays the same, each key that has an owner keeps it; other keys may get one. It is the version
@@ -110,6 +115,11 @@ impl Snapshot {
     /// The result of a client's request, if it was carried out recently.
     pub fn done(&self, request_id: &RequestId) -> Option<&CompletedRequest> {
         self.requests.get(request_id).map(AsRef::as_ref)
+    }
+
+    /// The key that has started the Job of this name, which may be deleted by now.
+    pub fn used_key(&self, job: &Key) -> Option<&UsedKey> {
+        self.used_keys.get(job)
     }
 
     pub(super) fn requests(&self) -> &Requests {
@@ -393,6 +403,9 @@ impl Snapshot {
             },
         };
         self.version = version;
+        if let (Some(removed), None) = (&old, &new) {
+            self.used_keys.note_removal(&key, removed);
+        }
         self.update_index(&key, old.as_ref(), new.as_ref());
         let change = Change {
             version,

@@ -59,6 +59,13 @@ pub enum Write {
     /// Sets how many of a Job's pods are active, ready and terminating. Does not conflict with a [`Write::Count`] in
     /// the meantime. Fails unless the Job has that uid and that generation.
     Progress(Progress),
+    /// Records that a key has started the Job, whose name stands for the key. Fails if the key has started a Job before.
+    UseKey {
+        /// The Job.
+        job: Key,
+        /// Its uid.
+        job_uid: String,
+    },
     /// Writes nothing; fails unless the object is at that version (0: does not exist).
     Expect {
         /// Which object.
@@ -75,7 +82,7 @@ impl Write {
             Self::Create(object) | Self::Replace { object, .. } => object.kind(),
             Self::Delete { key, .. } | Self::Expect { key, .. } => key.kind,
             Self::Bind { .. } => Kind::Pod,
-            Self::Count(_) | Self::Progress(_) => Kind::Job,
+            Self::Count(_) | Self::Progress(_) | Self::UseKey { .. } => Kind::Job,
         }
     }
 
@@ -85,6 +92,7 @@ impl Write {
             Self::Create(object) | Self::Replace { object, .. } => object.key(),
             Self::Delete { key, .. } | Self::Expect { key, .. } => key.clone(),
             Self::Bind { pod, .. } => pod.clone(),
+            Self::UseKey { job, .. } => job.clone(),
             Self::Count(count) => Key::new(Kind::Job, &count.namespace, &count.job),
             Self::Progress(progress) => Key::new(Kind::Job, &progress.namespace, &progress.job),
         }
@@ -98,6 +106,7 @@ impl Write {
             | Self::Bind { .. }
             | Self::Count(_)
             | Self::Progress(_)
+            | Self::UseKey { .. }
             | Self::Expect { .. } => {}
         }
     }

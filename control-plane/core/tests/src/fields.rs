@@ -277,6 +277,7 @@ pub(crate) fn check(snapshot: &Snapshot, component: &str, writes: &[Write]) -> R
             Write::Count(_) => rights.counts,
             Write::Progress(_) => component == "job-controller",
             Write::Bind { .. } => component == "default-scheduler",
+            Write::UseKey { .. } => false,
             Write::Expect { .. } => true,
             Write::Replace { object, .. } => return may_change(rights, snapshot, object),
         };

@@ -295,3 +295,41 @@ fn should_have_endpoints_and_endpoint_slices_pointing_to_api_server() {
     assert_eq!(backends(&mut fixture, "kubernetes").len(), 2);
     assert_eq!(writes(&fixture.snapshot(), Ranges::DEFAULT, &servers), []);
 }
+
+#[test]
+fn the_ports_of_a_load_balancer_count_as_node_ports_in_that_range_from_entry_format_7_on() {
+    let mut fixture = Fixture::with_node();
+    fixture.apply(
+        "{apiVersion: v1, kind: ResourceQuota, metadata: {name: q}, spec: {hard: {services.nodeports: 2}}}",
+    );
+    let mut apply = |ports: &[u16]| {
+        let ports: Vec<_> = ports
+            .iter()
+            .map(|port| format!("{{name: p{port}, port: {port}}}"))
+            .collect();
+        let spec = format!(
+            "type: LoadBalancer, allocateLoadBalancerNodePorts: false, ports: [{}]",
+            ports.join(", ")
+        );
+        fixture.try_apply(&format!(
+            "{{apiVersion: v1, kind: Service, metadata: {{name: s}}, spec: {{{spec}}}}}"
+        ))
+    };
+    assert!(
+        apply(&[30_000, 30_001, 30_002])
+            .unwrap_err()
+            .contains("exceeded quota")
+    );
+    apply(&[80, 30_000, 30_001]).unwrap();
+    let mut machine = bosun_core::state::Machine::new(fixture.snapshot());
+    for (format, used) in [(6, "0"), (7, "2")] {
+        let commands = Vec::new();
+        machine
+            .apply(bosun_proto::log::Entry { commands, format })
+            .unwrap();
+        let counted = machine
+            .snapshot()
+            .quota_used(&Key::new(Kind::ResourceQuota, "default", "q"));
+        assert_eq!(counted["services.nodeports"].to_string(), used);
+    }
+}

@@ -5,7 +5,9 @@ use bosun_core::admission::{self, Admitted, DeleteRequest, Patch, ServerSideAppl
 use bosun_core::managed_fields::{FieldManager, STATUS};
 use bosun_core::refusal::Refusal;
 use bosun_core::stamp::Stamp;
-use bosun_core::state::{Change, CompletedRequest, Outcome, Reason, RequestId, Snapshot, Write};
+use bosun_core::state::{
+    Change, CompletedRequest, NO_REQUEST, Outcome, Reason, RequestId, Snapshot, USED_KEYS_FORMAT, Write,
+};
 use bosun_proto::{Key, Object, Time};
 
 use super::operations::Operations;
@@ -91,16 +93,7 @@ impl Operations {
         let has_generated_name =
             object.metadata().name.is_empty() && !object.metadata().generate_name.is_empty();
         let decide = |snapshot: &Snapshot, now| {
-            let mut entropy = || self.host().entropy.next_u64();
-            let admitted = admission::create(
-                snapshot,
-                options.tracked(snapshot, object.clone(), now),
-                &mut Stamp {
-                    now,
-                    entropy: &mut entropy,
-                },
-            );
-            self.authorization().check_write(snapshot, admitted?)
+            self.admit_creation(snapshot, options.tracked(snapshot, object.clone(), now), now)
         };
         // If a generated name is taken, another one may be free. The retry of a Job also changes its CronJob, which may be stale.
         self.write(
@@ -110,6 +103,25 @@ impl Operations {
             decide,
         )
         .await
+    }
+
+    /// Creates the Job that a key starts. Fails with [`Refusal::AlreadyExists`] if the key has started one before.
+    pub(crate) async fn create_for_key(&self, job: Object) -> Result<Written, Refusal> {
+        self.write(NO_REQUEST, false, is_stale, |snapshot, now| {
+            let mut admitted = self.admit_creation(snapshot, job.clone(), now)?;
+            if self.replica().raft().entry_format() >= USED_KEYS_FORMAT {
+                let (job, job_uid) = (admitted.object.key(), admitted.object.metadata().uid.clone());
+                admitted.writes.push(Write::UseKey { job, job_uid });
+            }
+            Ok(admitted)
+        })
+        .await
+    }
+
+    fn admit_creation(&self, snapshot: &Snapshot, object: Object, now: Time) -> Result<Admitted, Refusal> {
+        let entropy = &mut || self.host().entropy.next_u64();
+        let admitted = admission::create(snapshot, object, &mut Stamp { now, entropy })?;
+        self.authorization().check_write(snapshot, admitted)
     }
 
     /// Replaces an object apart from its status.

@@ -4,11 +4,11 @@ use bosun_core::access::rbac::AccessRequest;
 use bosun_core::refusal::Refusal;
 use bosun_core::state::Snapshot;
 use bosun_host::Host;
-use bosun_proto::api;
 use bosun_proto::api::{
     DialogueInput as StreamInput, DialogueOutput as StreamOutput, DialogueStart as StreamStart,
     FindJobRecordsRequest, FindJobRecordsResponse,
 };
+use bosun_proto::{Key, api};
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use tonic::Status;
@@ -148,6 +148,11 @@ impl Operations {
             version = snapshot?.version();
         }
         Ok(self.parts.job_records.find(request, version).await)
+    }
+
+    /// [`JobRecords::certainly_lacks`]
+    pub(crate) async fn certainly_has_no_record(&self, job: &Key, version: u64) -> bool {
+        self.parts.job_records.certainly_lacks(job, version).await
     }
 
     /// Refuses requests for streams that would fail, without opening anything. Any server can do this.

@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use bosun_core::job_records::{ended_since, version_of};
 use bosun_host::Host;
+use bosun_proto::Key;
 use bosun_proto::api::{FindJobRecordsRequest, FindJobRecordsResponse};
 use bosun_proto::records_v1::JobRecord;
 use tokio::sync::watch;
@@ -179,6 +180,19 @@ impl JobRecords {
             found.push(of_store.await.unwrap_or_default());
         }
         selection::merge(found, &request)
+    }
+
+    /// Whether no Job of this name has a record up to this version. False also if its record is still to come, or cannot be read.
+    pub(crate) async fn certainly_lacks(&self, job: &Key, version: u64) -> bool {
+        let wanted = hash(&[&job.namespace, &job.name]);
+        let mut lacks = *self.recorded.borrow() >= version;
+        for store in [&self.of_cron_jobs, &self.of_other_jobs] {
+            lacks &= store
+                .with(move |files| files.has(|[job, _]| *job == wanted))
+                .await
+                == Some(false);
+        }
+        lacks
     }
 
     /// Waits until the Jobs that have ended up to this version have their records. After a start, that may take longer

@@ -112,3 +112,28 @@ fn records_of_several_files_are_put_in_order() {
     assert_eq!(merged.records, [record("d", 9), record("c", 5)]);
     assert!(merged.more);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_record_that_is_late_or_unreadable_does_not_count_as_absent() {
+    let (host, _disk) = bosun_host_testing::host(1, WallTime::UNIX_EPOCH);
+    let replica = leading(&host).await;
+    let others = PeerServers::new(replica.clone(), &host, String::new());
+    let records = JobRecords::new(&host, &replica, Path::new("/data"), others);
+    let record = JobRecord {
+        metadata: Some(metadata("ran", "default")),
+        ..JobRecord::default()
+    };
+    records.keep(vec![record]).await;
+    let folder = Path::new("/data/job-records/of-other-jobs");
+    host.disk
+        .remove(&folder.join(&host.disk.list(folder).unwrap()[0]))
+        .unwrap();
+    for (name, version, expected) in [("ran", 0, false), ("new", 0, true), ("new", 1, false)] {
+        let job = Key::new(bosun_proto::Kind::Job, "default", name);
+        assert_eq!(
+            records.certainly_lacks(&job, version).await,
+            expected,
+            "{name} at {version}"
+        );
+    }
+}

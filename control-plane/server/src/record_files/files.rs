@@ -218,6 +218,14 @@ impl<R: FileRecord> RecordFiles<R> {
         }
     }
 
+    /// Whether the index has a record with such keys.
+    pub(crate) fn has(&self, is_wanted: impl Fn(&[u64; 2]) -> bool) -> bool {
+        self.files
+            .iter()
+            .flat_map(|file| &file.records)
+            .any(|record| is_wanted(&record.keys))
+    }
+
     /// Reads the records that have such keys, the newest first, until `take` breaks off.
     pub(crate) fn read_newest(
         &self,

@@ -1,7 +1,7 @@
 //! What a name in `spec.hard` counts. `apply` decides by this module, so a change of it needs a new entry format.
 
 use bosun_proto::absent_kinds::ABSENT_KINDS;
-use bosun_proto::core_v1::ServiceSpec;
+use bosun_proto::core_v1::{Service, ServiceSpec};
 use bosun_proto::{Kind, Object};
 
 use crate::kinds::pod::totals::ResourceList;
@@ -23,7 +23,10 @@ pub(crate) enum Measure {
     /// The bytes that claims request: all claims, or those of a StorageClass.
     Storage(Option<String>),
     LoadBalancers,
+    /// The node ports of Services, and the ports in that range on which the nodes listen for a LoadBalancer.
     NodePorts,
+    /// Only the node ports, as up to entry format 6.
+    AllocatedNodePorts,
 }
 
 impl Measure {
@@ -44,6 +47,14 @@ impl Measure {
                 .strip_prefix("count/")
                 .map_or_else(|| Self::compute(name), Self::objects),
         }
+    }
+
+    /// What it counts in entries of this format.
+    pub(crate) fn in_format(self, entry_format: u32) -> Self {
+        if self == Self::NodePorts && entry_format < 7 {
+            return Self::AllocatedNodePorts;
+        }
+        self
     }
 
     fn objects(resource: &str) -> Option<Self> {
@@ -107,10 +118,26 @@ impl Measure {
             {
                 ONE
             }
-            (Self::NodePorts, Object::Service(found)) => node_ports(service::spec(found)),
+            (Self::NodePorts, Object::Service(found)) => {
+                node_ports(service::spec(found)) + balanced_ports(found)
+            }
+            (Self::AllocatedNodePorts, Object::Service(found)) => node_ports(service::spec(found)),
             _ => 0,
         }
     }
+}
+
+fn balanced_ports(found: &Service) -> i128 {
+    let ports = service::spec(found)
+        .ports
+        .iter()
+        .filter(|_| service::is_balanced_by_nodes(found));
+    ports
+        .filter(|port| {
+            port.port != port.node_port && service::NODE_PORTS.contains(&port.port.cast_unsigned())
+        })
+        .map(|_| ONE)
+        .sum()
 }
 
 fn node_ports(spec: &ServiceSpec) -> i128 {

@@ -218,6 +218,9 @@ pub fn is_balanced_by_nodes(service: &Service) -> bool {
     spec(service).r#type == LOAD_BALANCER && spec(service).load_balancer_class.is_none()
 }
 
+/// Source: Kubernetes' default.
+pub(crate) const NODE_PORTS: std::ops::Range<u32> = 30_000..32_768;
+
 /// Whether ports without a node port get one.
 pub(crate) fn needs_node_ports(spec: &ServiceSpec) -> bool {
     spec.r#type == NODE_PORT

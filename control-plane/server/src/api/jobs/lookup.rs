@@ -9,6 +9,7 @@ use bosun_core::state::Snapshot;
 use bosun_proto::api::job_result::Outcome;
 use bosun_proto::api::{FindJobRecordsRequest, JobResult};
 use bosun_proto::batch_v1::Job;
+use bosun_proto::log::JobEnd;
 use bosun_proto::records_v1::JobRecord;
 use bosun_proto::{Key, Resource as _};
 
@@ -28,9 +29,23 @@ pub(super) async fn uid_of(operations: &Operations, key: &Key) -> Result<String,
     if let Some(job) = snapshot.get(key) {
         return Ok(job.metadata().uid.clone());
     }
+    if let Some(used) = snapshot
+        .used_key(key)
+        .filter(|used| !used.has_expired(operations.replica().now()))
+    {
+        return Ok(used.job_uid.clone());
+    }
+    // Only the records have Jobs without a key, and the keys from before the state kept them.
     let latest = records(operations, key).await?.into_iter().next();
-    let metadata = latest.and_then(|record| record.metadata);
-    Ok(metadata.ok_or_else(|| Refusal::NotFound(key.clone()))?.uid)
+    match latest.and_then(|record| record.metadata) {
+        Some(metadata) => Ok(metadata.uid),
+        None if operations.certainly_has_no_record(key, snapshot.version()).await => {
+            Err(Refusal::NotFound(key.clone()))
+        }
+        None => Err(Refusal::Unavailable(format!(
+            "this server cannot tell yet whether {key} has run, because it has not read all records of Jobs: try again, and see its log if this repeats"
+        ))),
+    }
 }
 
 /// The result of a Job; `None` if it has not ended in this state.
@@ -52,12 +67,17 @@ pub(super) async fn result(
                 .as_ref()
                 .is_some_and(|metadata| metadata.uid == uid)
         };
-        // A Job that was deleted before its start has no record.
-        records(operations, key)
-            .await?
-            .into_iter()
-            .find(is_meant)
-            .unwrap_or_default()
+        let recorded = records(operations, key).await?.into_iter().find(is_meant);
+        let of_key = || {
+            snapshot
+                .used_key(key)
+                .filter(|used| used.job_uid == uid)?
+                .end
+                .clone()
+                .map(record_of)
+        };
+        // A Job that was deleted before its start has neither.
+        recorded.or_else(of_key).unwrap_or_default()
     };
     let outcome = match record.result.as_str() {
         word if word == JobOutcome::Complete.word() => Outcome::Complete,
@@ -75,6 +95,22 @@ pub(super) async fn result(
         pod: record.pod,
         exit_code: record.exit_code,
     }))
+}
+
+/// What the state knows of a deleted Job whose record is gone, as after a restore.
+fn record_of(end: JobEnd) -> JobRecord {
+    let outcome = if end.is_complete {
+        JobOutcome::Complete
+    } else {
+        JobOutcome::Failed
+    };
+    JobRecord {
+        result: outcome.word().to_owned(),
+        reason: end.reason,
+        succeeded: end.succeeded,
+        failed: end.failed,
+        ..JobRecord::default()
+    }
 }
 
 /// The records of the Jobs of this name, the latest first.

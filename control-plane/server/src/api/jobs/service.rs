@@ -218,10 +218,14 @@ impl JobsService {
         let operations = self.0.authorize(requester, &wanted).await?;
         let has_run = !request_key.is_empty() && is_found(lookup::uid_of(&operations, &key).await)?;
         if !has_run {
-            match operations
-                .create(NO_REQUEST, job.clone(), &WriteOptions::default())
-                .await
-            {
+            let created = if request_key.is_empty() {
+                operations
+                    .create(NO_REQUEST, job.clone(), &WriteOptions::default())
+                    .await
+            } else {
+                operations.create_for_key(job.clone()).await
+            };
+            match created {
                 Ok(written) => {
                     let metadata = written.object.metadata();
                     return Ok(Started {

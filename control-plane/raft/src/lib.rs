@@ -41,7 +41,8 @@ use bosun_proto::log::Entry;
 
 pub use clocks::{ClockVerdict, Clocks};
 pub use election::leader_contact::{
-    CLOCK_DRIFT_PERCENT, ClockReadings, LastContact, LeaderContact, QuorumContact, Seen as SeenQuorum,
+    CLOCK_DRIFT_PERCENT, ClockReadings, ContactTracker, LastContact, LeaderContact, QuorumContact,
+    Seen as SeenQuorum,
 };
 pub use election::leadership::change_before;
 pub use election::leadership::{Leader, Leadership};

@@ -218,6 +218,8 @@ impl<M: StateMachine> RaftNode<M> {
     pub fn leader_contact(&self) -> LeaderContact {
         // Read before the voters, so that it does not count for a server that joins in between.
         let silence = self.inner.last_contact.silence(self.inner.host.clock.instant());
+        // A single server stays certain while its process is stopped, and begins no grace period for a short stop.
+        let silence = self.certain_contact().map_or(silence, |_| Duration::ZERO);
         let metrics = self.inner.raft.metrics();
         let metrics = metrics.borrow_watched();
         let stored = &metrics.membership_config;

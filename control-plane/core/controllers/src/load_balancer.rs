@@ -179,5 +179,5 @@ fn ready_address(node: &Node) -> Option<Ipv4Addr> {
         .filter(|address| address.r#type == "InternalIP");
     internal
         .find_map(|address| address.address.parse().ok())
-        .filter(|_| node::is_ready(node))
+        .filter(|_| node::gets_traffic(node))
 }

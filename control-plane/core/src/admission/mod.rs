@@ -89,6 +89,7 @@ pub fn warnings(snapshot: &Snapshot, object: &Object) -> Vec<String> {
     warnings.extend(pipeline::warning(snapshot, object));
     warnings.extend(priority::warning(snapshot, object));
     warnings.extend(missing_role::warning(snapshot, object));
+    warnings.extend(node_loss_policy::warning(snapshot, object));
     warnings.extend(network::policy_warning(snapshot, object));
     warnings
 }

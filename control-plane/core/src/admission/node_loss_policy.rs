@@ -1,12 +1,15 @@
 //! Chooses what happens to a pod when its node is cut off. The choice is recorded in the pod's status when the pod gets its
 //! node, so that the servers and the agent follow the same one. docs/design/fencing.md has the table.
 
-use bosun_proto::Resource;
+use bosun_proto::batch_v1::Job;
 use bosun_proto::core_v1::{Node, NodeLossPolicy, PersistentVolume, Pod, Volume};
 use bosun_proto::node_loss::{KEEP, ON_NODE_LOSS_ANNOTATION, PAUSE, STOP, WAIT, is_fenced};
+use bosun_proto::{Object, Resource};
 
+use super::{NODES_MAX, may_run_processes};
+use crate::kinds::job::node_losses::replaces_lost_pods;
 use crate::kinds::pod::node_loss_times::{DELAY, PAUSE_LIMIT};
-use crate::kinds::{node, persistent_volume, pod};
+use crate::kinds::{controller_of, cron_job, job, node, persistent_volume, pod, template};
 use crate::state::Snapshot;
 use crate::volumes::{ClaimOnNode, PodVolumes};
 
@@ -21,7 +24,7 @@ pub fn choose(snapshot: &Snapshot, pod: &Pod, volumes: &PodVolumes, node: &Node)
     let annotations = &pod.metadata().annotations;
     let action = match annotations.get(ON_NODE_LOSS_ANNOTATION) {
         Some(chosen) => chosen,
-        None => default_action(pod, &volumes.on(node), node),
+        None => default_action(snapshot, pod, &volumes.on(node), node),
     };
     Some(NodeLossPolicy {
         action: action.to_owned(),
@@ -34,7 +37,7 @@ pub fn choose(snapshot: &Snapshot, pod: &Pod, volumes: &PodVolumes, node: &Node)
     })
 }
 
-fn default_action(pod: &Pod, claims: &[ClaimOnNode<'_>], node: &Node) -> &'static str {
+fn default_action(snapshot: &Snapshot, pod: &Pod, claims: &[ClaimOnNode<'_>], node: &Node) -> &'static str {
     let is_on_node = |volume| persistent_volume::only_node(volume) == Some(node.metadata().name.as_str());
     if !is_fenced(pod) {
         KEEP
@@ -48,9 +51,64 @@ fn default_action(pod: &Pod, claims: &[ClaimOnNode<'_>], node: &Node) -> &'stati
     {
         // A frozen process keeps its locks on the NFS server, and they would block the replacement.
         STOP
+    } else if !node::can_pause(node, pod::spec(pod)) && !would_be_replaced(snapshot, pod) {
+        // The node would kill it instead, and its work would be lost.
+        WAIT
     } else {
         PAUSE
     }
+}
+
+fn would_be_replaced(snapshot: &Snapshot, pod: &Pod) -> bool {
+    match snapshot.controller::<Job>(pod.metadata()) {
+        Some(owner) => replaces_lost_pods(job::spec(owner)),
+        None => controller_of(pod.metadata()).is_some(),
+    }
+}
+
+/// Warns of pods that get the policy `pause`, although a node would have to kill them.
+pub(super) fn warning(snapshot: &Snapshot, object: &Object) -> Option<String> {
+    let (metadata, spec) = match object {
+        Object::Pod(found) => (Some(found.metadata()), pod::spec(found)),
+        _ => template(object).and_then(|found| Some((found.metadata.as_ref(), found.spec.as_deref()?)))?,
+    };
+    let pauses_by_default = || match object {
+        Object::Job(found) => replaces_lost_pods(job::spec(found)),
+        Object::CronJob(found) => {
+            let template = cron_job::spec(found).job_template.as_ref();
+            template
+                .and_then(|template| template.spec.as_deref())
+                .is_some_and(replaces_lost_pods)
+        }
+        Object::Deployment(_) | Object::ReplicaSet(_) => {
+            let mut sources = spec
+                .volumes
+                .iter()
+                .filter_map(|volume| volume.volume_source.as_ref());
+            sources.any(|source| source.persistent_volume_claim.is_some())
+        }
+        _ => matches!(object, Object::StatefulSet(_)),
+    };
+    let chosen = metadata.and_then(|metadata| metadata.annotations.get(ON_NODE_LOSS_ANNOTATION));
+    if !chosen.map_or_else(pauses_by_default, |chosen| chosen == PAUSE) {
+        return None;
+    }
+    let subject = if spec.host_pid && may_run_processes(snapshot) {
+        "a host process with hostPID".to_owned()
+    } else {
+        let unable = snapshot
+            .all::<Node>(None)
+            .take(NODES_MAX)
+            .find(|found| !node::can_pause(found, spec))?;
+        format!(
+            "a pod on node {}, whose agent lacks privileges,",
+            unable.metadata().name
+        )
+    };
+    Some(format!(
+        "{subject} cannot be paused, so its node kills it when the servers are out of reach for some seconds: to let it run on, give \
+         the pod the annotation {ON_NODE_LOSS_ANNOTATION}: {WAIT}"
+    ))
 }
 
 fn is_writable_nfs(pod: &Pod, volume: &Volume, claims: &[ClaimOnNode<'_>]) -> bool {

@@ -94,13 +94,7 @@ impl Fixture {
 
     /// The leader finds that the health of a node has changed, and writes what follows from it.
     pub(crate) fn set_node_health(&mut self, name: &str, health: NodeHealth) {
-        for plan in node_lifecycle::plans(
-            &self.snapshot(),
-            name,
-            health,
-            std::time::Duration::ZERO,
-            self.now,
-        ) {
+        for plan in node_lifecycle::plans(&self.snapshot(), name, health.into(), self.now) {
             let end = self.carry_out(node_lifecycle::NAME, plan);
             assert!(end.is_ok(), "nothing came in between: {end:?}");
         }

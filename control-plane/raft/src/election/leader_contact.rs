@@ -3,7 +3,7 @@
 //! A leader remembers since when a majority has answered it without a break ([`QuorumContact`]). Every server remembers
 //! its last contact with a leader in office ([`LastContact`]), so that it can tell an agent that there is none.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,18 +16,20 @@ use crate::types::ServerId;
 /// How much faster or slower than true time a clock may run, in hundredths.
 pub const CLOCK_DRIFT_PERCENT: u32 = 1;
 
+/// The longest round in which an agent asks the servers for a leader. It is the same in all releases, and leaders rely on it.
+pub(crate) const ROUND: Duration = Duration::from_secs(1);
+
 /// A leader's contact with its majority: unbroken since one time, certain until another. Both are times of the clock that
 /// goes on while the machine is suspended ([`bosun_host::Clock::boot_instant`]): a leader that wakes up must not trust the
 /// majority that it had before.
 ///
-/// At each moment between `since` and `until` there was an answered call to a majority that was sent at most one election timeout
-/// (the longest election timeout) before that moment, and this server knew of the answers by then. So another leader can
-/// only have been elected after the last of these calls was sent.
+/// While the contact is certain, a majority has answered a call that was sent at most the longest election timeout before. So another
+/// leader can only have been elected after that call was sent. While it is unbroken, no majority tells an agent that there is no leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QuorumContact {
     /// The term of the lead.
     pub term: u64,
-    /// The contact has no gap since.
+    /// The contact is unbroken since.
     pub since: Instant,
     /// The contact is certain before this time; `None` for a server that is its own majority.
     pub until: Option<Instant>,
@@ -52,9 +54,21 @@ impl ClockReadings {
         self.readings.push_back((instant, boot_instant));
     }
 
+    /// The same with times of the clock that goes on. Leaves out what is too long ago.
+    pub fn on_boot_clock(&self, seen: Seen) -> Seen {
+        let accepted = seen.accepted.iter();
+        Seen {
+            acknowledged: seen.acknowledged.and_then(|at| self.boot_instant(at)),
+            accepted: accepted
+                .filter_map(|(follower, at)| Some((*follower, self.boot_instant(*at)?)))
+                .collect(),
+            ..seen
+        }
+    }
+
     /// When it was `instant` by the pausing clock. If the machine may have been suspended around then, the earliest time
     /// that is possible. `None` if that is too long ago.
-    pub fn boot_instant(&self, instant: Instant) -> Option<Instant> {
+    fn boot_instant(&self, instant: Instant) -> Option<Instant> {
         let mut latest_first = self.readings.iter().rev();
         let (read_at, boot_instant) = latest_first.find(|(read_at, _)| *read_at <= instant)?;
         Some(*boot_instant + (instant - *read_at))
@@ -62,14 +76,41 @@ impl ClockReadings {
 }
 
 /// What the raft library knows of a leader's majority.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Seen {
     /// The term of the lead.
     pub term: u64,
-    /// This server is the only voter.
-    pub alone: bool,
+    /// The leader.
+    pub leader: ServerId,
+    /// The voters; two sets while they change, of each of which a majority is needed.
+    pub voters: Vec<BTreeSet<ServerId>>,
     /// When the calls were sent that a majority has answered last.
     pub acknowledged: Option<Instant>,
+    /// For each follower, when the latest call was sent that it has accepted.
+    pub accepted: BTreeMap<ServerId, Instant>,
+}
+
+impl Seen {
+    /// Whether the leader is the only voter.
+    pub(crate) fn is_alone(&self) -> bool {
+        self.voters.iter().flatten().all(|voter| *voter == self.leader)
+    }
+
+    /// Whether the gap between the last certain moment and this one was too short for any majority to say that there is no leader.
+    /// That needs one and the same majority that has accepted calls shortly before and after the gap.
+    fn bridges_gap_after(&self, before: &Self, election_timeout: Duration, now: Instant) -> bool {
+        let is_recent = |sent: Option<&Instant>, span| sent.is_some_and(|sent| now < *sent + span);
+        let never_said_so = |voter: &&ServerId| {
+            if **voter == self.leader {
+                return is_recent(before.acknowledged.as_ref(), ROUND + election_timeout);
+            }
+            is_recent(before.accepted.get(voter), ROUND + election_timeout)
+                && is_recent(self.accepted.get(voter), election_timeout)
+        };
+        let mut sets = self.voters.iter();
+        self.voters == before.voters
+            && sets.all(|voters| voters.iter().filter(never_said_so).count() > voters.len() / 2)
+    }
 }
 
 impl QuorumContact {
@@ -77,32 +118,35 @@ impl QuorumContact {
     pub fn holds(&self, now: Instant) -> bool {
         self.until.is_none_or(|until| now < until)
     }
+}
 
-    /// The contact at `now`, after `previous`. It is a new one when the previous was not certain any more, even if only for
-    /// a moment: nobody can say what happened meanwhile.
-    pub fn next(
-        previous: Option<Self>,
-        seen: Seen,
-        election_timeout: Duration,
-        now: Instant,
-    ) -> Option<Self> {
-        let until = if seen.alone {
+/// Follows a leader's contact with its majority.
+#[derive(Clone, Debug, Default)]
+pub struct ContactTracker {
+    /// The latest contact that was certain, and what was known then.
+    latest: Option<(QuorumContact, Seen)>,
+}
+
+impl ContactTracker {
+    /// The contact at `now`; `None` unless it is certain. `now` must be read after `seen`.
+    pub fn update(&mut self, seen: Seen, election_timeout: Duration, now: Instant) -> Option<QuorumContact> {
+        let until = if seen.is_alone() {
             None
         } else {
-            let until = seen.acknowledged? + election_timeout;
-            if now >= until {
-                return None;
-            }
-            Some(until)
+            Some(Some(seen.acknowledged? + election_timeout).filter(|until| now < *until)?)
         };
-        let unbroken = previous.filter(|previous| {
-            previous.term == seen.term && previous.until.is_none() == until.is_none() && previous.holds(now)
+        let unbroken = self.latest.as_ref().filter(|(previous, before)| {
+            previous.term == seen.term
+                && previous.until.is_none() == until.is_none()
+                && (previous.holds(now) || seen.bridges_gap_after(before, election_timeout, now))
         });
-        Some(Self {
+        let contact = QuorumContact {
             term: seen.term,
-            since: unbroken.map_or(now, |previous| previous.since),
+            since: unbroken.map_or(now, |(previous, _)| previous.since),
             until,
-        })
+        };
+        self.latest = Some((contact, seen));
+        Some(contact)
     }
 }
 
@@ -169,7 +213,7 @@ impl LeaderContact {
     pub fn knows_no_leader(&self, round: Duration) -> bool {
         let fast = 100 + CLOCK_DRIFT_PERCENT;
         let slow = 100 - CLOCK_DRIFT_PERCENT;
-        self.silence > (round + self.election_timeout) * fast / slow
+        self.silence > (round.max(ROUND) + self.election_timeout) * fast / slow
     }
 }
 
@@ -179,48 +223,60 @@ mod tests {
 
     const ELECTION_TIMEOUT: Duration = Duration::from_millis(300);
 
-    /// Plays what was seen at which millisecond; (since, until) after each.
-    fn play(steps: &[(u64, u64, bool, Option<u64>)]) -> Vec<Option<(u64, Option<u64>)>> {
+    /// Plays steps such as `1250:2:b=1200,c=900`: at this millisecond and in this term, leader `a` knows that its followers have
+    /// accepted the calls that were sent at these times. Returns since when the contact is unbroken after each step.
+    fn play(voters: &str, steps: &str) -> Vec<Option<u64>> {
         let start = Instant::now();
-        let at = |millis| start + Duration::from_millis(millis);
-        let millis = |at: Instant| u64::try_from((at - start).as_millis()).unwrap();
-        let mut contact = None;
-        let step = |(now, term, alone, acknowledged): &(u64, u64, bool, Option<u64>)| {
-            let seen = Seen {
-                term: *term,
-                alone: *alone,
-                acknowledged: acknowledged.map(at),
+        let at = |millis: &str| start + Duration::from_millis(millis.parse().unwrap());
+        let mut tracker = ContactTracker::default();
+        let step = |step: &str| {
+            let [now, term, accepted] = step.split(':').collect::<Vec<_>>()[..] else {
+                panic!("{step}")
             };
-            contact = QuorumContact::next(contact, seen, ELECTION_TIMEOUT, at(*now));
-            contact.map(|contact| (millis(contact.since), contact.until.map(millis)))
+            let accepted = accepted.split(',').filter_map(|pair| pair.split_once('='));
+            let accepted: BTreeMap<_, _> = accepted
+                .map(|(name, sent)| (name.as_bytes()[0].into(), at(sent)))
+                .collect();
+            let mut times: Vec<Instant> = accepted.values().copied().collect();
+            times.sort_unstable();
+            let seen = Seen {
+                term: term.parse().unwrap(),
+                leader: b'a'.into(),
+                voters: vec![voters.bytes().map(u64::from).collect()],
+                acknowledged: times.into_iter().rev().nth((voters.len() / 2).saturating_sub(1)),
+                accepted,
+            };
+            let contact = tracker.update(seen, ELECTION_TIMEOUT, at(now))?;
+            Some(u64::try_from((contact.since - start).as_millis()).unwrap())
         };
-        steps.iter().map(step).collect()
+        steps.split_whitespace().map(step).collect()
     }
 
     #[test]
-    fn contact_lasts_while_no_moment_is_without_a_recent_answer() {
-        let seen = play(&[
-            (1000, 2, false, None),
-            (1010, 2, false, Some(1000)),
-            (1250, 2, false, Some(1200)),
-            (1499, 2, false, Some(1480)),
-            // The next answer came when the one before was too old: something else may have happened in between.
-            (1781, 2, false, Some(1770)),
-            (2100, 2, false, Some(1770)),
-            (2200, 2, false, Some(2190)),
-            (2210, 3, false, Some(2205)),
-        ]);
-        let expected = [
-            None,
-            Some((1010, Some(1300))),
-            Some((1010, Some(1500))),
-            Some((1010, Some(1780))),
-            Some((1781, Some(2070))),
-            None,
-            Some((2200, Some(2490))),
-            Some((2210, Some(2505))),
-        ];
-        assert_eq!(seen, expected);
+    fn contact_is_certain_while_an_answer_is_recent_and_begins_anew_in_each_term() {
+        let since = play(
+            "abc",
+            "1000:2: 1010:2:b=1000 1250:2:c=1200 1500:2:c=1200 1510:3:c=1505",
+        );
+        assert_eq!(since, [None, Some(1010), Some(1010), None, Some(1510)]);
+    }
+
+    #[test]
+    fn a_gap_breaks_the_contact_unless_one_majority_was_heard_shortly_before_and_after_it() {
+        for (voters, steps, is_unbroken) in [
+            ("abc", "10:1:b=0 1299:1:b=1290", true),
+            ("abc", "10:1:b=0 1300:1:b=1290", false),
+            // `c` may have said that there is no leader just before its answer, and `b` may say so a second later.
+            ("abc", "10:1:b=0 400:1:b=0,c=390", false),
+            ("abc", "10:1:b=0,c=0 400:1:b=0,c=390", true),
+            ("abc", "10:1:b=0,c=0 290:1:b=280,c=0 1400:1:b=280,c=1390", false),
+            ("abcde", "10:1:b=0,c=0,d=0 900:1:c=890,d=890", true),
+            ("abcde", "10:1:b=0,c=0 900:1:c=890,d=890", false),
+            ("a", "10:1: 9000:1:", true),
+        ] {
+            let since = play(voters, steps).pop().unwrap();
+            assert_eq!(since.map(|since| since == 10), Some(is_unbroken), "{steps}");
+        }
     }
 
     #[test]
@@ -244,13 +300,18 @@ mod tests {
     }
 
     #[test]
-    fn a_server_alone_is_always_certain_and_begins_anew_when_others_come() {
-        let seen = play(&[
-            (0, 1, true, None),
-            (9000, 1, true, None),
-            (9100, 1, false, Some(9090)),
-        ]);
-        assert_eq!(seen, [Some((0, None)), Some((0, None)), Some((9100, Some(9390)))]);
+    fn a_server_that_was_alone_begins_anew_when_others_come() {
+        let (start, mut tracker) = (Instant::now(), ContactTracker::default());
+        for (voters, now) in [(vec![1], start), (vec![1, 2], start + ROUND)] {
+            let seen = Seen {
+                term: 1,
+                leader: 1,
+                voters: vec![voters.into_iter().collect()],
+                acknowledged: Some(now),
+                accepted: [(2, now)].into(),
+            };
+            assert_eq!(tracker.update(seen, ELECTION_TIMEOUT, now).unwrap().since, now);
+        }
     }
 
     #[test]

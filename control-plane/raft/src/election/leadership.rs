@@ -8,7 +8,7 @@ use openraft::rt::WatchReceiver;
 use openraft::{Instant, RaftMetrics, ServerState};
 use tokio::sync::watch;
 
-use super::leader_contact::{ClockReadings, LastContact, QuorumContact, Seen};
+use super::leader_contact::{ClockReadings, ContactTracker, LastContact, QuorumContact, ROUND, Seen};
 use super::probes::AcceptedProbes;
 use crate::role_watch::RoleWatch;
 use crate::types::{MetricsWatch, ServerAddress, ServerId, Types};
@@ -46,7 +46,7 @@ pub struct Leadership {
 
 impl Leadership {
     /// What `metrics` and the answers of the majority mean now, with a lease of the given length.
-    fn from_metrics(metrics: &RaftMetrics<Types>, quorum: Option<Seen>, lease: Duration) -> Self {
+    fn from_metrics(metrics: &RaftMetrics<Types>, quorum: Option<&Seen>, lease: Duration) -> Self {
         let membership = metrics.membership_config.membership();
         let current = metrics.current_leader.and_then(|server_id| {
             let server = membership.get_node(&server_id)?.clone();
@@ -93,10 +93,23 @@ fn seen_quorum(
     let of_library = metrics.last_quorum_acked.as_ref();
     let of_library = of_library.and_then(|heard| now.checked_sub(heard.elapsed()));
     let of_probes = probes.by_majority(metrics.current_term, metrics.id, membership.get_joint_config());
+    let accepted = metrics
+        .heartbeat
+        .iter()
+        .flatten()
+        .filter_map(|(follower, heard)| {
+            let of_library = heard.as_ref().and_then(|heard| now.checked_sub(heard.elapsed()));
+            Some((
+                *follower,
+                of_library.max(probes.by_follower(metrics.current_term, *follower))?,
+            ))
+        });
     Some(Seen {
         term: metrics.current_term,
-        alone: membership.voter_ids().eq([metrics.id]),
+        leader: metrics.id,
+        voters: membership.get_joint_config().clone(),
         acknowledged: of_library.max(of_probes),
+        accepted: accepted.collect(),
     })
 }
 
@@ -125,24 +138,32 @@ pub(crate) async fn follow(
         quorum,
         last,
     } = senders;
-    let mut clocks = ClockReadings::default();
+    let (mut clocks, mut tracker) = (ClockReadings::default(), ContactTracker::default());
     loop {
         let boot_now = clock.boot_instant();
         let now = tokio::time::Instant::now();
-        clocks.note(boot_now, now, lease);
+        clocks.note(boot_now, now, ROUND + lease);
         let (mut seen, of_quorum) = {
             let metrics = metrics.borrow_and_update();
             let of_quorum = seen_quorum(&metrics, &probes.borrow_and_update(), now);
-            (Leadership::from_metrics(&metrics, of_quorum, lease), of_quorum)
+            (
+                Leadership::from_metrics(&metrics, of_quorum.as_ref(), lease),
+                of_quorum,
+            )
         };
+        let leads = of_quorum.is_some();
         let contact = of_quorum.and_then(|seen| {
-            let acknowledged = seen.acknowledged.and_then(|at| clocks.boot_instant(at));
-            let seen = Seen { acknowledged, ..seen };
-            QuorumContact::next(*quorum.borrow(), seen, lease, boot_now)
+            // First, because the tracker counts on this server not to say that there is no leader after the time that is read below.
+            let heard = if seen.is_alone() {
+                Some(now)
+            } else {
+                seen.acknowledged
+            };
+            if let Some(at) = heard.filter(|at| now < *at + lease) {
+                last.note(at);
+            }
+            tracker.update(clocks.on_boot_clock(seen), lease, clock.boot_instant())
         });
-        if let (Some(seen), Some(_)) = (of_quorum, contact) {
-            last.note(seen.acknowledged.filter(|_| !seen.alone).unwrap_or(now));
-        }
         quorum.send_replace(contact);
         let changed = leadership.send_if_modified(|known| {
             if seen.leader {
@@ -166,7 +187,7 @@ pub(crate) async fn follow(
         }
         let has_ended = async {
             // A leader that has not caught up yet does so with one of the next entries.
-            if seen.elected == of_quorum.is_some() {
+            if seen.elected == leads {
                 drop(tokio::time::timeout(LOOK_PAUSE, news.changed()).await);
             }
             // A lease runs out without a report.

@@ -32,6 +32,11 @@ pub(crate) struct AcceptedProbes {
 }
 
 impl AcceptedProbes {
+    /// When the latest probe of this term was sent that a follower has accepted.
+    pub(crate) fn by_follower(&self, term: u64, follower: ServerId) -> Option<Instant> {
+        self.sent.get(&follower).copied().filter(|_| term == self.term)
+    }
+
     /// Since when a majority of each set of voters has accepted a probe of this term. `leader` accepts its own at any time.
     pub(crate) fn by_majority(
         &self,

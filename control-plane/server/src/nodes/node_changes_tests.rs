@@ -216,13 +216,7 @@ async fn an_agent_hears_that_its_pod_is_not_ready_because_the_node_was_silent() 
     let mut session = world.session("n");
     assert_eq!(world.news(&mut session), "no c, full set 1, complete");
     let snapshot = world.machine.snapshot();
-    let plans = node_lifecycle::plans(
-        &snapshot,
-        "n",
-        NodeHealth::Unreachable,
-        std::time::Duration::ZERO,
-        Time::default(),
-    );
+    let plans = node_lifecycle::plans(&snapshot, "n", NodeHealth::Unreachable.into(), Time::default());
     for write in plans.into_iter().flat_map(|plan| plan.writes) {
         world.write(write);
     }

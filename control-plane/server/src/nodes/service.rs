@@ -102,8 +102,11 @@ impl NodeAgentsService {
     fn require_no_other_lease(&self, reported: &Node) -> Result<(), Status> {
         let (snapshot, name) = (self.replica.snapshot(), &reported.metadata().name);
         let stored = snapshot.find::<Node>("", name);
-        if stored.is_some_and(|stored| may_have_other_agent(stored, reported)) && !self.sessions.is_lost(name)
-        {
+        if !stored.is_some_and(|stored| may_have_other_agent(stored, reported)) {
+            return Ok(());
+        }
+        self.sessions.note_successor(self.host.clock.instant());
+        if !self.sessions.is_lost(name) {
             return Err(Status::unavailable(format!(
                 "the last agent of node \"{name}\" had another data directory or machine, and may still have a lease: waiting until \
                  the node is lost"

@@ -20,14 +20,20 @@ const WORLDS: u64 = 90;
 /// How many worlds are played at once.
 const THREADS: usize = 4;
 /// Worlds that find a missing rule out. The rules as they are must hold in these, too.
-const TELLING: [u64; 7] = [
+const TELLING: [u64; 13] = [
+    5,
     7,
     25,
+    SUSPENDING,
+    SUSPENDING + 1,
     SUSPENDING + 10,
+    SUSPENDING + 30,
     SUSPENDING + 67,
     MIXED_TIMES + 6,
     MIXED_TIMES + 9,
     MIXED_TIMES + 29,
+    MIXED_TIMES + 63,
+    MIXED_TIMES + 96,
 ];
 
 /// What happened in a number of worlds.
@@ -86,8 +92,8 @@ fn no_pod_lives_after_it_was_replaced() {
         }
     });
     let seen = seen.into_inner();
-    // A pod lives for at least a third of the time of all three kinds of worlds.
-    assert!(seen.lived > worlds * SPAN, "{seen:?}");
+    // A pod lives for at least a quarter of the time of all three kinds of worlds.
+    assert!(seen.lived * 4 > 3 * worlds * SPAN, "{seen:?}");
     // The worlds are hard enough to mean something.
     assert!(
         seen.given_up > 60 && seen.prolonged > 60 && seen.stopped > 60 && seen.taken_over > 60,

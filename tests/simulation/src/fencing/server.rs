@@ -10,7 +10,7 @@ use bosun_core::state::Write;
 use bosun_node_agent::session::heartbeat_protocol::Failure;
 use bosun_node_agent::session::leaderless::ROUND_MAX;
 use bosun_proto::node::{JoinResponse, LeaderContactResponse};
-use bosun_raft::{ClockReadings, LastContact, LeaderContact, QuorumContact, SeenQuorum};
+use bosun_raft::{ClockReadings, ContactTracker, LastContact, LeaderContact, QuorumContact, SeenQuorum};
 use tokio::time::Instant;
 
 use super::leader::{Leader, Proposal};
@@ -44,6 +44,7 @@ pub(crate) struct Server {
 /// What a server has while it leads.
 struct Office {
     acknowledged: BTreeMap<usize, Instant>,
+    tracker: ContactTracker,
     contact: Option<QuorumContact>,
     next_append: u64,
     /// The beginning of the first contact with the majority.
@@ -144,15 +145,25 @@ fn follow(world: &mut World, place: usize) {
     let (now, rules) = (world.now, world.rules);
     let server = &mut world.servers[place];
     let here = server.contact_instant(now, rules);
-    server.clocks.note(here, server.instant(now), CONTACT_TIMEOUT);
+    server
+        .clocks
+        .note(here, server.instant(now), ROUND_MAX + CONTACT_TIMEOUT);
     let acknowledged = server.quorum_acknowledged();
     let Some(office) = &mut server.office else { return };
     let seen = SeenQuorum {
         term: server.term,
-        alone: false,
-        acknowledged: acknowledged.and_then(|at| server.clocks.boot_instant(at)),
+        leader: place as u64,
+        voters: vec![(0..server.count as u64).collect()],
+        acknowledged,
+        accepted: office
+            .acknowledged
+            .iter()
+            .map(|(other, sent)| (*other as u64, *sent))
+            .collect(),
     };
-    office.contact = QuorumContact::next(office.contact, seen, CONTACT_TIMEOUT, here);
+    office.contact = office
+        .tracker
+        .update(server.clocks.on_boot_clock(seen), CONTACT_TIMEOUT, here);
     if let (Some(at), Some(_)) = (acknowledged, office.contact) {
         server.last_contact.note(at);
     }
@@ -237,6 +248,7 @@ fn take_office(world: &mut World, place: usize) {
     let (sessions, here) = (server.sessions.clone(), server.instant(world.now));
     server.office = Some(Office {
         acknowledged: BTreeMap::new(),
+        tracker: ContactTracker::default(),
         contact: None,
         next_append: world.now,
         first_contact: None,
@@ -322,6 +334,9 @@ fn monitor(world: &mut World, place: usize) {
     let Some(leader) = world.servers[place].leader(now, world.rules) else {
         return;
     };
+    if world.has_other_node && now.is_multiple_of(200) {
+        drop(leader.leases.begin_session("other", "boot", String::new()));
+    }
     let proposed = leader.run_monitor().into_iter();
     let proposed: Vec<_> = proposed
         .map(|proposal| (proposal, now + world.choose(&COMMIT_DELAYS)))

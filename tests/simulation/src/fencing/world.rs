@@ -1,6 +1,7 @@
 //! The world: true time, messages under way, links that fail, processes that are stopped, clocks that drift.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use bosun_control_plane::TimeoutSettings;
@@ -169,12 +170,16 @@ pub(crate) struct World {
     pub(crate) state: State,
     pub(crate) agent: Agent,
     pub(crate) servers: Vec<Server>,
+    /// Every leader hears a second node. Otherwise all nodes are silent as soon as the agent is.
+    pub(crate) has_other_node: bool,
     entropy: SeededEntropy,
     /// By when they arrive.
     under_way: BTreeMap<(u64, u64), (Who, Who, Message)>,
     sent: u64,
     /// Links that carry nothing, and until when.
     cut: BTreeMap<(Who, Who), u64>,
+    /// When the servers are cut off from each other, and the agent reaches all of them whatever else is cut.
+    gap: Range<u64>,
     /// Processes that stand still, and until when.
     stopped: BTreeMap<Who, u64>,
     /// Whose machines are suspended, and until when.
@@ -218,10 +223,12 @@ impl World {
             state: State::new(),
             agent,
             servers,
+            has_other_node: seed % 7 != 1,
             entropy,
             under_way: BTreeMap::new(),
             sent: 0,
             cut: BTreeMap::new(),
+            gap: 0..0,
             stopped: BTreeMap::new(),
             suspended: BTreeMap::new(),
             suspends_leaders: seed >= SUSPENDING,
@@ -241,7 +248,12 @@ impl World {
     }
 
     pub(crate) fn send(&mut self, from: Who, to: Who, message: Message) {
-        if self.cut.contains_key(&(from, to)) {
+        let is_cut = if self.gap.contains(&self.now) {
+            from != Who::Agent && to != Who::Agent
+        } else {
+            self.cut.contains_key(&(from, to))
+        };
+        if is_cut {
             return;
         }
         // Now and then one is late: a connection that was repaired delivers what is old.
@@ -327,6 +339,14 @@ impl World {
         }
     }
 
+    fn isolate(&mut self, alone: Who, until: u64) {
+        let everybody = (0..self.servers.len()).map(Who::Server).chain([Who::Agent]);
+        for other in everybody.filter(|other| *other != alone) {
+            self.cut.insert((alone, other), until);
+            self.cut.insert((other, alone), until);
+        }
+    }
+
     /// Cuts and mends links, stops and continues processes.
     fn trouble(&mut self) {
         let now = self.now;
@@ -347,14 +367,7 @@ impl World {
                     self.cut.insert((two, one), until);
                 }
             }
-            // One alone.
-            1 => {
-                let (alone, until) = (self.choose(&everybody), now + self.draw(20_000));
-                for other in everybody.iter().copied().filter(|other| *other != alone) {
-                    self.cut.insert((alone, other), until);
-                    self.cut.insert((other, alone), until);
-                }
-            }
+            1 => self.isolate(self.choose(&everybody), now + self.draw(20_000)),
             2 => {
                 let (who, until) = (self.choose(&everybody), now + self.draw(20_000));
                 self.stopped.insert(who, until);
@@ -373,6 +386,12 @@ impl World {
                 }
             }
             4 if self.suspends_leaders => self.suspend_leader(),
+            // The agent gets through only during a short gap in the leader's contact, in which it may extend its lease.
+            5 => {
+                self.isolate(Who::Agent, now + 20_000);
+                let start = now + 3_000 + self.draw(4_000);
+                self.gap = start..start + self.draw(3_500);
+            }
             _ => {}
         }
     }

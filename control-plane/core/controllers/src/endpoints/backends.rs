@@ -45,7 +45,7 @@ pub(super) fn add(groups: &mut Vec<Group>, ports: &[EndpointPort], endpoint: End
 /// All that an endpoint takes from the node of its pod.
 #[derive(Default, PartialEq)]
 pub(super) struct NodeFacts<'a> {
-    is_ready: bool,
+    gets_traffic: bool,
     gateway: Option<Ipv4Addr>,
     zone: Option<&'a String>,
 }
@@ -53,7 +53,7 @@ pub(super) struct NodeFacts<'a> {
 impl<'a> NodeFacts<'a> {
     pub(super) fn of(node: Option<&'a Arc<Node>>) -> Self {
         node.map_or_else(Self::default, |node| Self {
-            is_ready: node::is_ready(node),
+            gets_traffic: node::gets_traffic(node),
             gateway: routed_pod_cidr(node).map(gateway),
             zone: node.metadata().labels.get("topology.kubernetes.io/zone"),
         })
@@ -89,7 +89,7 @@ fn endpoint(snapshot: &Snapshot, service: &Service, pod: &Pod) -> Option<Endpoin
         .gateway
         .filter(|_| uses_node_network)
         .or_else(|| status.pod_ip.parse().ok())?;
-    let (serving, terminating) = (pod::is_ready(pod) && node.is_ready, pod::is_terminating(pod));
+    let (serving, terminating) = (pod::is_ready(pod) && node.gets_traffic, pod::is_terminating(pod));
     let has_name = !spec.hostname.is_empty() && spec.subdomain == service.metadata().name;
     Some(Endpoint {
         addresses: vec![address.to_string()],

@@ -9,7 +9,7 @@ use bosun_core::admission::pod_status;
 use bosun_core::kinds::{node, pod};
 use bosun_core::state::{Snapshot, Write};
 use bosun_proto::core_v1::{Node, Pod, PodCondition};
-use bosun_proto::node_loss::{NODE_LOST, OnNodeLoss, delay, waits_for_its_node};
+use bosun_proto::node_loss::{NODE_LOST, OnNodeLoss, delay, pause_limit, waits_for_its_node};
 use bosun_proto::scalars::Time;
 use bosun_proto::{Object, Resource};
 
@@ -66,6 +66,21 @@ pub(super) fn given_up<'a>(
         .filter(move |pod| !stays(pod, node, lost_for) || pod::is_ready(pod))
 }
 
+/// The pods of a lost node that the node has certainly killed by now.
+pub(super) fn past_pause_limit<'a>(
+    snapshot: &'a Snapshot,
+    node: &'a str,
+    lost_for: Duration,
+) -> impl Iterator<Item = &'a Arc<Pod>> {
+    unfinished(snapshot, node)
+        .filter(move |pod| OnNodeLoss::of(pod).needs_lease() && lost_for >= delay(pod) + pause_limit(pod))
+}
+
+/// Whether the node has pods that are replaced as soon as it is lost.
+pub(super) fn has_replaceable_pods(snapshot: &Snapshot, node: &Node) -> bool {
+    unfinished(snapshot, &node.metadata().name).any(|pod| !stays(pod, node, Duration::ZERO))
+}
+
 /// True for a pod that is not replaced yet, although its node is lost.
 fn stays(pod: &Pod, node: &Node, lost_for: Duration) -> bool {
     match OnNodeLoss::of(pod) {
@@ -86,7 +101,7 @@ fn unfinished<'a>(snapshot: &'a Snapshot, node: &'a str) -> impl Iterator<Item =
 
 /// The pod fails, and its Job counts it in the same transaction. A pod that was being deleted is removed: no agent is
 /// left to confirm that it has stopped.
-fn fail_for_replacement(snapshot: &Snapshot, pod: &Arc<Pod>, now: Time) -> Vec<Write> {
+pub(super) fn fail_for_replacement(snapshot: &Snapshot, pod: &Arc<Pod>, now: Time) -> Vec<Write> {
     let message = format!("node {} stopped sending heartbeats", pod::spec(pod).node_name);
     let failed = failed_by_disruption(pod, NODE_LOST, &message, reason::TAINT, now);
     pod_status::transition(snapshot, pod, failed, now)

@@ -8,16 +8,19 @@
 pub mod fail_pods_of_dead_nodes;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bosun_core::kinds::node;
-use bosun_core::node_health::NodeHealth;
+use bosun_core::node_health::{NodeFinding, NodeHealth};
 use bosun_core::plan::{PLAN_OBJECTS_MAX, Plan};
 use bosun_core::state::{Change, Snapshot, Write};
 use bosun_proto::core_v1::Node;
 use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Kind, Object, Resource};
 
+use self::fail_pods_of_dead_nodes::{
+    fail_for_replacement, given_up, has_replaceable_pods, past_pause_limit, writes_for_lost_node,
+    writes_for_unreachable_node,
+};
 use crate::controller::Controller;
 
 /// Keeps the taints of each node in line with its conditions and its spec.
@@ -26,6 +29,10 @@ pub struct NodeLifecycleController;
 
 /// The source of the Events about a node's health.
 pub const NAME: &str = "node-controller";
+
+/// What the condition and the Event of a node say if all nodes have fallen silent.
+const ALL_SILENT: &str = "the node stopped sending heartbeats, and the servers hear no other node either, so they give up no pod: \
+                          check the network of the servers, or run `bosun declare-off NODE` if the machine is off";
 
 impl Controller for NodeLifecycleController {
     fn name(&self) -> &'static str {
@@ -73,54 +80,65 @@ pub fn recorded_health(node: &Node) -> NodeHealth {
 }
 
 /// Whether the state contradicts the node's health, because something was written later: the node joined, which makes
-/// it ready, and then sent no heartbeat, or a lost node got a pod or was declared off. Also true when the delay of a pod is over:
-/// see [`plans`] for `lost_for`.
-pub fn is_record_outdated(
-    snapshot: &Snapshot,
-    node_name: &str,
-    health: NodeHealth,
-    lost_for: Duration,
-) -> bool {
+/// it ready, and then sent no heartbeat, or a lost node got a pod or was declared off. Also true when the delay of a pod is over.
+pub fn is_record_outdated(snapshot: &Snapshot, node_name: &str, finding: NodeFinding) -> bool {
     let Some(node) = snapshot.find::<Node>("", node_name) else {
         return false;
     };
-    match health {
+    let lost_for = finding.lost_for;
+    match finding.health {
         NodeHealth::Reachable => !node::is_ready(node) && !node::is_signed_off(node),
         NodeHealth::Unreachable => node::is_ready(node),
+        NodeHealth::Lost if may_be_healthy(node, finding) => {
+            node::is_ready(node) || past_pause_limit(snapshot, node_name, lost_for).next().is_some()
+        }
         NodeHealth::Lost => {
-            node::is_ready(node)
+            node::gets_traffic(node)
                 || (node::is_declared_off(node) && node::unknown_pods::is_set(node))
-                || fail_pods_of_dead_nodes::given_up(snapshot, node, lost_for)
-                    .next()
-                    .is_some()
+                || given_up(snapshot, node, lost_for).next().is_some()
         }
     }
 }
 
-/// What to write because the node's health is `health` now; empty when that is written already.
+/// While all nodes are silent, silence says nothing about a node, and no other node could take its pods.
+fn may_be_healthy(node: &Node, finding: NodeFinding) -> bool {
+    finding.are_all_silent && !node::is_declared_off(node) && !node::is_signed_off(node)
+}
+
+/// The warning that the pods of a silent node wait longer, if it has any. `why` says what has begun the grace period.
+pub fn note_delay(plan: &mut Plan, snapshot: &Snapshot, node_name: &str, why: &str) {
+    let stored = snapshot.find::<Node>("", node_name);
+    if let Some(stored) = stored.filter(|stored| has_replaceable_pods(snapshot, stored)) {
+        let message = format!(
+            "the node is silent, but its pods are not replaced yet: all nodes have got more time, because {why}. If that \
+             repeats, check `bosun servers`"
+        );
+        plan.warn(
+            &stored.key(),
+            &stored.metadata().uid,
+            "ReplacementDelayed",
+            message,
+        );
+    }
+}
+
+/// What to write because of this finding; empty when that is written already.
 ///
 /// Each plan is a transaction. The first has the node with its conditions and taints, and as many of its pods as fit.
 /// The others have the remaining pods.
-///
-/// `lost_for` is how long the node has certainly been lost, even by the slowest clock. It decides about pods with a delay.
-pub fn plans(
-    snapshot: &Snapshot,
-    node_name: &str,
-    health: NodeHealth,
-    lost_for: Duration,
-    now: Time,
-) -> Vec<Plan> {
+pub fn plans(snapshot: &Snapshot, node_name: &str, finding: NodeFinding, now: Time) -> Vec<Plan> {
     let Some(stored) = snapshot.find::<Node>("", node_name) else {
         return Vec::new();
     };
-    let mut plan = node_plan(stored, health, now);
+    let mut plan = node_plan(stored, finding, now);
     let mut plans = Vec::new();
-    let pod_writes = match health {
-        NodeHealth::Reachable => Vec::new(),
-        NodeHealth::Unreachable => {
-            fail_pods_of_dead_nodes::writes_for_unreachable_node(snapshot, node_name, now)
-        }
-        NodeHealth::Lost => fail_pods_of_dead_nodes::writes_for_lost_node(snapshot, stored, lost_for, now),
+    let pod_writes = match (finding.health, may_be_healthy(stored, finding)) {
+        (NodeHealth::Reachable, _) | (NodeHealth::Unreachable, true) => Vec::new(),
+        (NodeHealth::Unreachable, false) => writes_for_unreachable_node(snapshot, node_name, now),
+        (NodeHealth::Lost, true) => past_pause_limit(snapshot, node_name, finding.lost_for)
+            .map(|pod| fail_for_replacement(snapshot, pod, now))
+            .collect(),
+        (NodeHealth::Lost, false) => writes_for_lost_node(snapshot, stored, finding.lost_for, now),
     };
     // The writes for one pod (itself and its Job's count) stay together.
     for writes in pod_writes {
@@ -134,12 +152,17 @@ pub fn plans(
     plans
 }
 
-fn node_plan(stored: &Arc<Node>, health: NodeHealth, now: Time) -> Plan {
-    let mut changed = stored.as_ref().clone();
+fn node_plan(stored: &Arc<Node>, finding: NodeFinding, now: Time) -> Plan {
+    let (mut changed, health) = (stored.as_ref().clone(), finding.health);
+    let mut why = "the node stopped sending heartbeats";
     match health {
         // Only a join ends that. These are the last heartbeats of the agent.
         NodeHealth::Reachable if node::is_signed_off(stored) => {}
         NodeHealth::Reachable => node::make_ready(&mut changed, now),
+        NodeHealth::Unreachable | NodeHealth::Lost if may_be_healthy(stored, finding) => {
+            why = ALL_SILENT;
+            node::conditions::set_all_silent(&mut changed, why, now);
+        }
         NodeHealth::Unreachable | NodeHealth::Lost => node::conditions::set_unreachable(&mut changed, now),
     }
     if health == NodeHealth::Lost && node::is_declared_off(stored) {
@@ -153,7 +176,7 @@ fn node_plan(stored: &Arc<Node>, health: NodeHealth, now: Time) -> Plan {
     let (key, uid) = (stored.key(), &stored.metadata().uid);
     match (node::is_ready(stored), node::is_ready(&changed)) {
         (false, true) => plan.note(&key, uid, "NodeReady", "the node sends heartbeats"),
-        (true, false) => plan.warn(&key, uid, "NodeNotReady", "the node stopped sending heartbeats"),
+        (true, false) => plan.warn(&key, uid, "NodeNotReady", why),
         (true, true) | (false, false) => {}
     }
     plan.writes

@@ -1,7 +1,7 @@
 //! `spec.podFailurePolicy`: what a failed pod means for its Job, by exit codes and conditions.
 
 use bosun_proto::Resource;
-use bosun_proto::batch_v1::{Job, PodFailurePolicyOnExitCodesRequirement, PodFailurePolicyRule};
+use bosun_proto::batch_v1::{Job, JobSpec, PodFailurePolicyOnExitCodesRequirement, PodFailurePolicyRule};
 use bosun_proto::core_v1::{ContainerStatus, Pod};
 
 use crate::kinds::{job, pod};
@@ -46,6 +46,18 @@ pub fn decide(job: &Job, failed: &Pod) -> Option<MatchedRule> {
             message,
         })
     })
+}
+
+/// The action of the first rule that matches every pod with the condition DisruptionTarget.
+pub(super) fn action_for_disruption(spec: &JobSpec) -> Option<Action> {
+    let mut rules = spec.pod_failure_policy.as_ref()?.rules.iter();
+    let rule = rules.find(|rule| {
+        let mut patterns = rule.on_pod_conditions.iter();
+        patterns.any(|pattern| {
+            pattern.r#type == "DisruptionTarget" && matches!(pattern.status.as_str(), "" | "True")
+        })
+    })?;
+    Some(action(&rule.action))
 }
 
 fn action(name: &str) -> Action {

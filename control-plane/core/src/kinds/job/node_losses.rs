@@ -4,12 +4,12 @@
 //! The list has one entry for each failure of a node. When it is full, lost pods count as failed. So a pod that crashes machines
 //! does not go on for ever.
 
-use bosun_proto::batch_v1::{Job, JobNodeLoss, JobStatus};
+use bosun_proto::batch_v1::{Job, JobNodeLoss, JobSpec, JobStatus};
 use bosun_proto::core_v1::{ContainerStatus, Pod};
 use bosun_proto::node_loss::{LEASE_EXPIRED, NODE_LOST, NODE_SHUTDOWN};
 use bosun_proto::scalars::Time;
 
-use super::failure_policy;
+use super::failure_policy::{self, Action};
 use crate::kinds::{job, pod};
 
 /// Entries have `status.nodeLosses` from this format on. Until then lost pods count as failed.
@@ -58,7 +58,7 @@ fn has_vanished(pod: &Pod) -> bool {
 
 /// The same as [`scheduled_time_if_lost`], for a pod that is to be added to `status.nodeLosses`. No rule of the failure policy may match it.
 pub(super) fn scheduled_time_if_excused(job: &Job, pod: &Pod) -> Option<Time> {
-    let scheduled = scheduled_time_if_lost(pod).filter(|_| tries_again(job))?;
+    let scheduled = scheduled_time_if_lost(pod).filter(|_| tries_again(job::spec(job)))?;
     (!is_full(job) || is_recorded(job, pod)).then_some(scheduled)
 }
 
@@ -79,9 +79,17 @@ pub fn is_full(job: &Job) -> bool {
     job::status(job).node_losses.len() >= limit
 }
 
+/// Whether a Job with this spec creates another pod for one that is lost with its node.
+pub fn replaces_lost_pods(spec: &JobSpec) -> bool {
+    match failure_policy::action_for_disruption(spec) {
+        Some(Action::Ignore) => true,
+        Some(Action::FailJob | Action::FailIndex) => false,
+        Some(Action::Count) | None => tries_again(spec),
+    }
+}
+
 /// False for a Job whose pods must not be tried again, whatever has ended them.
-fn tries_again(job: &Job) -> bool {
-    let spec = job::spec(job);
+fn tries_again(spec: &JobSpec) -> bool {
     spec.backoff_limit != Some(0) && spec.backoff_limit_per_index != Some(0)
 }
 
@@ -120,7 +128,7 @@ pub fn counted_restarts(job: &Job, container: &ContainerStatus) -> i32 {
         .and_then(|state| state.terminated.as_ref());
     let is_by_node =
         last_end.is_some_and(|end| [NODE_SHUTDOWN, LEASE_EXPIRED, VANISHED].contains(&end.reason.as_str()));
-    if is_by_node && tries_again(job) {
+    if is_by_node && tries_again(job::spec(job)) {
         container.restart_count.saturating_sub(FAILURES_MIN).max(0)
     } else {
         container.restart_count

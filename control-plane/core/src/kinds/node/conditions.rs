@@ -17,6 +17,12 @@ const KNOWN_BY_THE_AGENT: [&str; 5] = [
     "ContainerRuntimeUnhealthy",
 ];
 
+/// The reason of the condition Ready of a node that fell silent together with all other nodes.
+pub const ALL_NODES_SILENT: &str = "AllNodesSilent";
+
+/// The reason and message of the conditions of any other silent node.
+const STOPPED: (&str, &str) = ("NodeStatusUnknown", "the node stopped sending heartbeats");
+
 /// The agent sends heartbeats: Ready becomes True, and conditions that were Unknown become False.
 pub fn set_ready(node: &mut Node, now: Time) {
     for condition_type in KNOWN_BY_THE_AGENT {
@@ -114,9 +120,17 @@ pub fn remove(node: &mut Node, condition_type: &str) {
 
 /// The agent sends no heartbeats: its conditions become Unknown.
 pub fn set_unreachable(node: &mut Node, now: Time) {
+    let mut conditions = node.status.iter_mut().flat_map(|status| &mut status.conditions);
+    if let Some(ready) = conditions.find(|condition| condition.reason == ALL_NODES_SILENT) {
+        (ready.reason, ready.message) = (STOPPED.0.into(), STOPPED.1.into());
+    }
+    set_unknown(node, now);
+}
+
+fn set_unknown(node: &mut Node, now: Time) {
     for condition_type in KNOWN_BY_THE_AGENT {
         let told = match node::condition(node, condition_type) {
-            Some(_) => ("NodeStatusUnknown", "the node stopped sending heartbeats"),
+            Some(_) => STOPPED,
             None if condition_type == "Ready" => {
                 ("NodeStatusNeverUpdated", "the node has never sent a heartbeat")
             }
@@ -124,6 +138,14 @@ pub fn set_unreachable(node: &mut Node, now: Time) {
         };
         set(node, condition_type, "Unknown", told, now);
     }
+}
+
+/// No agent sends heartbeats. The conditions of a node that was ready until then say so.
+pub fn set_all_silent(node: &mut Node, message: &str, now: Time) {
+    if node::is_ready(node) {
+        set(node, "Ready", "Unknown", (ALL_NODES_SILENT, message), now);
+    }
+    set_unknown(node, now);
 }
 
 fn set(node: &mut Node, condition_type: &str, status: &str, (reason, message): (&str, &str), now: Time) {

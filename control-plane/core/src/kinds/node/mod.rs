@@ -13,7 +13,7 @@ use bosun_proto::core_v1::{Node, NodeCondition, NodeSpec, NodeStatus, Taint};
 use bosun_proto::network::{
     POD_ADDRESSES, TUNNEL_KEY_ANNOTATION, TUNNEL_PORT_ANNOTATION, offered_pod_cidr, routed_pod_cidr,
 };
-use bosun_proto::node_loss::{DECLARED_OFF, NODE_LOSS_POLICIES, OUT_OF_SERVICE, SIGNED_OFF};
+use bosun_proto::node_loss::{CANNOT_PAUSE, DECLARED_OFF, NODE_LOSS_POLICIES, OUT_OF_SERVICE, SIGNED_OFF};
 use bosun_proto::scalars::Time;
 use bosun_proto::{POD_ISOLATION, Resource};
 
@@ -241,6 +241,17 @@ pub fn runs_processes(node: &Node) -> bool {
 /// Whether the node's agent follows `status.onNodeLoss` of pods. Agents of older versions do not.
 pub fn follows_node_loss_policies(node: &Node) -> bool {
     declares(node, NODE_LOSS_POLICIES)
+}
+
+/// Whether the node could pause a pod with this spec. Host processes need a PID namespace of their own for that.
+pub fn can_pause(node: &Node, spec: &bosun_proto::core_v1::PodSpec) -> bool {
+    !(declares(node, CANNOT_PAUSE) || (spec.host_pid && runs_processes(node)))
+}
+
+/// Whether Services still lead to the node: it is ready, or it fell silent together with all other nodes.
+pub fn gets_traffic(node: &Node) -> bool {
+    is_ready(node)
+        || condition(node, "Ready").is_some_and(|ready| ready.reason == conditions::ALL_NODES_SILENT)
 }
 
 /// Whether an operator has said that the machine of this node is off, and no agent contradicts that.

@@ -8,6 +8,7 @@ mod job;
 mod namespace;
 mod node_lifecycle;
 mod object_limit_tests;
+mod owned_objects_tests;
 mod persistent_volume;
 mod replica_set;
 mod revisions_tests;

@@ -11,8 +11,8 @@ use tokio::time::Instant;
 
 use super::timeouts::NodeTimeouts;
 
-/// A leader whose process has stood still for this long may have missed heartbeats.
-const STALL_MAX: Duration = Duration::from_millis(500);
+/// How long an agent may need to find a server after a long cut: its attempts take up to 9 s by then, and two of five servers may be dead.
+const RECONNECTING_MAX: Duration = Duration::from_secs(30);
 
 /// The last heartbeat of each node, and the health that its Node object shows.
 #[derive(Clone, Debug, Default)]
@@ -21,11 +21,41 @@ pub(super) struct Liveness {
     /// Since when the majority had answered without a gap, at the latest grace period.
     contact_since: Option<Instant>,
     timeouts: NodeTimeouts,
+    /// When any agent was last heard, moved like [`Watched::since`].
+    any_heard_at: Option<Instant>,
+    /// Since when no agent has been heard, once that has lasted too long to be chance.
+    all_silent_since: Option<Instant>,
+    /// Until when agents may still be looking for a server, after all were silent.
+    reconnecting_until: Option<Instant>,
+    /// The time that has not counted as silence since a cause was last returned.
+    excused: Duration,
+}
+
+/// Why all nodes get more time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum GraceCause {
+    NewLeader,
+    BrokenContact,
+    Stall,
+    AllSilent,
+}
+
+impl GraceCause {
+    /// Completes "because".
+    pub(super) fn text(self) -> &'static str {
+        match self {
+            Self::NewLeader => "a new leader was elected",
+            Self::BrokenContact => "the leader had lost contact with the other servers",
+            Self::Stall => "the leader is overloaded, or the links between the servers lose packets",
+            Self::AllSilent => "the servers had heard no node at all",
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Watched {
-    /// The latest of: the last heartbeat, the beginning of a grace period, and the moment when the node was added.
+    /// The latest of: the last heartbeat, the beginning of a grace period, and the moment when the node was added. Moved forward by the
+    /// time since then in which the leader could not hear.
     since: Instant,
     /// False while there was no heartbeat in this grace period: the node is not called ready before there is one.
     heard: bool,
@@ -48,20 +78,84 @@ impl Watched {
 }
 
 impl Liveness {
-    /// The rule for grace: the timeouts of all nodes begin again if the leader may have missed heartbeats. That is so if it is new, if
-    /// its contact with the majority had a gap, or if its process has just stalled. Returns whether a grace period begins.
+    /// Notes the leader's contact with its majority, and for how long the leader has just been unable to check the nodes. If its contact
+    /// was broken, agents may have extended their leases without it, so a grace period begins. Returns the cause of a grace period.
     pub(super) fn note_contact(
         &mut self,
         unbroken_since: Instant,
-        stalled_for: Duration,
+        missed: Duration,
         now: Instant,
-    ) -> bool {
-        let had_gap = self.contact_since.replace(unbroken_since) != Some(unbroken_since);
-        let begins_grace = had_gap || stalled_for > STALL_MAX;
-        if begins_grace {
-            self.begin_grace(now);
+    ) -> Option<GraceCause> {
+        self.any_heard_at = Some(self.any_heard_at.map_or(now, |at| now.min(at + missed)));
+        let cause = match self.contact_since.replace(unbroken_since) {
+            Some(since) if since == unbroken_since => {
+                return self.excuse(missed, now).then_some(GraceCause::Stall);
+            }
+            Some(_) => GraceCause::BrokenContact,
+            None => GraceCause::NewLeader,
+        };
+        self.begin_grace(now);
+        Some(cause)
+    }
+
+    /// Notes when any agent was last heard, if one was since the last call. Returns the cause of a grace period.
+    pub(super) fn note_any_heard(&mut self, at: Option<Instant>, now: Instant) -> Option<GraceCause> {
+        self.any_heard_at = self.any_heard_at.max(at);
+        // Nodes that are cut off at the same moment were last heard up to an interval apart, a third of the timeout at most. So this
+        // notices their silence before the first of them is unreachable.
+        if let Some(at) = self
+            .any_heard_at
+            .filter(|at| *at + self.timeouts.not_ready_after / 2 <= now)
+        {
+            self.all_silent_since.get_or_insert(at);
+            return None;
         }
-        begins_grace
+        let since = self.all_silent_since.take()?;
+        // The pods of a node that was lost meanwhile are still there.
+        for watched in self.nodes.values_mut() {
+            watched.recorded = watched.recorded.min(NodeHealth::Unreachable);
+        }
+        self.reconnecting_until = Some(now + RECONNECTING_MAX.min(now - since));
+        self.excuse(now - since, now).then_some(GraceCause::AllSilent)
+    }
+
+    /// Whether the leader hears no agent at all.
+    pub(super) fn are_all_silent(&self) -> bool {
+        self.all_silent_since.is_some()
+    }
+
+    /// The rule for grace: time in which the leader could not hear does not count as silence. After a long time, agents also have to
+    /// connect again, so the timeouts begin anew. Returns true whenever such a long time has added up.
+    fn excuse(&mut self, missed: Duration, now: Instant) -> bool {
+        if missed >= self.timeouts.not_ready_after {
+            self.begin_grace(now);
+        } else if !missed.is_zero() {
+            for watched in self.nodes.values_mut() {
+                watched.since = now.min(watched.since + missed);
+                watched.heard &= watched.recorded == NodeHealth::Reachable;
+            }
+        }
+        self.excused += missed;
+        let has_added_up = self.excused >= self.timeouts.not_ready_after;
+        if has_added_up {
+            self.excused = Duration::ZERO;
+        }
+        has_added_up
+    }
+
+    /// The nodes that are not lost, but seemed dead at this time.
+    pub(super) fn overdue(&self, at: Instant) -> impl Iterator<Item = &str> {
+        let overdue = self
+            .nodes
+            .iter()
+            .filter(move |(_, watched)| match watched.recorded {
+                NodeHealth::Reachable => watched.since + self.timeouts.not_ready_after / 2 <= at,
+                NodeHealth::Unreachable => true,
+                NodeHealth::Lost => false,
+            });
+        overdue
+            .filter(|_| !self.are_all_silent())
+            .map(|(node, _)| node.as_str())
     }
 
     /// Sets the times by which silence is judged. They count from now, because a node that is silent goes by the earlier ones.
@@ -115,8 +209,12 @@ impl Liveness {
 
     /// The nodes whose health differs from what their Node objects show, with that health.
     pub(super) fn due(&self, now: Instant) -> Vec<(String, NodeHealth)> {
+        let is_reconnecting = self.reconnecting_until.is_some_and(|until| now < until);
         let changed = self.nodes.iter().filter_map(|(node, watched)| {
-            let health = watched.health(&self.timeouts, now);
+            let mut health = watched.health(&self.timeouts, now);
+            if is_reconnecting && !watched.heard {
+                health = health.min(watched.recorded.max(NodeHealth::Unreachable));
+            }
             (health != watched.recorded).then(|| (node.clone(), health))
         });
         changed.collect()
@@ -158,150 +256,5 @@ impl Liveness {
 }
 
 #[cfg(test)]
-mod tests {
-    use NodeHealth::{Lost, Reachable, Unreachable};
-
-    use super::*;
-
-    fn seconds(seconds: u64) -> Instant {
-        static START: std::sync::LazyLock<Instant> = std::sync::LazyLock::new(Instant::now);
-        *START + Duration::from_secs(seconds)
-    }
-
-    fn leader(nodes: &[(&str, NodeHealth)]) -> Liveness {
-        let mut liveness = Liveness::default();
-        for (node, health) in nodes {
-            liveness.watch(node, *health, seconds(90));
-        }
-        liveness.set_timeouts(NodeTimeouts::SMALL, seconds(90));
-        assert!(liveness.note_contact(seconds(99), Duration::ZERO, seconds(100)));
-        liveness
-    }
-
-    /// What is due, recorded at once.
-    fn turn(liveness: &mut Liveness, at: u64) -> Vec<(String, NodeHealth)> {
-        let due = liveness.due(seconds(at));
-        for (node, health) in &due {
-            liveness.record(node, *health);
-        }
-        due
-    }
-
-    fn one(node: &str, health: NodeHealth) -> Vec<(String, NodeHealth)> {
-        vec![(node.into(), health)]
-    }
-
-    #[test]
-    fn a_node_that_no_agent_brought_is_watched_as_well() {
-        let mut liveness = leader(&[]);
-        liveness.watch("a", Reachable, seconds(100));
-        liveness.watch("a", Reachable, seconds(102));
-        assert_eq!(turn(&mut liveness, 102), []);
-        assert_eq!(turn(&mut liveness, 103), one("a", Unreachable));
-    }
-
-    #[test]
-    fn a_node_falls_silent_is_lost_and_comes_back() {
-        let mut liveness = leader(&[("a", Reachable)]);
-        liveness.heartbeat("a", seconds(101));
-        assert_eq!(turn(&mut liveness, 103), []);
-        assert_eq!(turn(&mut liveness, 104), one("a", Unreachable));
-        assert_eq!(turn(&mut liveness, 110), []);
-        assert_eq!(turn(&mut liveness, 111), one("a", Lost));
-        liveness.heartbeat("a", seconds(200));
-        assert_eq!(turn(&mut liveness, 200), one("a", Reachable));
-        assert_eq!(turn(&mut liveness, 201), []);
-    }
-
-    #[test]
-    fn a_new_leader_gives_full_grace_and_takes_silence_for_neither_good_nor_bad_news() {
-        let mut liveness = leader(&[("good", Reachable), ("gone", Lost), ("quiet", Unreachable)]);
-        assert_eq!(turn(&mut liveness, 102), []);
-        assert_eq!(turn(&mut liveness, 103), one("good", Unreachable));
-        let both = vec![("good".to_owned(), Lost), ("quiet".to_owned(), Lost)];
-        assert_eq!(turn(&mut liveness, 110), both);
-    }
-
-    #[test]
-    fn a_decision_that_takes_effect_late_is_made_good_once_the_node_is_heard() {
-        let mut liveness = leader(&[("heard", Reachable), ("quiet", Reachable)]);
-        liveness.heartbeat("heard", seconds(101));
-        assert_eq!(turn(&mut liveness, 101), []);
-        liveness.correct_records(|_| false);
-        assert_eq!(turn(&mut liveness, 101), one("heard", Reachable));
-        liveness.correct_records(|_| true);
-        assert_eq!(turn(&mut liveness, 102), []);
-    }
-
-    #[test]
-    fn grace_begins_again_and_a_node_that_is_down_does_not_look_alive_by_it() {
-        let mut liveness = leader(&[("a", Reachable), ("b", Unreachable)]);
-        liveness.heartbeat("a", seconds(101));
-        liveness.heartbeat("b", seconds(101));
-        assert_eq!(turn(&mut liveness, 101), one("b", Reachable));
-        assert_eq!(turn(&mut liveness, 105).len(), 2);
-        liveness.heartbeat("a", seconds(106));
-        assert_eq!(turn(&mut liveness, 106), one("a", Reachable));
-        assert!(!liveness.note_contact(seconds(99), STALL_MAX, seconds(106)));
-        assert!(liveness.note_contact(seconds(99), 2 * STALL_MAX, seconds(106)));
-        assert!(liveness.note_contact(seconds(107), Duration::ZERO, seconds(107)));
-        // Its session outlives a gap in the leader's contact, and still has its last heartbeat.
-        liveness.heartbeat("b", seconds(101));
-        assert_eq!(turn(&mut liveness, 109), []);
-        assert_eq!(turn(&mut liveness, 110), one("a", Unreachable));
-        assert_eq!(
-            turn(&mut liveness, 117),
-            vec![("a".to_owned(), Lost), ("b".to_owned(), Lost)]
-        );
-    }
-
-    /// A pod with a delay is replaced by the silence of its node, and is paused by the lease that the node has got last.
-    #[test]
-    fn other_timeouts_neither_revive_a_silent_node_nor_count_its_earlier_silence() {
-        let mut liveness = leader(&[("a", Reachable)]);
-        liveness.heartbeat("a", seconds(101));
-        assert_eq!(turn(&mut liveness, 104), one("a", Unreachable));
-        liveness.set_timeouts(crate::TimeoutSettings::default().longest(), seconds(105));
-        assert_eq!(turn(&mut liveness, 105), []);
-        assert_eq!(turn(&mut liveness, 130), one("a", Lost));
-        liveness.set_timeouts(NodeTimeouts::SMALL, seconds(131));
-        assert_eq!(turn(&mut liveness, 132), []);
-        assert_eq!(liveness.silence("a", seconds(132)).as_secs(), 1);
-    }
-
-    #[test]
-    fn thousands_of_nodes_are_noticed_as_fast_as_one() {
-        let names: Vec<String> = (0..5_000).map(|number| format!("node-{number:04}")).collect();
-        let known: Vec<_> = names.iter().map(|name| (name.as_str(), Reachable)).collect();
-        let mut liveness = leader(&known);
-        for name in &names {
-            liveness.heartbeat(name, seconds(101));
-        }
-        liveness.heartbeat("node-0007", seconds(103));
-        assert_eq!(turn(&mut liveness, 103), []);
-        let silent = turn(&mut liveness, 104);
-        assert_eq!(
-            silent.len(),
-            4_999,
-            "all that fell silent at one time, at one time"
-        );
-        assert_eq!(turn(&mut liveness, 106), one("node-0007", Unreachable));
-        assert_eq!(turn(&mut liveness, 111).len(), 4_999);
-        let lost = liveness
-            .unreachable_or_lost()
-            .filter(|(_, health)| *health == Lost);
-        assert_eq!(
-            (lost.count(), liveness.unreachable_or_lost().count()),
-            (4_999, 5_000)
-        );
-    }
-
-    #[test]
-    fn what_is_not_settled_is_due_again_and_a_forgotten_node_never() {
-        let mut liveness = leader(&[("a", Reachable)]);
-        assert_eq!(liveness.due(seconds(103)), one("a", Unreachable));
-        assert_eq!(liveness.due(seconds(104)), one("a", Unreachable));
-        liveness.forget("a");
-        assert_eq!(liveness.due(seconds(200)), []);
-    }
-}
+#[path = "liveness_tests.rs"]
+mod tests;

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bosun_controllers::node_lifecycle;
-use bosun_core::node_health::NodeHealth;
+use bosun_core::node_health::{NodeFinding, NodeHealth};
 use bosun_core::plan::Plan;
 use bosun_core::state::Snapshot;
 use bosun_host::Clock;
@@ -19,7 +19,7 @@ use futures::{StreamExt, stream};
 use tokio::time::Instant;
 
 use super::lease_record::{LeaseRecord, wanted_timeouts};
-use super::liveness::Liveness;
+use super::liveness::{GraceCause, Liveness};
 use super::raft_view::RaftView;
 use super::sessions::Sessions;
 use super::timeouts::{NodeTimeouts, TimeoutSettings};
@@ -32,6 +32,12 @@ const SWEEP_INTERVAL_MAX: Duration = Duration::from_secs(1);
 /// recorded much later than the first.
 const NODES_IN_FLIGHT_MAX: usize = 64;
 
+/// A busy leader may check this much later, and has still heard the heartbeats in between.
+const LATENESS_MAX: Duration = Duration::from_millis(500);
+
+/// How many silent nodes get an Event when a grace period begins.
+const DELAY_EVENTS_MAX: usize = 64;
+
 /// Proposes a plan, and returns whether it was applied.
 type Execute<'a> = &'a (dyn Fn(Plan) -> BoxFuture<'a, bool> + Sync);
 
@@ -42,8 +48,8 @@ pub struct NodeMonitor<'a> {
     clock: &'a dyn Clock,
     execute: Execute<'a>,
     liveness: Liveness,
-    /// When the next check is due. A late check shows that the process has stalled.
-    check_at: Instant,
+    /// From when on the leader misses heartbeats until its next check: because its majority does not answer, or its process has stalled.
+    deaf_since: Instant,
     /// The latest record that this leader has seen. It still counts if somebody deletes the object.
     record: LeaseRecord,
     /// When the record last changed, or a grace period began.
@@ -79,7 +85,7 @@ impl<'a> NodeMonitor<'a> {
             clock,
             execute,
             liveness,
-            check_at: now,
+            deaf_since: now,
             record,
             record_since: now,
             swept: 0,
@@ -100,13 +106,15 @@ impl<'a> NodeMonitor<'a> {
     pub async fn check(&mut self, settings: &TimeoutSettings) {
         // A leader that its majority does not answer decides nothing.
         if let Some(contact) = self.unbroken_since() {
-            self.note_contact(contact);
+            self.note_contact(contact).await;
             let timeouts = self.update_record(settings).await;
             self.liveness.set_timeouts(timeouts, self.clock.instant());
             self.read_heartbeats();
             self.write_health(&timeouts, contact).await;
+            self.deaf_since = self.clock.instant() + CHECK_INTERVAL + LATENESS_MAX;
+        } else {
+            self.deaf_since = self.deaf_since.min(self.clock.instant());
         }
-        self.check_at = self.clock.instant() + CHECK_INTERVAL;
     }
 
     /// Since when a majority has answered this leader without a gap; `None` if it does not answer.
@@ -114,14 +122,32 @@ impl<'a> NodeMonitor<'a> {
         Some(self.raft.certain_contact()?.since)
     }
 
-    fn note_contact(&mut self, unbroken_since: Instant) {
+    async fn note_contact(&mut self, unbroken_since: Instant) {
         let now = self.clock.instant();
-        let stalled_for = now.saturating_duration_since(self.check_at);
-        if self.liveness.note_contact(unbroken_since, stalled_for, now) {
-            tracing::info!(?stalled_for, "a grace period begins for every node");
-            self.sessions.count_grace_period();
-            self.record_since = now;
+        let missed = now.saturating_duration_since(self.deaf_since);
+        let overdue: Vec<String> = self
+            .liveness
+            .overdue(self.deaf_since.min(now))
+            .take(DELAY_EVENTS_MAX)
+            .map(str::to_owned)
+            .collect();
+        let Some(cause) = self.liveness.note_contact(unbroken_since, missed, now) else {
+            return;
+        };
+        self.count_grace_period(cause);
+        self.record_since = now;
+        let mut plan = Plan::default();
+        for node in overdue {
+            node_lifecycle::note_delay(&mut plan, &self.raft.snapshot(), &node, cause.text());
         }
+        if !plan.is_empty() {
+            (self.execute)(plan).await;
+        }
+    }
+
+    fn count_grace_period(&self, cause: GraceCause) {
+        tracing::info!(because = cause.text(), "a grace period begins for every node");
+        self.sessions.count_grace_period();
     }
 
     /// Brings the lease record up to date, and returns the times by which silence is judged.
@@ -155,6 +181,13 @@ impl<'a> NodeMonitor<'a> {
         let newly_heard = self.sessions.newly_heard();
         // Taken later, so that it has the Node of each agent that has just joined.
         let (snapshot, now) = (self.raft.snapshot(), self.clock.instant());
+        let any_heard_at = newly_heard.iter().map(|(_, at)| *at).max();
+        if let Some(cause) = self
+            .liveness
+            .note_any_heard(any_heard_at.max(self.sessions.successor_heard_at()), now)
+        {
+            self.count_grace_period(cause);
+        }
         for (node, heard_at) in newly_heard {
             match snapshot.find::<Node>("", &node) {
                 Some(stored) => {
@@ -204,13 +237,18 @@ impl<'a> NodeMonitor<'a> {
         let snapshot = self.raft.snapshot();
         if self.may_have_changed_nodes(&snapshot) {
             self.liveness.correct_records(|node| {
-                !node_lifecycle::is_record_outdated(&snapshot, node, NodeHealth::Reachable, Duration::ZERO)
+                !node_lifecycle::is_record_outdated(&snapshot, node, NodeHealth::Reachable.into())
             });
         }
         let now = self.clock.instant();
         let mut due = self.liveness.due(now);
         for (node, health) in &due {
             tracing::info!(node, ?health, "the state of a node has changed");
+        }
+        if self.liveness.are_all_silent() && !due.is_empty() {
+            tracing::error!(
+                "no node sends heartbeats, so no pod is given up; check the network of the servers"
+            );
         }
         if snapshot.version() != self.swept || now >= self.swept_at + SWEEP_INTERVAL_MAX {
             self.observe_nodes(&snapshot);
@@ -219,8 +257,8 @@ impl<'a> NodeMonitor<'a> {
                 .unreachable_or_lost()
                 .filter(|(node, _)| !due.iter().any(|(other, _)| other == node))
                 .filter(|(node, health)| {
-                    let lost_for = lost_for(timeouts, self.liveness.silence(node, now));
-                    node_lifecycle::is_record_outdated(&snapshot, node, *health, lost_for)
+                    let finding = self.finding(*health, self.liveness.silence(node, now), timeouts);
+                    node_lifecycle::is_record_outdated(&snapshot, node, finding)
                 })
                 // Its join has made it ready. To undo that would refuse the join, again and again if the servers are far apart.
                 .filter(|(node, _)| !self.sessions.is_joining(node))
@@ -256,8 +294,8 @@ impl<'a> NodeMonitor<'a> {
         if is_lost && !self.sessions.give_up(node, silence.max(timeouts.lost_after), now) {
             return false;
         }
-        let (snapshot, lost_for) = (self.raft.snapshot(), lost_for(timeouts, silence));
-        for plan in node_lifecycle::plans(&snapshot, node, health, lost_for, self.raft.now()) {
+        let (snapshot, finding) = (self.raft.snapshot(), self.finding(health, silence, timeouts));
+        for plan in node_lifecycle::plans(&snapshot, node, finding, self.raft.now()) {
             if !(self.execute)(plan).await {
                 // A lost node stays given up, because the plan may have been applied nevertheless.
                 return false;
@@ -268,9 +306,14 @@ impl<'a> NodeMonitor<'a> {
         }
         true
     }
-}
 
-/// How long a node with this silence has been lost by its own clock, which may be slower than the leader's.
-fn lost_for(timeouts: &NodeTimeouts, silence: Duration) -> Duration {
-    silence.saturating_sub(timeouts.lost_after) * (100 - CLOCK_DRIFT_PERCENT) / (100 + CLOCK_DRIFT_PERCENT)
+    fn finding(&self, health: NodeHealth, silence: Duration, timeouts: &NodeTimeouts) -> NodeFinding {
+        let lost_for = silence.saturating_sub(timeouts.lost_after);
+        NodeFinding {
+            health,
+            // The node's clock may be slower than the leader's.
+            lost_for: lost_for * (100 - CLOCK_DRIFT_PERCENT) / (100 + CLOCK_DRIFT_PERCENT),
+            are_all_silent: self.liveness.are_all_silent(),
+        }
+    }
 }

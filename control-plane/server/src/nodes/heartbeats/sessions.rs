@@ -32,6 +32,8 @@ struct SessionTable {
     /// The term to which `given_up` and `lost` belong.
     term: u64,
     grace_periods: u64,
+    /// When the latest agent was refused because an earlier agent of its node may still run.
+    successor_heard_at: Option<Instant>,
 }
 
 struct Session {
@@ -190,6 +192,16 @@ impl Sessions {
         // Usage has many parts. They are freed after the lock.
         drop((table, outdated));
         true
+    }
+
+    /// Notes an agent that waits until the pods of its node's earlier agent are given up. It shows that agents reach the servers.
+    pub(crate) fn note_successor(&self, now: Instant) {
+        self.lock().successor_heard_at = Some(now);
+    }
+
+    /// The time of the latest [`Self::note_successor`].
+    pub(super) fn successor_heard_at(&self) -> Option<Instant> {
+        self.lock().successor_heard_at
     }
 
     /// Counts a grace period of the node monitor.

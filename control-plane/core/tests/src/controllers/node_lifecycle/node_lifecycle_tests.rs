@@ -1,7 +1,5 @@
 //! Nodes that fall silent, are lost and come back, and what that means for their pods.
 
-use std::time::Duration;
-
 use bosun_controllers::node_lifecycle::{
     fail_pods_of_dead_nodes, is_record_outdated, plans, recorded_health,
 };
@@ -57,7 +55,7 @@ fn cluster() -> Fixture {
 }
 
 fn turn(fixture: &mut Fixture, health: NodeHealth) -> usize {
-    let plans = plans(&fixture.snapshot(), "n1", health, Duration::ZERO, fixture.now());
+    let plans = plans(&fixture.snapshot(), "n1", health.into(), fixture.now());
     let count = plans.len();
     for plan in plans {
         assert!(fixture.execute(plan.writes).is_ok());
@@ -193,7 +191,7 @@ fn a_node_that_comes_back_is_ready_and_keeps_the_taints_of_others() {
 fn what_is_written_about_an_unheard_node_later_is_noticed() {
     let mut fixture = cluster();
     let again =
-        |fixture: &Fixture, health| is_record_outdated(&fixture.snapshot(), "n1", health, Duration::ZERO);
+        |fixture: &Fixture, health: NodeHealth| is_record_outdated(&fixture.snapshot(), "n1", health.into());
     assert!(again(&fixture, NodeHealth::Unreachable) && again(&fixture, NodeHealth::Lost));
     turn(&mut fixture, NodeHealth::Unreachable);
     assert!(!again(&fixture, NodeHealth::Unreachable) && again(&fixture, NodeHealth::Lost));
@@ -227,13 +225,7 @@ fn many_pods_are_given_up_in_transactions_of_limited_size() {
         ));
     }
     fixture.settle();
-    let plans = plans(
-        &fixture.snapshot(),
-        "n1",
-        NodeHealth::Lost,
-        Duration::ZERO,
-        fixture.now(),
-    );
+    let plans = plans(&fixture.snapshot(), "n1", NodeHealth::Lost.into(), fixture.now());
     let sizes: Vec<usize> = plans.iter().map(|plan| plan.writes.len()).collect();
     assert_eq!(sizes, [200, 200, 51]);
     assert_eq!(

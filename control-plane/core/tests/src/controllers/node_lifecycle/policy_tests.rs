@@ -7,11 +7,13 @@ use bosun_core::admission::node_join::{AllowedLabels, join};
 use bosun_core::admission::node_loss_policy::choose;
 use bosun_core::admission::{self, DeleteRequest, node_pressure};
 use bosun_core::kinds::{node, pod, storage_class};
-use bosun_core::node_health::NodeHealth;
+use bosun_core::node_health::{NodeFinding, NodeHealth};
 use bosun_core::state::{Machine, Snapshot, Write, encode_snapshot};
 use bosun_core::volumes::PodVolumes;
-use bosun_proto::core_v1::{Node, NodeCondition, Pod};
-use bosun_proto::node_loss::{DATA_DIRECTORY_ANNOTATION, SHUTTING_DOWN, SIGNED_OFF, STOPPING_PODS};
+use bosun_proto::core_v1::{Node, NodeCondition, Pod, Taint};
+use bosun_proto::node_loss::{
+    CANNOT_PAUSE, DATA_DIRECTORY_ANNOTATION, OUT_OF_SERVICE, SHUTTING_DOWN, SIGNED_OFF, STOPPING_PODS,
+};
 use bosun_proto::{Key, Kind, Object, Resource};
 
 use crate::Fixture;
@@ -86,22 +88,25 @@ fn policy(fixture: &Fixture, name: &str) -> String {
     })
 }
 
+fn lost(seconds: u64) -> NodeFinding {
+    NodeFinding {
+        lost_for: Duration::from_secs(seconds),
+        ..NodeHealth::Lost.into()
+    }
+}
+
 fn lose(fixture: &mut Fixture, seconds: u64) {
-    let lost_for = Duration::from_secs(seconds);
-    for plan in node_lifecycle::plans(
-        &fixture.snapshot(),
-        "n1",
-        NodeHealth::Lost,
-        lost_for,
-        fixture.now(),
-    ) {
+    find(fixture, lost(seconds));
+}
+
+fn find(fixture: &mut Fixture, finding: NodeFinding) {
+    for plan in node_lifecycle::plans(&fixture.snapshot(), "n1", finding, fixture.now()) {
         fixture.execute(plan.writes).unwrap();
     }
     assert!(!node_lifecycle::is_record_outdated(
         &fixture.snapshot(),
         "n1",
-        NodeHealth::Lost,
-        lost_for
+        finding
     ));
     fixture.settle();
 }
@@ -164,6 +169,123 @@ fn annotations_decide_and_without_them_the_owner_and_the_volumes() {
     ] {
         let (fixture, name) = running(&manifest);
         assert_eq!(policy(&fixture, &name), expected, "{manifest}");
+    }
+}
+
+fn job_with(spec: &str, template: &str) -> String {
+    format!(
+        "{{apiVersion: batch/v1, kind: Job, metadata: {{name: j}}, spec: {{{spec} template: {{{template}}}}}}}"
+    )
+}
+
+#[test]
+fn a_pod_that_cannot_be_paused_waits_if_nothing_would_replace_it_and_is_warned_of_otherwise() {
+    let on_host = |annotations| template(annotations, &[], "hostPID: true, restartPolicy: Never,");
+    let on_disruption = |action| {
+        format!(
+            "podFailurePolicy: {{rules: [{{action: {action}, onPodConditions: [{{type: DisruptionTarget}}]}}]}},"
+        )
+    };
+    for (manifest, expected, is_warned_of) in [
+        (bare(&on_host("")), "wait", false),
+        (job_with("backoffLimit: 0,", &on_host("")), "wait", false),
+        (job_with(&on_disruption("FailJob"), &on_host("")), "wait", false),
+        (job_with("", &on_host("")), "pause", true),
+        (
+            job_with(
+                &format!("backoffLimit: 0, {}", on_disruption("Ignore")),
+                &on_host(""),
+            ),
+            "pause",
+            true,
+        ),
+        (bare(&on_host("bosun.dev/on-node-loss: pause")), "pause", true),
+        (bare(&on_host("bosun.dev/on-node-loss: stop")), "stop", false),
+        (
+            job_with("backoffLimit: 0,", &template("", &[], "restartPolicy: Never,")),
+            "pause",
+            false,
+        ),
+        (replica_set(&template("", &[], "hostPID: true,")), "keep", false),
+    ] {
+        let (fixture, name) = running(&manifest);
+        assert!(policy(&fixture, &name).starts_with(expected), "{manifest}");
+        let snapshot = fixture.snapshot();
+        let pod = snapshot.get(&Key::new(Kind::Pod, "default", &name)).unwrap();
+        let mut owners = pod.metadata().owner_references.iter();
+        let applied = owners
+            .find_map(|owner| snapshot.owner("default", owner))
+            .unwrap_or(pod);
+        let warnings = admission::warnings(&snapshot, applied).concat();
+        assert_eq!(warnings.contains("cannot be paused"), is_warned_of, "{manifest}");
+    }
+}
+
+#[test]
+fn on_a_node_that_cannot_pause_a_bare_pod_waits_and_a_job_is_warned_of() {
+    let (mut fixture, _) = running(&bare(&template("", &[], "")));
+    change_node(&mut fixture, |node| {
+        node.status
+            .get_or_insert_default()
+            .declared_features
+            .push(CANNOT_PAUSE.into());
+    });
+    fixture.apply(&job_with("", &template("", &[], "restartPolicy: Never,")));
+    let snapshot = fixture.snapshot();
+    let choice = choose(
+        &snapshot,
+        &fixture.get("p"),
+        &PodVolumes::default(),
+        &fixture.get("n1"),
+    );
+    assert_eq!(choice.unwrap().action, "wait");
+    let warnings = admission::warnings(&snapshot, &fixture.get::<bosun_proto::batch_v1::Job>("j").into());
+    assert!(warnings.concat().contains("a pod on node n1"), "{warnings:?}");
+}
+
+#[test]
+fn while_all_nodes_are_silent_a_pod_ends_only_by_its_pause_limit_or_by_the_word_of_an_operator() {
+    let all_silent = |finding| NodeFinding {
+        are_all_silent: true,
+        ..finding
+    };
+    for (annotations, ends_after) in [
+        ("bosun.dev/on-node-loss: stop", Some(0)),
+        ("bosun.dev/node-loss-delay: 5m", Some(3_900)),
+        ("bosun.dev/on-node-loss: keep", None),
+        (WAITS, None),
+    ] {
+        let (mut fixture, name) = running(&bare(&template(annotations, &[], "")));
+        let before = fixture.get::<Pod>(&name);
+        find(&mut fixture, all_silent(NodeHealth::Unreachable.into()));
+        for seconds in [0, 3_899, 3_900, 1_000_000] {
+            find(&mut fixture, all_silent(lost(seconds)));
+            if ends_after.is_some_and(|end| seconds >= end) {
+                assert!(has_ended(&fixture, &name), "{annotations} after {seconds} s");
+            } else {
+                assert_eq!(
+                    fixture.get::<Pod>(&name),
+                    before,
+                    "{annotations} after {seconds} s"
+                );
+            }
+        }
+        let stored = fixture.get::<Node>("n1");
+        assert!(!node::is_ready(&stored) && node::gets_traffic(&stored));
+        assert!(node_lifecycle::is_record_outdated(
+            &fixture.snapshot(),
+            "n1",
+            lost(0)
+        ));
+        change_node(&mut fixture, |node| {
+            node.spec.get_or_insert_default().taints.push(Taint {
+                key: OUT_OF_SERVICE.into(),
+                effect: "NoSchedule".into(),
+                ..Taint::default()
+            });
+        });
+        find(&mut fixture, all_silent(lost(0)));
+        assert!(has_ended(&fixture, &name) && !node::gets_traffic(&fixture.get("n1")));
     }
 }
 
@@ -293,8 +415,7 @@ fn a_restored_state_distrusts_each_node_until_it_reports_or_is_declared_off() {
     assert!(node_lifecycle::is_record_outdated(
         &fixture.snapshot(),
         "n1",
-        NodeHealth::Lost,
-        Duration::ZERO
+        lost(0)
     ));
     lose(&mut fixture, 0);
     assert!(!fixture.snapshot().has_nodes_with_unknown_pods());
@@ -355,8 +476,7 @@ fn a_node_that_shuts_down_gets_no_pods_and_its_sign_off_confirms_the_end_of_all(
     assert!(!node_lifecycle::is_record_outdated(
         &fixture.snapshot(),
         "n1",
-        NodeHealth::Reachable,
-        Duration::ZERO
+        NodeHealth::Reachable.into()
     ));
     fixture.set_node_health("n1", NodeHealth::Reachable);
     lose(&mut fixture, 1_000);

@@ -9,7 +9,7 @@ use crate::logs::{LogOptions, LogStream};
 use crate::retry::{Attempts, RetrySafety, RetryTimeout, RetryTimeouts};
 use crate::services::Token;
 use crate::watch::Watch;
-use bosun_host::{Entropy, Host};
+use bosun_host::{Entropy, Host, Traffic};
 use bosun_proto::{Key, Object, Resource, api, meta_v1};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -20,7 +20,9 @@ use tonic::metadata::AsciiMetadataValue;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Response, Status};
 
-/// How long the response to one request may take.
+/// How long one attempt may take on a slow link. Servers remember a request for twice as long.
+const ATTEMPT_MAX: Duration = Duration::from_mins(5);
+/// How long the response to one request may take while no bytes move.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// The metadata with the id that all repetitions of a write share.
 const REQUEST_ID: &str = "bosun-request-id";
@@ -35,6 +37,7 @@ pub struct Client {
     pub(crate) addresses: Arc<[String]>,
     pub(crate) retry_timeouts: RetryTimeouts,
     entropy: SharedEntropy,
+    traffic: Traffic,
     /// Shared by all clones: whether the latest request found no server.
     pub(crate) disconnected: Arc<AtomicBool>,
     delay_notice: DelayNotice,
@@ -88,13 +91,15 @@ impl Client {
     /// When the list is empty or holds something that is no address.
     pub fn new(host: &Host, addresses: &[String]) -> Result<Self, AddressError> {
         let (epoch, _) = watch::channel(0);
-        let channel = endpoint::abortable_channel(Arc::clone(&host.network), addresses, &epoch)?;
+        let traffic = Traffic::default();
+        let channel = endpoint::abortable_channel(traffic.count(&host.network), addresses, &epoch)?;
         Ok(Self {
             token: Token::default(),
             channel,
             addresses: addresses.into(),
             retry_timeouts: RetryTimeouts::default(),
             entropy: SharedEntropy(Arc::clone(&host.entropy)),
+            traffic,
             disconnected: Arc::default(),
             delay_notice: DelayNotice::default(),
             epoch: Arc::new(epoch),
@@ -394,7 +399,8 @@ impl Client {
         let begun = Instant::now();
         loop {
             let epoch = *self.epoch.borrow();
-            let error = match tokio::time::timeout(REQUEST_TIMEOUT, Box::pin(attempt())).await {
+            let answer = self.traffic.timeout(REQUEST_TIMEOUT, Box::pin(attempt()));
+            let error = match tokio::time::timeout(ATTEMPT_MAX, answer).await.flatten() {
                 Ok(Ok(response)) => {
                     self.note_answer(None);
                     return Ok(response.into_inner());

@@ -59,6 +59,8 @@ fn bucket(url: &Url, variables: &[(String, String)]) -> Result<AmazonS3> {
     drop(http_client::provider().install_default());
     let mut builder = AmazonS3Builder::new()
         .with_url(url.as_str())
+        // The largest output, of 32 MiB, needs that at 1 Mbit/s. The server gives up a read sooner if no bytes move.
+        .with_config(AmazonS3ConfigKey::Client(ClientConfigKey::Timeout), "5m")
         .with_retry(RetryConfig {
             max_retries: RETRIES_MAX,
             retry_timeout: RETRY_FOR_MAX,

@@ -12,12 +12,12 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::transport::Channel;
 
-/// Raft mostly notices much sooner that a leader has gone.
+/// Raft mostly notices much sooner that a leader has gone. On a slow link, a ping waits for seconds behind a large request.
 const TIMEOUTS: Timeouts = Timeouts {
     connect: Some(Duration::from_secs(1)),
     keepalive: Some(Keepalive {
         interval: Duration::from_secs(2),
-        timeout: Duration::from_secs(2),
+        timeout: Duration::from_secs(10),
         while_idle: false,
     }),
 };

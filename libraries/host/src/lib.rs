@@ -11,6 +11,7 @@ mod key_digest;
 mod network;
 mod system;
 mod tasks;
+mod traffic;
 mod workers;
 
 use std::io;
@@ -25,6 +26,7 @@ pub use network::{
     ByteStream, Connection, Encryption, Listener, LocalListener, Network, POD_SOURCE, Peer, PeerIdentity,
 };
 pub use tasks::{spawn, spawn_in};
+pub use traffic::Traffic;
 pub use workers::Workers;
 
 /// The world as one program sees it. Cheap to clone.

@@ -11,7 +11,7 @@ use std::task::{Context, Poll};
 use async_trait::async_trait;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
 
-use crate::KeyDigest;
+use crate::{KeyDigest, Traffic};
 
 /// The source address of connections that an agent makes to its own machine on behalf of pods and their clients. It lets a server on that
 /// machine tell them from connections of the machine's users, which come from 127.0.0.1.
@@ -184,6 +184,7 @@ pub struct Connection {
     /// The next byte, if it was read ahead.
     peeked: Option<u8>,
     is_urgent: bool,
+    traffic: Option<Traffic>,
 }
 
 impl Connection {
@@ -194,6 +195,7 @@ impl Connection {
             peer,
             peeked: None,
             is_urgent: false,
+            traffic: None,
         }
     }
 
@@ -204,6 +206,20 @@ impl Connection {
             is_urgent: true,
             ..self
         }
+    }
+
+    pub(crate) fn counted_by(self, traffic: Traffic) -> Self {
+        Self {
+            traffic: Some(traffic),
+            ..self
+        }
+    }
+
+    fn count_sent(&self, written: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
+        if let (Some(traffic), Poll::Ready(Ok(bytes))) = (&self.traffic, &written) {
+            traffic.add_sent(*bytes);
+        }
+        written
     }
 
     /// Whether another server has opened it by [`Network::connect_urgently`].
@@ -248,7 +264,12 @@ impl AsyncRead for Connection {
             buffer.put_slice(&[next]);
             return Poll::Ready(Ok(()));
         }
-        Pin::new(&mut *self.stream).poll_read(context, buffer)
+        let before = buffer.filled().len();
+        let read = Pin::new(&mut *self.stream).poll_read(context, buffer);
+        if let Some(traffic) = &self.traffic {
+            traffic.add_received(buffer.filled().len() - before);
+        }
+        read
     }
 }
 
@@ -258,7 +279,8 @@ impl AsyncWrite for Connection {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut *self.stream).poll_write(context, bytes)
+        let written = Pin::new(&mut *self.stream).poll_write(context, bytes);
+        self.count_sent(written)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -274,7 +296,8 @@ impl AsyncWrite for Connection {
         context: &mut Context<'_>,
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut *self.stream).poll_write_vectored(context, slices)
+        let written = Pin::new(&mut *self.stream).poll_write_vectored(context, slices);
+        self.count_sent(written)
     }
 
     fn is_write_vectored(&self) -> bool {

@@ -1,6 +1,6 @@
 //! Calls to the other servers, as the raft library asks for them.
 //!
-//! Every call is bounded in time. A connection is given up when a call on it fails, or when it was silent for too long
+//! Every call is bounded in time, unless entries or a snapshot still move. A connection is given up when a call on it fails, or when it was silent for too long
 //! ([`PeerSilence`]), so that nothing waits for one that a partition has cut. Heartbeats and snapshots have connections of their own.
 
 pub(crate) mod cluster_id;
@@ -9,7 +9,6 @@ pub(crate) mod log_check;
 pub(crate) mod log_evidence;
 mod own_calls;
 mod peer_silence;
-mod progress_timeout;
 pub(crate) mod rpc_messages;
 pub(crate) mod service;
 
@@ -20,7 +19,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 
-use bosun_host::Host;
+use bosun_host::{Host, Traffic};
 use bosun_proto::raft as wire;
 use bosun_proto::raft::raft_client::RaftClient;
 use futures::future::BoxFuture;
@@ -34,7 +33,7 @@ use openraft::raft::{
 };
 use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 use parking_lot::{Mutex, MutexGuard};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
@@ -46,7 +45,6 @@ use self::flow_control::{FollowerProgress, one_at_a_time};
 use self::log_evidence::LogEvidence;
 pub(crate) use self::own_calls::PeerAnswer;
 use self::peer_silence::PeerSilence;
-use self::progress_timeout::with_progress_timeout;
 use super::election::leadership::Leader;
 use super::error::StartError;
 use super::messages::vote_from_wire;
@@ -55,7 +53,7 @@ use super::storage::snapshots::SnapshotFile;
 use super::types::{LibrarySnapshot, LogId, ServerAddress, ServerId, Types, Vote};
 use crate::server_channel;
 
-/// How long a follower may leave entries unanswered before the connection to it is given up. Longer than a slow disk
+/// How long a follower may leave entries unanswered, while no bytes move, before the connection to it is given up. Longer than a slow disk
 /// needs; whether the follower is alive is judged by heartbeats, not by this.
 const APPEND_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -99,6 +97,7 @@ type PeerClient = RaftClient<InterceptedService<Channel, SendClusterId>>;
 struct PeerConnection {
     address: String,
     silence: PeerSilence,
+    traffic: Traffic,
     client: PeerClient,
 }
 
@@ -202,37 +201,44 @@ impl RaftPeer {
         {
             return Ok(connection.client.clone());
         }
-        let channel = server_channel::open_urgently(&self.peers.host.network, &address)
-            .map_err(|error| Unreachable::new(&error))?;
+        let (traffic, urgent) = (
+            Traffic::default(),
+            server_channel::urgent(&self.peers.host.network),
+        );
+        let network = match self.connection_use {
+            ConnectionUse::Entries | ConnectionUse::Snapshot => traffic.count(&urgent),
+            ConnectionUse::Heartbeat | ConnectionUse::Reads => urgent,
+        };
+        let channel = server_channel::open(&network, &address).map_err(|error| Unreachable::new(&error))?;
         let client = RaftClient::with_interceptor(channel, self.peers.cluster.clone())
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX);
         let connection = PeerConnection {
             address,
             silence: PeerSilence::connecting(Instant::now()),
+            traffic,
             client: client.clone(),
         };
         shared.connections.insert(key, connection);
         Ok(client)
     }
 
-    /// Waits for `call`, but not longer than `timeout`; gives the connection up when it fails.
+    /// The bytes that have moved on the connection.
+    fn traffic(&self) -> Traffic {
+        let shared = self.peers.lock();
+        let connection = shared.connections.get(&(self.target, self.connection_use));
+        connection
+            .map(|connection| connection.traffic.clone())
+            .unwrap_or_default()
+    }
+
+    /// Waits for `call` until it has stood still for `timeout`; gives the connection up when it fails.
     async fn bounded<T>(
         &self,
         timeout: Duration,
         call: impl Future<Output = Result<T, Status>>,
     ) -> Result<T, Unreachable<Types>> {
-        let answer = tokio::time::timeout(timeout, call).await;
-        self.answered(answer.ok(), timeout)
-    }
-
-    /// What an answer, or its absence, means for the connection.
-    fn answered<T>(
-        &self,
-        answer: Option<Result<T, Status>>,
-        timeout: Duration,
-    ) -> Result<T, Unreachable<Types>> {
-        match answer {
+        match self.traffic().timeout(timeout, call).await.ok() {
             Some(Ok(answer)) => {
                 self.has_answered();
                 Ok(answer)
@@ -340,7 +346,7 @@ impl RaftPeer {
         }
         let received = answers.received;
         let failure = loop {
-            match tokio::time::timeout(timeout, answers.messages.message()).await {
+            match self.traffic().timeout(timeout, answers.messages.message()).await {
                 Ok(Ok(Some(answer))) => {
                     self.has_answered();
                     match rpc_messages::append_result_from_wire(answer) {
@@ -455,13 +461,9 @@ impl RaftNetworkV2<Types> for RaftPeer {
         let changes = self.peers.evidence.leader_changes();
         let parts = rpc_messages::snapshot_parts(&self.peers.host, self.target, &vote, snapshot, &changes)
             .map_err(|error| NetworkError::new(&error))?;
-        let (step, steps) = watch::channel(0);
-        let parts = parts.inspect(move |_| step.send_modify(|taken| *taken += 1));
         let mut client = self.client()?;
-        // A large one on a slow link takes long, and would never arrive if that counted against it.
-        let call = with_progress_timeout(option.soft_ttl(), steps, client.install_snapshot(parts));
         let answer = tokio::select! {
-            answer = call => self.answered(answer, option.soft_ttl())?.into_inner(),
+            answer = self.bounded(option.soft_ttl(), client.install_snapshot(parts)) => answer?.into_inner(),
             closed = cancel => return Err(StreamingError::Closed(closed)),
         };
         let vote = answer

@@ -10,11 +10,11 @@ use bosun_proto::api::job_records_client::JobRecordsClient;
 use bosun_proto::api::{FindJobRecordsRequest, FindJobRecordsResponse};
 use bosun_proto::records_v1::JobRecord;
 use futures::future::join_all;
-use tokio::time::{sleep, timeout};
-use tonic::transport::Channel;
+use tokio::time::sleep;
 
 use super::{JobRecords, LATEST_WAIT_MAX};
 use crate::record_files::{FileRecord, RecordFiles};
+use crate::retained_logs::PeerChannel;
 
 /// How often the other servers are asked if none answers. Without any of them, there is no leader either, and no Job ends.
 const ROUNDS_MAX: u32 = 60;
@@ -68,7 +68,7 @@ impl JobRecords {
         &self,
         after: u64,
         until: u64,
-    ) -> (Vec<Channel>, Vec<FindJobRecordsResponse>) {
+    ) -> (Vec<PeerChannel>, Vec<FindJobRecordsResponse>) {
         for _ in 0..ROUNDS_MAX {
             let others = self.others.channels();
             // A server that is about to join does not know the others yet.
@@ -110,13 +110,17 @@ fn end_of_older_page(answers: &[FindJobRecordsResponse], version: u64) -> Option
 }
 
 /// The latest records of these servers between two versions. Leaves out servers that do not answer.
-async fn ask(others: &[Channel], after: u64, until: u64) -> Vec<FindJobRecordsResponse> {
+async fn ask(others: &[PeerChannel], after: u64, until: u64) -> Vec<FindJobRecordsResponse> {
     let answers = join_all(others.iter().map(|other| find(other.clone(), after, until))).await;
     answers.into_iter().flatten().collect()
 }
 
 /// The latest records of another server between two versions; `None` if it does not answer.
-async fn find(other: Channel, after_version: u64, until_version: u64) -> Option<FindJobRecordsResponse> {
+async fn find(
+    (other, traffic): PeerChannel,
+    after_version: u64,
+    until_version: u64,
+) -> Option<FindJobRecordsResponse> {
     let mut client = JobRecordsClient::new(other).max_decoding_message_size(ANSWER_BYTES_MAX);
     let request = FindJobRecordsRequest {
         after_version,
@@ -124,7 +128,7 @@ async fn find(other: Channel, after_version: u64, until_version: u64) -> Option<
         limit: PAGE_RECORDS_MAX,
         ..FindJobRecordsRequest::default()
     };
-    let answer = timeout(ANSWER_TIMEOUT, client.find(request)).await;
+    let answer = traffic.timeout(ANSWER_TIMEOUT, client.find(request)).await;
     Some(answer.ok()?.ok()?.into_inner())
 }
 

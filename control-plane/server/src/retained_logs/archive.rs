@@ -19,7 +19,7 @@ use tokio::time::timeout;
 
 /// How many objects are written at once for one message of an agent.
 const WRITES_MAX: usize = 16;
-/// How long the store may take to write the output in one message, or to answer a read.
+/// How long the store may take to write the output in one message, or to send the next bytes of a read.
 pub(super) const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// An object that each server writes when it starts. No namespace can have this name.
@@ -125,21 +125,31 @@ impl Archive {
         bytes_max: usize,
     ) -> Result<Option<Bytes>, String> {
         let path = self.path(retained_log);
+        let stalled = |_| None::<object_store::Error>;
         let read = async {
-            let object = self.store.get(&path).await?;
+            let object = timeout(ARCHIVE_TIMEOUT, self.store.get(&path))
+                .await
+                .map_err(stalled)??;
             if object.meta.size > bytes_max as u64 {
                 return Ok(None);
             }
-            object.bytes().await.map(Some)
+            let (mut pieces, mut lines) = (object.into_stream(), Vec::new());
+            while let Some(piece) = timeout(ARCHIVE_TIMEOUT, pieces.try_next())
+                .await
+                .map_err(stalled)??
+            {
+                lines.extend_from_slice(&piece);
+            }
+            Ok(Some(lines.into()))
         };
-        match timeout(ARCHIVE_TIMEOUT, read).await {
-            Ok(Ok(lines)) => Ok(lines),
-            Ok(Err(object_store::Error::NotFound { .. })) => Ok(None),
-            Ok(Err(error)) => Err(format!(
+        match read.await {
+            Ok(lines) => Ok(lines),
+            Err(Some(object_store::Error::NotFound { .. })) => Ok(None),
+            Err(Some(error)) => Err(format!(
                 "{path} in the object store cannot be read: {}",
                 reason(&error)
             )),
-            Err(_) => Err(format!(
+            Err(None) => Err(format!(
                 "{path} in the object store cannot be read within {} s",
                 ARCHIVE_TIMEOUT.as_secs()
             )),

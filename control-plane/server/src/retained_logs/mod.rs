@@ -24,7 +24,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
 pub use archive::Archive;
-pub(crate) use peer_servers::PeerServers;
+pub(crate) use peer_servers::{PeerChannel, PeerServers};
 pub(crate) use selection::FOUND_BYTES_MAX;
 
 use crate::record_files::{RecordStore, Retention};

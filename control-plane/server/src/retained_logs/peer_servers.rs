@@ -5,26 +5,28 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bosun_host::{Host, Network};
+use bosun_host::{Host, Network, Traffic};
 use bosun_proto::api::tails_client::TailsClient;
 use bosun_proto::api::{FindTailsRequest, FindTailsResponse, KeepTailsRequest, Tail as RetainedLog};
 use bosun_raft::server_channel;
 use futures::future::join_all;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
-use tokio::time::timeout;
 use tonic::transport::Channel;
 
 use crate::replica::Replica;
 
-/// How long another server may take to store logs.
+/// How long another server may take to store logs, while no bytes move.
 const KEEP_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long another server may take to find logs.
+/// How long another server may take to find logs, while no bytes move.
 const FIND_TIMEOUT: Duration = Duration::from_secs(3);
 /// Messages on their way to the other servers. Beyond this, logs stay on this server only.
 const UNDER_WAY_MAX: usize = 64;
 /// The largest answer, far above what servers send.
 const ANSWER_BYTES_MAX: usize = 64 << 20;
+
+/// The connection with another server, and the bytes that have moved on it.
+pub(crate) type PeerChannel = (Channel, Traffic);
 
 /// The other servers that vote. Cheap to clone.
 #[derive(Clone)]
@@ -33,7 +35,7 @@ pub(crate) struct PeerServers {
     network: Arc<dyn Network>,
     /// The address of this server.
     address: String,
-    channels: Arc<Mutex<BTreeMap<String, Channel>>>,
+    channels: Arc<Mutex<BTreeMap<String, PeerChannel>>>,
     under_way: Arc<Semaphore>,
 }
 
@@ -50,29 +52,35 @@ impl PeerServers {
     }
 
     /// Connections with the other servers that vote. They are dialled when they are used.
-    pub(crate) fn channels(&self) -> Vec<Channel> {
+    pub(crate) fn channels(&self) -> Vec<PeerChannel> {
         let (_, mut addresses) = self.replica.raft().voter_addresses();
         addresses.retain(|address| *address != self.address);
         let mut channels = self.channels.lock();
         channels.retain(|address, _| addresses.contains(address));
         for address in addresses {
+            let traffic = Traffic::default();
             if !channels.contains_key(&address)
-                && let Ok(channel) = server_channel::open(&self.network, &address)
+                && let Ok(channel) = server_channel::open(&traffic.count(&self.network), &address)
             {
-                channels.insert(address, channel);
+                channels.insert(address, (channel, traffic));
             }
         }
         channels.values().cloned().collect()
     }
 
-    fn clients(&self) -> impl Iterator<Item = TailsClient<Channel>> {
+    fn clients(&self) -> impl Iterator<Item = (TailsClient<Channel>, Traffic)> {
         let channels = self.channels().into_iter();
-        channels.map(|channel| TailsClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX))
+        channels.map(|(channel, traffic)| {
+            (
+                TailsClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX),
+                traffic,
+            )
+        })
     }
 
     /// Sends the output of runs to the other servers, which store it as well.
     pub(super) fn replicate(&self, retained_logs: &[RetainedLog]) {
-        for mut client in self.clients() {
+        for (mut client, traffic) in self.clients() {
             let Ok(permit) = Arc::clone(&self.under_way).try_acquire_owned() else {
                 tracing::debug!("the other servers are too slow; only this server has some retained logs");
                 return;
@@ -82,7 +90,7 @@ impl PeerServers {
                 local: true,
             };
             bosun_host::spawn(async move {
-                match timeout(KEEP_TIMEOUT, client.keep(request)).await {
+                match traffic.timeout(KEEP_TIMEOUT, client.keep(request)).await {
                     Ok(Ok(_)) => {}
                     Ok(Err(status)) => {
                         tracing::debug!(%status, "another server does not accept retained logs");
@@ -100,9 +108,9 @@ impl PeerServers {
             local: true,
             ..request.clone()
         };
-        let questions = self.clients().map(|mut client| {
+        let questions = self.clients().map(|(mut client, traffic)| {
             let request = request.clone();
-            async move { timeout(FIND_TIMEOUT, client.find(request)).await }
+            async move { traffic.timeout(FIND_TIMEOUT, client.find(request)).await }
         });
         let answers = join_all(questions).await.into_iter();
         answers

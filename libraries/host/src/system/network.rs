@@ -29,7 +29,7 @@ const QUESTIONS_MAX: u32 = 3;
 /// attempts, and clients repeat those only after a second or more.
 const BACKLOG: u32 = 65_535;
 
-/// Real sockets. Nagle's algorithm is off: every message here waits for an answer.
+/// Real sockets.
 pub(crate) struct SystemNetwork;
 
 #[async_trait]
@@ -67,7 +67,7 @@ impl Network for SystemNetwork {
             |error: io::Error| io::Error::new(error.kind(), format!("cannot connect to {address}: {error}"));
         let stream = TcpStream::connect(address).await.map_err(name)?;
         let identity = OwnUser::current().identify_server(&stream).map_err(name)?;
-        stream.set_nodelay(true)?;
+        keep_delays_short(&stream)?;
         let peer = Peer {
             identity,
             ..Peer::unknown(stream.peer_addr()?)
@@ -117,9 +117,18 @@ fn listen_on(address: SocketAddr) -> io::Result<TcpListener> {
 }
 
 fn connection(stream: TcpStream) -> io::Result<Connection> {
-    stream.set_nodelay(true)?;
+    keep_delays_short(&stream)?;
     let peer = stream.peer_addr()?;
     Ok(Connection::new(stream, Peer::unknown(peer)))
+}
+
+/// Turns off Nagle's algorithm, because every message here waits for an answer. Also keeps the kernel from taking megabytes that it
+/// cannot send yet: on a slow link, the pings and heartbeats of HTTP/2 would wait behind them.
+fn keep_delays_short(stream: &TcpStream) -> io::Result<()> {
+    // Sandboxes such as gVisor lack the option.
+    #[cfg(target_os = "linux")]
+    drop(socket2::SockRef::from(stream).set_tcp_notsent_lowat(32 << 10));
+    stream.set_nodelay(true)
 }
 
 /// Does nothing unless the stream is a socket of this module.
@@ -161,7 +170,7 @@ struct SystemListener {
 impl Listener for SystemListener {
     async fn accept(&self) -> io::Result<Connection> {
         let (stream, address) = self.listener.accept().await?;
-        stream.set_nodelay(true)?;
+        keep_delays_short(&stream)?;
         notice_silence(&stream)?;
         let identity = self.own_user.identify_peer(&stream, address);
         let peer = Peer {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bosun_client::AddressError;
 use bosun_client::endpoint::{Keepalive, MESSAGE_BYTES_MAX, Timeouts, channel_with};
-use bosun_host::Host;
+use bosun_host::Network;
 use bosun_proto::node::node_agents_client::NodeAgentsClient;
 use bosun_proto::node::session_event::Event;
 use bosun_proto::node::{HeartbeatRequest, HeartbeatResponse, SessionEvent};
@@ -22,7 +22,11 @@ use super::{ServerMessage, ServerSession, ends_session};
 pub(super) type Client = NodeAgentsClient<Channel>;
 
 /// A client that connects with its first call. A server that is silent for `timeout` during a call gets a ping.
-pub(super) fn connect(host: &Host, server: &str, timeout: Duration) -> Result<Client, AddressError> {
+pub(super) fn connect(
+    network: Arc<dyn Network>,
+    server: &str,
+    timeout: Duration,
+) -> Result<Client, AddressError> {
     let timeouts = Timeouts {
         connect: Some(timeout),
         keepalive: Some(Keepalive {
@@ -31,7 +35,7 @@ pub(super) fn connect(host: &Host, server: &str, timeout: Duration) -> Result<Cl
             while_idle: false,
         }),
     };
-    channel_with(Arc::clone(&host.network), &[server.to_owned()], timeouts).map(client_on)
+    channel_with(network, &[server.to_owned()], timeouts).map(client_on)
 }
 
 pub(super) fn client_on(channel: Channel) -> Client {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use bosun_host::Host;
+use bosun_host::{Host, Traffic};
 use bosun_proto::Resource;
 use bosun_proto::node::{
     HeartbeatRequest, HeartbeatResponse, JoinRequest, JoinResponse, LastingSessionRequest,
@@ -35,6 +35,8 @@ use crate::session::Measured;
 
 /// How long a server may take for a join once it is connected. The leader checks only some invitations at once, for up to 10 s.
 const JOIN_WAIT_MAX: Duration = Duration::from_secs(11);
+/// So many received bytes are more than responses to heartbeats.
+const DOWNLOAD_BYTES: u64 = 16 << 10;
 /// So many attempts to join may fail in a row before the log has a warning. An election makes a few fail.
 const FAILED_JOINS_QUIET: u32 = 5;
 
@@ -52,7 +54,7 @@ pub(crate) struct SessionClient {
     pub(crate) server_user: Arc<ServerUser>,
     pub(crate) lease: Arc<SharedLease>,
     /// The invitation in it is sent each time, because an answer may be lost.
-    pub(crate) join: JoinRequest,
+    pub(crate) join: watch::Receiver<JoinRequest>,
     /// The agent wants to hear about the network.
     pub(crate) knows_network: bool,
     /// The node's address.
@@ -75,12 +77,22 @@ enum Outcome {
     Other(Event),
 }
 
+/// An open connection.
+struct Link {
+    client: Client,
+    /// Its stream of heartbeats, while no heartbeat is on its way.
+    idle: Option<HeartbeatStream>,
+    traffic: Traffic,
+    /// How many received bytes the protocol knows of.
+    noted_bytes: u64,
+}
+
 /// The task that runs the protocol.
 struct Driver {
     agent: SessionClient,
     protocol: Protocol,
     /// By the number of their connection.
-    clients: BTreeMap<u64, (Client, Option<HeartbeatStream>)>,
+    clients: BTreeMap<u64, Link>,
     /// The join, or the stream of the session.
     attempt: Option<BoxFuture<'static, Outcome>>,
     /// The server of the latest attempt.
@@ -100,7 +112,7 @@ impl SessionClient {
     ///
     /// It has a task of its own: in that of the main loop, each event of a container would also poll the stream of the session.
     pub(crate) async fn run(self) -> Option<AgentError> {
-        let (seed, boot_id) = (self.host.entropy.next_u64(), self.join.boot_id.clone());
+        let (seed, boot_id) = (self.host.entropy.next_u64(), self.join.borrow().boot_id.clone());
         let driver = Driver {
             protocol: Protocol::new(self.servers.addresses(), boot_id, seed, self.lease.now()),
             agent: self,
@@ -120,7 +132,8 @@ impl SessionClient {
     }
 
     fn node_name(&self) -> String {
-        let node = self.join.node.as_ref();
+        let join = self.join.borrow();
+        let node = join.node.as_ref();
         node.map(|node| node.metadata().name.clone()).unwrap_or_default()
     }
 }
@@ -158,6 +171,7 @@ impl Driver {
                 Some(()) = OptionFuture::from(timer) => Event::Timer,
                 needs = needs_change => Event::Needs(needs),
             };
+            self.note_downloads();
             let actions = self.protocol.step(event, self.agent.lease.now());
             if let Some(lease) = self.protocol.lease() {
                 self.agent.lease.set(lease);
@@ -168,6 +182,15 @@ impl Driver {
             let protocol = &self.protocol;
             self.clients
                 .retain(|number, _| protocol.connections().any(|open| open.number == *number));
+        }
+    }
+
+    fn note_downloads(&mut self) {
+        for (number, link) in &mut self.clients {
+            if link.traffic.received() >= link.noted_bytes + DOWNLOAD_BYTES {
+                link.noted_bytes = link.traffic.received();
+                self.protocol.note_download(*number);
+            }
         }
     }
 
@@ -193,8 +216,8 @@ impl Driver {
                 Event::StreamEnded(failure_of(&status))
             }
             Outcome::Heartbeat(sent, Ok((response, stream))) => {
-                if let Some((_, idle)) = self.clients.get_mut(&sent.connection) {
-                    *idle = Some(stream);
+                if let Some(link) = self.clients.get_mut(&sent.connection) {
+                    link.idle = Some(stream);
                 }
                 if replace(&mut self.term, response.term) != response.term {
                     self.agent.measured.mark_changed();
@@ -238,21 +261,28 @@ impl Driver {
     }
 
     fn client(&mut self, connection: &Connection) -> Result<Client, AgentError> {
-        if let Some((client, _)) = self.clients.get(&connection.number) {
-            return Ok(client.clone());
+        if let Some(link) = self.clients.get(&connection.number) {
+            return Ok(link.client.clone());
         }
+        let traffic = Traffic::default();
         let client = calls::connect(
-            &self.agent.host,
+            traffic.count(&self.agent.host.network),
             &connection.server,
             self.protocol.connect_timeout(),
         );
         let client = client.map_err(|error| self.refused(&connection.server, error.to_string()))?;
-        self.clients.insert(connection.number, (client.clone(), None));
+        let link = Link {
+            client: client.clone(),
+            idle: None,
+            traffic,
+            noted_bytes: 0,
+        };
+        self.clients.insert(connection.number, link);
         Ok(client)
     }
 
     fn join(&self, mut client: Client, sent: Sent) -> BoxFuture<'static, Outcome> {
-        let (mut request, mut address) = (self.agent.join.clone(), self.agent.address);
+        let (mut request, mut address) = (self.agent.join.borrow().clone(), self.agent.address);
         let (network, servers) = (
             Arc::clone(&self.agent.host.network),
             self.agent.servers.addresses(),
@@ -333,7 +363,7 @@ impl Driver {
         let stream = self
             .clients
             .get_mut(&sent.connection)
-            .and_then(|(_, idle)| idle.take());
+            .and_then(|link| link.idle.take());
         // A later response would extend no lease.
         let limit = self
             .protocol

@@ -187,6 +187,14 @@ impl Protocol {
         actions
     }
 
+    /// Notes that much data has arrived on a connection. A server whose answers only wait behind that data is not left: the next one
+    /// would send all of it again.
+    pub fn note_download(&mut self, connection: u64) {
+        if connection == self.connections.own.connection.number {
+            self.connections.reset_answers();
+        }
+    }
+
     /// When the next [`Event::Timer`] is needed.
     pub fn wake_at(&self, now: Instant) -> Option<Instant> {
         let join_at = match self.phase {

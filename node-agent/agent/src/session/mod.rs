@@ -16,7 +16,8 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
-use bosun_host::Host;
+use bosun_client::endpoint::{Timeouts, channel, channel_with};
+use bosun_host::{Host, Traffic};
 use bosun_proto::node::node_agents_client::NodeAgentsClient;
 use bosun_proto::node::{
     Assignments, FullSet, NetworkChanges, NodeUsage, OpenDialogue, OpenLogs, RemoveVolumes, Settings,
@@ -28,6 +29,9 @@ use tonic::{Code, Status};
 
 /// The latest measurement of what the node uses, once there is one.
 pub(crate) type Measured = watch::Receiver<Option<Arc<NodeUsage>>>;
+
+/// How long a server may take to accept a connection for uploads, while other uploads fill the link.
+const UPLOAD_CONNECT_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(5);
 
 /// A session whose stream is open, as the other tasks of the agent use it.
 #[derive(Clone, Debug)]
@@ -50,12 +54,20 @@ impl ServerSession {
     /// Opens another connection to the same server, for data that a slow reader may block: within one connection
     /// that could block everything else, including heartbeats.
     pub(crate) fn connect_again(&self, host: &Host) -> Result<NodeAgentsClient<Channel>, Status> {
-        self.open_channel(host).map(calls::client_on)
+        let channel = channel(Arc::clone(&host.network), &[self.server.to_string()]);
+        channel
+            .map(calls::client_on)
+            .map_err(|error| Status::invalid_argument(error.to_string()))
     }
 
-    /// Opens another connection to the same server, for another service. It connects with the first call.
-    pub(crate) fn open_channel(&self, host: &Host) -> Result<Channel, Status> {
-        let channel = bosun_client::endpoint::channel(Arc::clone(&host.network), &[self.server.to_string()]);
+    /// Opens another connection to the same server, for uploads. It connects with the first call. It sends no pings, which would wait
+    /// behind the upload: callers limit their calls by `traffic`.
+    pub(crate) fn open_for_uploads(&self, host: &Host, traffic: &Traffic) -> Result<Channel, Status> {
+        let timeouts = Timeouts {
+            connect: Some(UPLOAD_CONNECT_TIMEOUT),
+            keepalive: None,
+        };
+        let channel = channel_with(traffic.count(&host.network), &[self.server.to_string()], timeouts);
         channel.map_err(|error| Status::invalid_argument(error.to_string()))
     }
 
@@ -114,7 +126,12 @@ pub(crate) mod testing {
     /// A session with that server.
     pub(crate) fn session(host: &Host) -> ServerSession {
         ServerSession {
-            client: calls::connect(host, SERVER, std::time::Duration::from_secs(2)).unwrap(),
+            client: calls::connect(
+                Arc::clone(&host.network),
+                SERVER,
+                std::time::Duration::from_secs(2),
+            )
+            .unwrap(),
             server: SERVER.into(),
             session_id: "s".into(),
             number: 1,

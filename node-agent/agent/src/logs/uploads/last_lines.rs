@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bosun_host::Host;
+use bosun_host::{Host, Traffic};
 use bosun_proto::Backoff;
 use bosun_proto::api::tails_client::TailsClient;
 use bosun_proto::api::{KeepTailsRequest, Tail};
@@ -34,7 +34,7 @@ const LINE_BYTES_MIN: usize = 32;
 const READ_MAX: Duration = Duration::from_secs(10);
 /// How long the connection is kept without an upload. Each of thousands of agents would otherwise occupy its server twice.
 const CONNECTION_IDLE_MAX: Duration = Duration::from_secs(10);
-/// How long a server may take to store a message.
+/// How long a server may take to store a message, while no bytes move.
 const ANSWER_MAX: Duration = Duration::from_secs(10);
 
 /// Uploads queued containers.
@@ -44,6 +44,7 @@ pub(super) struct LastLinesUploader<R> {
     sessions: Sessions,
     /// A client, and the number of its session.
     client: Option<(u64, TailsClient<Channel>)>,
+    traffic: Traffic,
     pending: Arc<PendingUploads>,
     whole: WholeOutputUploads<R>,
     queue: mpsc::Receiver<EndedContainer>,
@@ -87,6 +88,7 @@ impl<R: Runtime> LastLinesUploader<R> {
             runtime: Arc::clone(runtime),
             sessions: sessions.clone(),
             client: None,
+            traffic: Traffic::default(),
             pending: Arc::clone(pending),
             whole: WholeOutputUploads::new(host.clone(), Arc::clone(runtime), sessions.clone()),
             queue,
@@ -215,12 +217,15 @@ impl<R: Runtime> LastLinesUploader<R> {
     async fn send(&mut self, tails: Vec<Tail>) -> Result<Vec<u32>, Status> {
         let mut client = self.client().await?;
         let kept = client.keep(KeepTailsRequest { tails, local: false });
-        match timeout(ANSWER_MAX, kept).await {
+        match self.traffic.timeout(ANSWER_MAX, kept).await {
             Ok(Ok(answer)) => Ok(answer.into_inner().wanted),
             // An older server.
             Ok(Err(status)) if status.code() == Code::Unimplemented => Ok(Vec::new()),
             Ok(Err(status)) => Err(status),
-            Err(_) => Err(Status::deadline_exceeded("no server answers in time")),
+            Err(_) => {
+                self.client = None;
+                Err(Status::deadline_exceeded("no server answers in time"))
+            }
         }
     }
 
@@ -233,7 +238,7 @@ impl<R: Runtime> LastLinesUploader<R> {
         {
             return Ok(client.clone());
         }
-        let client = TailsClient::new(session.open_channel(&self.host)?);
+        let client = TailsClient::new(session.open_for_uploads(&self.host, &self.traffic)?);
         self.client = Some((session.number, client.clone()));
         Ok(client)
     }

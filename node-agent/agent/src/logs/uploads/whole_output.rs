@@ -4,14 +4,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bosun_host::Host;
+use bosun_host::{Host, Traffic};
 use bosun_proto::api::tails_client::TailsClient;
 use bosun_proto::api::{Tail, WholeOutput};
 use bosun_runtime::{LogRequest, Runtime, StreamError};
 use bytes::Bytes;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
@@ -23,7 +23,7 @@ use crate::session::{Sessions, next_session};
 const AT_ONCE_MAX: usize = 4;
 /// How many may wait. Of others, only the last lines are stored.
 const WAITING_MAX: usize = 256;
-/// How long one attempt may take.
+/// How long an attempt may stand still.
 const ATTEMPT_MAX: Duration = Duration::from_mins(1);
 /// How many pieces of an output may wait for the server.
 const PIECES_MAX: usize = 4;
@@ -89,8 +89,9 @@ impl<R: Runtime> WholeOutputUploader<R> {
         let mut backoff = BACKOFF;
         loop {
             let turn = self.turns.acquire().await;
-            let attempt = timeout(ATTEMPT_MAX, self.upload(tail.clone()));
-            let late = || Status::deadline_exceeded(format!("not within {} s", ATTEMPT_MAX.as_secs()));
+            let traffic = Traffic::default();
+            let attempt = traffic.timeout(ATTEMPT_MAX, self.upload(tail.clone(), &traffic));
+            let late = || Status::deadline_exceeded(format!("no progress for {} s", ATTEMPT_MAX.as_secs()));
             let result = attempt.await.unwrap_or_else(|_| Err(late()));
             drop(turn);
             let Err(status) = result else {
@@ -109,8 +110,8 @@ impl<R: Runtime> WholeOutputUploader<R> {
     }
 
     /// If the output breaks off, the last piece is missing, and the server discards the upload.
-    async fn upload(&self, tail: Tail) -> Result<(), Status> {
-        let mut client = self.client().await?;
+    async fn upload(&self, tail: Tail, traffic: &Traffic) -> Result<(), Status> {
+        let mut client = self.client(traffic).await?;
         let unavailable = |error: StreamError| Status::unavailable(error.to_string());
         let mut output = self.runtime.logs(request(&tail)).await.map_err(unavailable)?;
         let (pieces, sent) = mpsc::channel(PIECES_MAX);
@@ -140,10 +141,12 @@ impl<R: Runtime> WholeOutputUploader<R> {
     }
 
     /// Opens a connection to the server of the current session. Waits for a session if there is none.
-    async fn client(&self) -> Result<TailsClient<Channel>, Status> {
+    async fn client(&self, traffic: &Traffic) -> Result<TailsClient<Channel>, Status> {
         let session = next_session(&mut self.sessions.clone()).await;
         let session = session.ok_or_else(|| Status::unavailable("the agent stops"))?;
-        session.open_channel(&self.host).map(TailsClient::new)
+        session
+            .open_for_uploads(&self.host, traffic)
+            .map(TailsClient::new)
     }
 }
 

@@ -67,7 +67,6 @@ pub(crate) fn run(seed: u64, shape: Shape, plan: Plan) -> Report {
         world.machine(node).lose_answer(address("server-1"));
     }
     let evidence = Arc::new(Evidence::new(seed, shape));
-    let may_lose_writes = plan.may_lose_writes();
     let mut broken = match play(&world, plan, &evidence) {
         Ok(Some(notes)) => {
             note_rare_paths(&world, &evidence.shape, &notes);
@@ -78,18 +77,8 @@ pub(crate) fn run(seed: u64, shape: Shape, plan: Plan) -> Report {
     };
     let mut machines = world.machines.values();
     if let Some(id) = machines.find_map(|machine| machine.containers.forgotten()) {
-        let invariant = if may_lose_writes {
-            invariants::KEEPS_FILES_AFTER_LOST_WRITES
-        } else {
-            invariants::KEEPS_FILES
-        };
-        broken.insert(
-            0,
-            Broken::new(
-                invariant,
-                format!("the agent has cleaned up the pod of {id}, which ran"),
-            ),
-        );
+        let why = format!("the agent has cleaned up the pod of {id}, which ran");
+        broken.insert(0, Broken::new(invariants::KEEPS_FILES, why));
     }
     Report {
         broken,
@@ -112,7 +101,7 @@ fn play(world: &World, plan: Plan, evidence: &Arc<Evidence>) -> Result<Option<No
             Err(error) => {
                 let missing = evidence.notes().missing.clone().unwrap_or_default();
                 let why = format!("after {:?}: {error}\n{missing}", sim.elapsed());
-                return Err(Broken::new(invariants::broken_by_error(&error.to_string()), why));
+                return Err(Broken::new(invariants::GOES_ON, why));
             }
         }
         if sim.elapsed() >= checked + DATA_CHECK {

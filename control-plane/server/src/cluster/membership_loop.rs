@@ -130,6 +130,8 @@ impl MembershipLoop {
                     if let Err(error) = self.replica.raft().change_members(&members, step).await {
                         tracing::warn!(%error, "cannot change the members of the cluster");
                     }
+                    // At once: if this server's log is damaged from now on, a new voter has the data.
+                    self.save_peers(&mut saved_peers).await;
                 }
                 seen_before = Some(last_index);
             } else {

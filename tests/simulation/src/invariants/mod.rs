@@ -40,30 +40,13 @@ use crate::report::Broken;
 /// The invariants that the product is known to break. The sweep reports them without failing, while a search and a replay fail.
 /// The change that cures one removes it from this list.
 pub(crate) const LEFT_OUT: &[&str] = &[
-    "no needless loss: no pod is given up while no node is heard",
-    "progress: writes pass narrow links",
     "progress: reserved room is not given away for good",
     "order: no step starts while an indirect predecessor runs",
-    "once: a key outlasts the failure of a server",
-    "once: a key outlasts a restore",
-    KNOWS_PEERS,
-    KEEPS_FILES_AFTER_LOST_WRITES,
 ];
 
 // The run itself checks these, because they must hold also in a run that ends early.
-const KNOWS_PEERS: &str = "repair: a damaged server knows the others as soon as they vote";
 pub(crate) const KEEPS_FILES: &str = "an agent cleans up no running pod";
-pub(crate) const KEEPS_FILES_AFTER_LOST_WRITES: &str =
-    "an agent cleans up no running pod after the servers have lost writes";
-
-/// The invariant that is broken if a run stops with this error.
-pub(crate) fn broken_by_error(error: &str) -> &'static str {
-    if error.contains("knows no other server that has the data") {
-        KNOWS_PEERS
-    } else {
-        "servers and agents go on, and clients finish"
-    }
-}
+pub(crate) const GOES_ON: &str = "servers and agents go on, and clients finish";
 
 pub(crate) fn is_left_out(invariant: &str) -> bool {
     LEFT_OUT.contains(&invariant)

@@ -342,6 +342,7 @@ impl Runtime for PlayedRuntime {
             version: "played://1".to_owned(),
             has_images: false,
             mounts_volumes: true,
+            cannot_pause: false,
             inventory,
         })
     }

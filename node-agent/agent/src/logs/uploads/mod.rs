@@ -85,6 +85,10 @@ impl<R: Runtime> LogUploads<R> {
 
     /// Queues the containers of a pod that have ended since the last call.
     pub(crate) fn take(&mut self, record: &mut PodRecord, node: &str) {
+        // Servers that have lost writes may assign a removed pod again. The removal of its first copy must not hit the second.
+        if self.pending.take_if_marked(&record.uid) {
+            self.runtime.clean_up(Cleanup::Pod(Arc::clone(&record.uid)));
+        }
         for end in new_ends(record, node) {
             if !self.pending.add(&end.tail) {
                 continue;

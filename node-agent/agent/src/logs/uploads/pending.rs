@@ -163,6 +163,13 @@ impl PendingUploads {
         pod_uids
     }
 
+    /// Removes a pod if it is marked for removal. Returns whether it was.
+    pub(crate) fn take_if_marked(&self, pod_uid: &str) -> bool {
+        self.pods.send_if_modified(|pods| {
+            pods.get(pod_uid).is_some_and(|pod| pod.is_marked) && pods.remove(pod_uid).is_some()
+        })
+    }
+
     /// Removes and returns the pods that are marked for removal.
     pub(crate) fn take_marked(&self) -> Vec<Arc<str>> {
         let mut taken = Vec::new();

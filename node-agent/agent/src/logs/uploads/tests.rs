@@ -248,6 +248,21 @@ async fn a_pod_that_only_waits_for_its_upload_can_be_removed_early() {
     assert_eq!(uploads.remove_waiting_pods(), 0);
 }
 
+#[tokio::test]
+async fn a_removed_pod_that_is_assigned_again_is_cleaned_up_before_it_starts_and_not_later() {
+    let runtime = Arc::new(Played::default());
+    let (_sender, sessions) = watch::channel(None);
+    let (host, _) = bosun_host_testing::host(1, at(0));
+    let (mut uploads, _uploading) = LogUploads::new(&host, Path::new("/data"), &runtime, &sessions);
+    let mut first = record();
+    first.containers[0].state = ended(0, false);
+    uploads.take(&mut first, "node-1");
+    uploads.remove(&first.uid);
+    uploads.take(&mut record(), "node-1");
+    assert_eq!(*runtime.removed.borrow(), ["u"]);
+    assert_eq!(uploads.remove_waiting_pods(), 0);
+}
+
 /// Only outputs that a server had requested were recorded. If the agent was killed before that, the output of pods
 /// that were deleted in the meantime was lost.
 #[tokio::test]

@@ -26,16 +26,10 @@ spec:
       labels:
         app: web
     spec:
-      volumes:
-        - name: pages
-          emptyDir: {}
       containers:
         - name: main
           image: busybox
-          command: ["sh", "-c", "trap exit TERM; echo hello from $HOSTNAME >/srv/index.html; busybox httpd -f -p 8081 -h /srv & wait"]
-          volumeMounts:
-            - name: pages
-              mountPath: /srv
+          command: ["sh", "-c", "pages=`mktemp -d`; trap 'rm -r $pages; exit' TERM; echo hello from $HOSTNAME >$pages/index.html; busybox httpd -f -p 8081 -h $pages & wait"]
           ports:
             - name: http
               containerPort: 8081

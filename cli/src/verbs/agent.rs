@@ -53,6 +53,9 @@ pub(crate) struct Args {
     /// The MTU of pods, the same on all nodes [default: 80 less than the node's, and at most 1420]
     #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u32).range(576..=65_000))]
     mtu: Option<u32>,
+    /// Join the network of pods although a wider route, such as to 10.0.0.0/8, contains its ranges
+    #[arg(long)]
+    allow_wider_routes: bool,
     /// Talk to servers on other machines although connections are not encrypted
     #[arg(long)]
     insecure_plaintext: bool,
@@ -94,12 +97,8 @@ enum Network {
 
 /// Runs the agent until SIGINT or SIGTERM.
 pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
-    let default = context
-        .environment
-        .data_home
-        .as_ref()
-        .map(|home| home.join("agent"));
-    let data_directory = check_directory(args.data_dir, default)?;
+    let data_home = context.environment.data_home.as_ref();
+    let data_directory = check_directory(args.data_dir, data_home.map(|home| home.join("agent")))?;
     let node_name = match args.node_name {
         Some(name) => name,
         None => hostname()?,
@@ -123,6 +122,7 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     }
     config.insecure_plaintext = args.insecure_plaintext;
     config.address = args.address;
+    config.allows_wider_routes = args.allow_wider_routes;
     config.network = match args.network {
         Network::Auto => NetworkMode::Routed {
             port: args.wireguard_port,

@@ -52,6 +52,8 @@ pub struct Config {
     pub is_embedded: bool,
     /// How pods reach Services.
     pub network: NetworkMode,
+    /// The ranges of the network of pods may be a part of a wider route of the machine.
+    pub allows_wider_routes: bool,
     /// Ends the agent.
     pub shutdown: Shutdown,
 }
@@ -95,6 +97,7 @@ impl Config {
             pids_limit: None,
             is_embedded: false,
             network: NetworkMode::Off,
+            allows_wider_routes: false,
             shutdown: Shutdown::default(),
         }
     }

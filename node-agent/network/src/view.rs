@@ -73,8 +73,15 @@ impl View {
         self.records.keys().cloned().collect()
     }
 
-    /// The record with this key, or its removal, as in [`NetworkChanges`].
-    pub fn encode(&self, key: String) -> Bytes {
+    /// The records with these keys, or their removals.
+    pub fn changes(&self, keys: BTreeSet<String>) -> NetworkChanges {
+        NetworkChanges {
+            records: keys.into_iter().map(|key| self.encode(key)).collect(),
+            ..NetworkChanges::default()
+        }
+    }
+
+    fn encode(&self, key: String) -> Bytes {
         let value = self.records.get(&key).cloned();
         NetworkRecord { key, value }.encode_to_vec().into()
     }

@@ -176,6 +176,8 @@ pub struct Recovery {
     pub has_images: bool,
     /// Whether containers can have volumes.
     pub mounts_volumes: bool,
+    /// Whether the runtime lacks what it needs to pause any container.
+    pub cannot_pause: bool,
     /// The containers that it has.
     pub inventory: Inventory,
 }

@@ -13,7 +13,7 @@ use crate::error::{HostPathError, RuntimeError, StreamError};
 use crate::linux::usage::Usage;
 use crate::logs::{LogRequest, LogStream};
 use crate::mount::HostPathKind;
-use crate::prepare::{Preparation, PrepareError, Prepared};
+use crate::prepare::{PodBridge, PodIsolation, Preparation, PrepareError, Prepared};
 use crate::streams::{Exec, StreamRequest};
 
 /// How many events of a runtime may wait for the agent before the runtime itself waits.
@@ -41,7 +41,7 @@ pub enum Cleanup {
 /// | run a container | [`recover`](Self::recover), [`prepare`](Self::prepare), [`check_host_path`](Self::check_host_path), [`start`](Self::start), [`signal`](Self::signal), [`clean_up`](Self::clean_up), [`stop_all`](Self::stop_all) |
 /// | never run one twice | [`extend_lease`](Self::extend_lease), [`resume`](Self::resume) |
 /// | let users see into it | [`logs`](Self::logs), [`connect`](Self::connect) |
-/// | say which pods may run here | [`isolates_pods`](Self::isolates_pods) |
+/// | say which pods may run here | [`pod_isolation`](Self::pod_isolation) |
 /// | notice that the node is in trouble | [`usage`](Self::usage), [`disk_usage`](Self::disk_usage), [`problem`](Self::problem) |
 pub trait Runtime: Send + Sync + 'static {
     /// Connects to the runtime and returns what it has. Called once, before everything else. Events go to `events` from
@@ -113,12 +113,9 @@ pub trait Runtime: Send + Sync + 'static {
         std::future::ready(Err(StreamError::Unsupported))
     }
 
-    /// Whether containers can do no more than their securityContext allows, and each pod has a network of its own. The
-    /// answer holds as long as the agent runs.
-    ///
-    /// Pods of namespaces with a Pod Security level run only on such nodes.
-    fn isolates_pods(&self) -> impl Future<Output = bool> + Send {
-        std::future::ready(false)
+    /// How pods are kept apart. With a bridge, the runtime first does what its pods need to be attached to that.
+    fn pod_isolation(&self, _bridge: Option<PodBridge>) -> impl Future<Output = PodIsolation> + Send {
+        std::future::ready(PodIsolation::default())
     }
 
     /// What the running containers use. Omits those that cannot be measured. `None` if nothing can be measured now.

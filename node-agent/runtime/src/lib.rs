@@ -49,7 +49,8 @@ pub use self::linux::usage::Usage;
 pub use self::logs::{LogRequest, LogStream};
 pub use self::mount::{HostPathKind, Mount, MountSource, Propagation, TerminationMessage, set_group};
 pub use self::prepare::{
-    Credential, PodBridge, PortMapping, Preparation, PrepareError, Prepared, PullPolicy, SandboxSpec,
+    Credential, PodBridge, PodIsolation, PortMapping, Preparation, PrepareError, Prepared, PullPolicy,
+    SandboxSpec,
 };
 pub use self::selection::{RuntimeChoice, RuntimeKind, choose_runtime, remember_runtime};
 pub use self::streams::{Exec, ExecInput, ExecOutput, ExecRequest, StreamRequest, TerminalSize};

@@ -102,6 +102,16 @@ pub struct PodBridge {
     pub mtu: u32,
 }
 
+/// How a runtime keeps pods apart.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PodIsolation {
+    /// Containers can do no more than their securityContext allows, and each pod has a network of its own. Once true, it stays so
+    /// while the agent runs. Pods of namespaces with a Pod Security level run only on such nodes.
+    pub is_isolated: bool,
+    /// What is wrong with the networks of pods, for people.
+    pub warning: Option<String>,
+}
+
 /// A port of the node that is forwarded to a port of the pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PortMapping {

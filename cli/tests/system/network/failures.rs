@@ -2,7 +2,7 @@
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bosun_local_cluster::lab::{Lab, under_load, web_deployment, web_server};
 
@@ -196,6 +196,95 @@ fn the_check_names_a_closed_port_the_mtu_and_an_overlap() {
         lab.nodes[3].run("nft list tables; ip -o link | grep -c bosun || true"),
         "0"
     );
+    lab.nodes[3].stop("agent", "TERM");
+    lab.start_agent(3, "--allow-wider-routes");
+    lab.nodes[3].until(&format!(
+        "timeout 1 busybox wget -qO- http://{}:8080",
+        gateway(&lab, 0)
+    ));
+}
+
+#[test]
+fn the_check_names_the_rule_that_a_firewall_lacks_and_a_hanging_daemon_is_replaced() {
+    let (lab, web) = lab_with_web(1);
+    let node = &lab.nodes[0];
+    lab.hub
+        .run(r#"bosun patch service web --type merge -p '{"spec": {"type": "LoadBalancer"}}'"#);
+    let visit = "timeout 1 busybox wget -qO- http://192.0.2.10";
+    lab.hub.until(visit);
+    node.run(
+        "for open in '-i lo' '-m state --state ESTABLISHED' '-p tcp --dport 80'; do iptables -A INPUT $open -j ACCEPT; done
+         iptables -P INPUT DROP",
+    );
+    let address = gateway(&lab, 0);
+    lab.hub.until(&format!(
+        "! {visit} && (bosun network check || true) | grep 'ufw allow to {address} port 8080 proto tcp'"
+    ));
+    node.run(&format!(
+        "iptables -A INPUT -d {address} -p tcp --dport 8080 -j ACCEPT"
+    ));
+    lab.hub.until(&format!("{visit} && bosun network check"));
+
+    let daemon = node.run("pgrep -of 'network daemon'");
+    let stopped_at = Instant::now();
+    node.run(&format!("kill -STOP {daemon}"));
+    node.until(&format!(
+        "test ! -e /proc/{daemon} && timeout 1 busybox wget -qO- http://{web}"
+    ));
+    assert!(stopped_at.elapsed() < Duration::from_secs(40));
+}
+
+#[test]
+fn a_new_containerd_node_takes_pods_with_a_security_level_and_they_outlive_their_bridge() {
+    let mut lab = lab(&["containerd"]);
+    lab.hub
+        .run("bosun label namespace default pod-security.kubernetes.io/enforce=baseline");
+    lab.apply(
+        "default",
+        &format!(
+            "{{apiVersion: v1, kind: Pod, metadata: {{name: p}}, spec: {{{}}}}}",
+            web_server(80)
+        ),
+    );
+    lab.hub
+        .run("bosun wait --for condition=Ready --timeout 60s pod/p");
+    lab.nodes[0].run("ip link delete bosun0");
+    lab.nodes[0].until(&format!(
+        "timeout 1 busybox wget -qO- http://{}",
+        lab.field("pod/p", ".status.podIP")
+    ));
+
+    let podman = r#"{"cniVersion": "0.4.0", "name": "podman", "plugins": [{"type": "bridge", "ipam": {"type": "host-local", "subnet": "10.88.0.0/16"}}]}"#;
+    lab.add_node(
+        "containerd",
+        &format!("mkdir -p /run/cni; echo '{podman}' >/run/cni/87-podman-bridge.conflist"),
+    );
+    lab.hub
+        .until("bosun describe node node-1 | grep 'Degraded.*87-podman-bridge.conflist'");
+}
+
+#[test]
+fn a_cable_of_the_server_costs_no_pod_and_no_request() {
+    let (lab, web) = lab_with_web(2);
+    let pods = || {
+        lab.hub
+            .run("bosun get pods -o name; bosun get pods -o 'jsonpath={.items[*].status.phase}'")
+    };
+    lab.apply("default", "{apiVersion: v1, kind: Pod, metadata: {name: p}, spec: {containers: [{name: a, command: [sleep, '1000']}]}}");
+    lab.hub.run("bosun wait --for condition=Ready pod/p");
+    let before = pods();
+    let results = under_load(&lab.nodes[0], &web, 20, || {
+        lab.hub.run("nft 'add table ip t; add chain ip t c { type filter hook input priority 0; iif != lo tcp dport 7600 drop; }'");
+        lab.hub
+            .until("test $(bosun get nodes -o yaml | grep -c 'reason: AllNodesSilent') = 2");
+        // Their leases end 2 s before the nodes are lost.
+        lab.hub.until("test $(grep -c 'health=Lost' /run/server.log) = 2");
+        lab.hub
+            .run("nft delete table ip t; bosun wait --for condition=Ready --timeout 60s nodes --all");
+        lab.hub.until("bosun get events | grep Resumed");
+    });
+    assert_eq!(pods(), before);
+    assert!(results.iter().all(|(_, result)| result.is_ok()), "{results:?}");
 }
 
 #[test]
@@ -255,4 +344,49 @@ fn a_policy_holds_across_a_restart_of_the_agent_and_a_firewall_lets_names_throug
     lab.start_agent(1, "--network off");
     node.until("! (nft list table inet bosun || iptables -S | grep 'comment bosun')");
     node.run("bosun network remove; ! docker network inspect bosun0");
+}
+
+#[test]
+fn an_agent_gets_its_pod_over_a_narrow_link_and_stays_ready() {
+    let lab = lab(&["process"]);
+    lab.hub
+        .run("tc qdisc add dev node-0 root tbf rate 1mbit burst 10k latency 200ms");
+    for name in ["a", "b"] {
+        let fields = format!(
+            "metadata: {{name: {name}}}, data: {{a: {}}}",
+            name.repeat(900_000)
+        );
+        lab.apply(
+            "default",
+            &format!("{{apiVersion: v1, kind: ConfigMap, {fields}}}"),
+        );
+    }
+    let volumes = "volumes: [{name: a, configMap: {name: a}}, {name: b, configMap: {name: b}}]";
+    let container = "{name: a, command: [sleep, '1000'], volumeMounts: [{name: a, mountPath: /mnt}, {name: b, mountPath: /srv}]}";
+    lab.apply("default", &format!("{{apiVersion: v1, kind: Pod, metadata: {{name: p}}, spec: {{{volumes}, containers: [{container}]}}}}"));
+    lab.hub
+        .run("bosun wait --for condition=Ready --timeout 60s pod/p");
+    assert_eq!(
+        lab.nodes[0].run("grep -c 'joined the control plane' /run/agent.log"),
+        "1"
+    );
+    lab.hub.run("! bosun get events | grep NodeNotReady");
+}
+
+#[test]
+fn an_agent_that_has_restarted_without_servers_replaces_a_dead_daemon() {
+    let (lab, _) = lab_with_web(1);
+    let node = &lab.nodes[0];
+    lab.apply("default", "{apiVersion: v1, kind: Service, metadata: {name: late}, spec: {clusterIP: 10.96.0.99, ports: [{port: 9}]}}");
+    let server = gateway(&lab, 0);
+    let lookup = format!(
+        "timeout 1 busybox nslookup -type=a late.default.svc.cluster.local {server}:7653 | grep 10.96.0.99"
+    );
+    node.until(&format!("{lookup} && grep late /run/bosun-network/*.records"));
+    lab.hub.stop("server", "KILL");
+    node.stop("agent", "KILL");
+    lab.start_agent(0, "");
+    let daemon = node.run("pgrep -of 'network daemon'");
+    node.run(&format!("kill -KILL {daemon}"));
+    node.until(&format!("test ! -e /proc/{daemon} && {lookup}"));
 }

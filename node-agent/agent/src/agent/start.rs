@@ -27,6 +27,7 @@ use crate::error::AgentError;
 use crate::logs::requests::LOG_READERS_MAX;
 use crate::logs::uploads::LogUploads;
 use crate::network::Network;
+use crate::node::isolation::declare_later;
 use crate::node::meter::meter;
 use crate::node::object::{MachineInfo, facts, node_object};
 use crate::node::pressure;
@@ -72,14 +73,14 @@ pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(
     let (sessions_sender, sessions) = watch::channel(None);
     let (inbox_sender, inbox) = mpsc::channel(INBOX_MAX);
     let (acknowledged_sender, acknowledged) = mpsc::channel(ACKNOWLEDGED_MAX);
-    let (isolates_pods, runtime) = (runtime.isolates_pods().await, Arc::new(runtime));
+    let (isolation, runtime) = (runtime.pod_isolation(None).await, Arc::new(runtime));
     // The tasks are aborted when this function returns.
     let mut tasks = JoinSet::new();
     let lease = shared_lease(&mut tasks, &host, &runtime);
     let servers = KnownServers::new(config.servers.clone(), config.may_leave_machine());
     let outbox = Arc::new(Outbox::default());
     let mut join = JoinRequest {
-        node: Some(node_object(&config, &machine, &recovery.version, isolates_pods)),
+        node: Some(node_object(&config, &machine, &recovery, isolation.is_isolated)),
         boot_id: host.entropy.uuid().to_string(),
         proof: config.invitation.clone(),
     };
@@ -90,14 +91,27 @@ pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(
     let (shortages, watching) = pressure::watch(&host, directory.path(), &runtime, (&outbox, &sessions));
     let api = container_tasks.api();
     let mut node = facts(&config, &machine, &recovery, api.port());
+    let node_object = join.node.get_or_insert_default();
+    let network = Network::new(
+        &config,
+        container_tasks.host(),
+        api,
+        &mut node,
+        node_object,
+        isolation.warning,
+    );
+    let (join_sender, join) = watch::channel(join);
+    if node.has_images && !isolation.is_isolated {
+        let declaring = declare_later(
+            Arc::clone(&runtime),
+            network.bridge(),
+            join_sender,
+            sessions.clone(),
+        );
+        bosun_host::spawn_in(&mut tasks, declaring);
+    }
     let agent = Agent {
-        network: Network::new(
-            &config,
-            container_tasks.host(),
-            api,
-            &mut node,
-            join.node.get_or_insert_default(),
-        ),
+        network,
         node,
         host: host.clone(),
         data_directory: directory.path().to_owned(),

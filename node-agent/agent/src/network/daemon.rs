@@ -16,14 +16,13 @@ use bosun_network::daemon::{self, Lock, Request, Setup, Status};
 use bosun_proto::Resource;
 use bosun_proto::core_v1::Node;
 use bosun_proto::network::{POD_ADDRESSES, TUNNEL_KEY_ANNOTATION, TUNNEL_PORT_ANNOTATION};
-use bosun_proto::node::NetworkChanges;
 use bosun_runtime::PodBridge;
 use bosun_runtime::supervisor::own_command;
 use prost::Message;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::Child;
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::config::Config;
 use crate::pod::NodeFacts;
@@ -34,6 +33,8 @@ const KEY_FILE: &str = "wireguard-key";
 const LOG_FILE: &str = "network.log";
 /// A daemon that takes longer is replaced.
 const ANSWER_TIMEOUT: Duration = Duration::from_mins(1);
+/// So is a daemon that gives no sign of life for this long.
+const SILENCE_MAX: Duration = Duration::from_secs(10);
 /// For how many ticks pods wait until the leader has given the node its range.
 const RANGE_TICKS_MAX: u32 = 10;
 
@@ -82,6 +83,7 @@ impl Daemon {
                 mtu,
                 api_port: node.api_port.unwrap_or(0).into(),
                 has_engine: node.has_images,
+                allows_wider_routes: config.allows_wider_routes,
                 servers: parse_addresses(&config.servers.join(",")).unwrap_or_default(),
             },
             public_key: daemon::public_key(key),
@@ -97,6 +99,34 @@ impl Daemon {
             mtu: daemon::present_mtu(),
             ticks_without_range: 0,
         })
+    }
+
+    /// Replaces the daemon of the previous agent whenever it dies. For the time in which this agent has no records of its own.
+    pub(super) fn watch_previous(&self) -> impl Future<Output = ()> + use<> {
+        let (host, log, setup) = (self.host.clone(), self.log.clone(), self.setup.clone());
+        async move {
+            loop {
+                sleep(super::TICK_INTERVAL).await;
+                let saved = host
+                    .workers
+                    .run("bosun-network", daemon::records_of_dead_daemon)
+                    .await;
+                let Ok(changes @ Some(_)) = saved else {
+                    continue;
+                };
+                let request = Request {
+                    setup: Some(setup.clone()),
+                    changes,
+                };
+                let error = async { ask(&mut start(&host, &log)?, &request).await }
+                    .await
+                    .err();
+                tracing::warn!(
+                    ?error,
+                    "the network daemon has died; started another one with its records"
+                );
+            }
+        }
     }
 
     pub(super) fn announce(&self, node: &mut Node) {
@@ -213,25 +243,15 @@ impl Daemon {
     fn send_request(&mut self, view: &View) {
         let (process, unsent) = (self.process.take(), take(&mut self.unsent));
         let keys = if process.is_some() { unsent } else { view.keys() };
-        let records = keys.into_iter().map(|key| view.encode(key)).collect();
         let request = Request {
             setup: Some(self.setup.clone()),
-            changes: Some(NetworkChanges {
-                records,
-                ..NetworkChanges::default()
-            }),
+            changes: Some(view.changes(keys)),
         };
         (self.sent, self.is_stopped) = (self.sent + 1, false);
         let (host, log) = (self.host.clone(), self.log.clone());
         bosun_host::spawn_in(&mut self.job, async move {
             let asking = async {
-                let start = || {
-                    own_command(&host, &log)?
-                        .args(["network", "daemon"])
-                        .stdin(Stdio::piped())
-                        .spawn()
-                };
-                let mut process = process.map_or_else(start, Ok)?;
+                let mut process = process.map_or_else(|| start(&host, &log), Ok)?;
                 let status = timeout(ANSWER_TIMEOUT, ask(&mut process, &request)).await??;
                 io::Result::Ok((Some(process), Some(status)))
             };
@@ -262,6 +282,13 @@ pub(super) fn stop_earlier(host: &Host, directory: &Path) {
     }
 }
 
+fn start(host: &Host, log: &Path) -> io::Result<Child> {
+    own_command(host, log)?
+        .args(["network", "daemon"])
+        .stdin(Stdio::piped())
+        .spawn()
+}
+
 async fn ask(process: &mut Child, request: &Request) -> io::Result<Status> {
     let (input, output) = process
         .stdin
@@ -269,7 +296,11 @@ async fn ask(process: &mut Child, request: &Request) -> io::Result<Status> {
         .zip(process.stdout.as_mut())
         .ok_or(ErrorKind::BrokenPipe)?;
     input.write_all(&daemon::frame(request)).await?;
-    let mut status = vec![0; output.read_u32().await? as usize];
+    let mut length = daemon::SIGN_OF_LIFE;
+    while length == daemon::SIGN_OF_LIFE {
+        length = timeout(SILENCE_MAX, output.read_u32()).await??;
+    }
+    let mut status = vec![0; length as usize];
     output.read_exact(&mut status).await?;
     Ok(Status::decode(&*status)?)
 }

@@ -7,7 +7,7 @@ mod relays;
 mod reports;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::mem::take;
+use std::mem::{replace, take};
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +18,10 @@ use bosun_proto::Resource;
 use bosun_proto::core_v1::Node;
 use bosun_proto::network::gateway;
 use bosun_proto::node::{NetworkChanges, NetworkPod};
+use bosun_runtime::PodBridge;
 use bosun_runtime::{ContainerSpec, address_for_pod};
+use tokio::sync::watch;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
 use self::daemon::Daemon;
@@ -45,6 +48,7 @@ pub(crate) struct Network {
     relays: Relays,
     files: NameFiles,
     reports: Reports,
+    bridge: watch::Sender<Option<PodBridge>>,
     /// The parts of a change that have arrived so far.
     incoming: NetworkChanges,
     pods: BTreeMap<Arc<str>, LocalPod>,
@@ -52,6 +56,8 @@ pub(crate) struct Network {
     held: BTreeSet<Arc<str>>,
     /// Until the first full set, the previous daemon knows more about the node's pods than this agent.
     has_all_pods: bool,
+    /// Keeps the previous daemon running until then.
+    previous_daemon: JoinSet<()>,
     has_changes: bool,
     next_tick: Instant,
 }
@@ -72,6 +78,7 @@ impl Network {
         api: Arc<ApiForwarder>,
         facts: &mut NodeFacts,
         node: &mut Node,
+        runtime_warning: Option<String>,
     ) -> Self {
         let daemon = match config.network {
             NetworkMode::Off => Err("the agent has --network off".to_owned()),
@@ -81,8 +88,10 @@ impl Network {
         if daemon.is_err() {
             daemon::stop_earlier(host, &config.data_directory);
         }
+        let mut previous_daemon = JoinSet::new();
         facts.reach = match &daemon {
             Ok(daemon) => {
+                bosun_host::spawn_in(&mut previous_daemon, daemon.watch_previous());
                 daemon.announce(node);
                 Reach::Unused
             }
@@ -95,14 +104,21 @@ impl Network {
             daemon,
             relays: Relays::new(host, &facts.volumes),
             files: NameFiles::new(host, facts.volumes.with_file_name("names")),
-            reports: Reports::default(),
+            reports: Reports::new(runtime_warning),
+            bridge: watch::Sender::new(None),
             incoming: NetworkChanges::default(),
             pods: BTreeMap::new(),
             held: BTreeSet::new(),
             has_all_pods: false,
+            previous_daemon,
             has_changes: false,
             next_tick: host.clock.instant(),
         }
+    }
+
+    /// The node's bridge, while it is in the network.
+    pub(crate) fn bridge(&self) -> watch::Receiver<Option<PodBridge>> {
+        self.bridge.subscribe()
     }
 
     pub(crate) fn session_opened(&mut self) {
@@ -111,6 +127,7 @@ impl Network {
     }
 
     pub(crate) fn session_complete(&mut self) {
+        self.previous_daemon.abort_all();
         (self.has_all_pods, self.has_changes) = (true, true);
     }
 
@@ -234,6 +251,8 @@ impl Network {
             }
             daemon.send(&node.network);
             node.reach = daemon.reach(&node.network);
+            self.bridge
+                .send_if_modified(|bridge| replace(bridge, node.reach.bridge()) != *bridge);
             if let Some(bridge) = node.reach.bridge().filter(|_| daemon.status().is_applied) {
                 self.api.listen_at(gateway(bridge.pod_cidr).into()).await;
             }
@@ -273,6 +292,7 @@ impl Network {
 
     /// Takes the node out of the network, after its pods have stopped.
     pub(crate) async fn stop(&mut self) {
+        self.previous_daemon.abort_all();
         if let Ok(daemon) = &mut self.daemon {
             daemon.stop().await;
         }

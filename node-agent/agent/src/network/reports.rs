@@ -22,9 +22,18 @@ pub(super) struct Reports {
     /// The conditions may have changed with the join.
     is_session_new: bool,
     warnings: Vec<NetworkWarning>,
+    /// [`bosun_runtime::PodIsolation::warning`]
+    runtime_warning: Option<String>,
 }
 
 impl Reports {
+    pub(super) fn new(runtime_warning: Option<String>) -> Self {
+        Self {
+            runtime_warning,
+            ..Self::default()
+        }
+    }
+
     pub(super) fn session_opened(&mut self) {
         self.is_session_new = true;
     }
@@ -41,7 +50,7 @@ impl Reports {
         if node.reach == Reach::Starting || (!is_used && self.conditions.is_empty()) {
             return;
         }
-        let conditions = conditions(node, daemon);
+        let conditions = conditions(node, daemon, self.runtime_warning.as_deref());
         if conditions.first() != self.conditions.first() {
             let NodeCondition { reason, message, .. } = &conditions[0];
             if daemon.is_ok_and(|daemon| daemon.status().problem.is_some()) {
@@ -76,7 +85,11 @@ impl Reports {
 }
 
 /// The first one is [`NETWORK_CONDITION`].
-fn conditions(node: &NodeFacts, daemon: Result<&Daemon, &String>) -> Vec<NodeCondition> {
+fn conditions(
+    node: &NodeFacts,
+    daemon: Result<&Daemon, &String>,
+    runtime_warning: Option<&str>,
+) -> Vec<NodeCondition> {
     let condition = |kind: &str, status: &str, reason: &str, message: &str| NodeCondition {
         r#type: kind.to_owned(),
         status: status.to_owned(),
@@ -97,6 +110,7 @@ fn conditions(node: &NodeFacts, daemon: Result<&Daemon, &String>) -> Vec<NodeCon
     let network = match status
         .problem
         .as_deref()
+        .or(runtime_warning)
         .or((!node.mounts_volumes).then_some(no_mounts))
     {
         Some(problem) if node.reach == Reach::Relayed => {

@@ -6,7 +6,7 @@ use std::path::Path;
 use bosun_host::Disk;
 use bosun_proto::core_v1::{Node, NodeAddress, NodeCondition, NodeSpec, NodeStatus, NodeSystemInfo};
 use bosun_proto::meta_v1::ObjectMeta;
-use bosun_proto::node_loss::{DATA_DIRECTORY_ANNOTATION, NODE_LOSS_POLICIES};
+use bosun_proto::node_loss::{CANNOT_PAUSE, DATA_DIRECTORY_ANNOTATION, NODE_LOSS_POLICIES};
 use bosun_proto::scalars::{Amount, Quantity};
 use bosun_proto::volumes::CLAIMED_VOLUMES;
 use bosun_proto::{KUBERNETES_RELEASE, POD_ISOLATION};
@@ -153,11 +153,11 @@ pub(crate) fn facts(
     }
 }
 
-/// The Node object. `isolates_pods` comes from [`bosun_runtime::Runtime::isolates_pods`].
+/// The Node object. `isolates_pods` comes from [`bosun_runtime::Runtime::pod_isolation`].
 pub(crate) fn node_object(
     config: &Config,
     machine: &MachineInfo,
-    runtime_version: &str,
+    runtime: &Recovery,
     isolates_pods: bool,
 ) -> Node {
     let (major, minor) = KUBERNETES_RELEASE;
@@ -207,7 +207,7 @@ pub(crate) fn node_object(
                 boot_id: machine.boot_id.clone(),
                 kernel_version: machine.kernel.clone(),
                 os_image: machine.os_image.clone(),
-                container_runtime_version: runtime_version.to_owned(),
+                container_runtime_version: runtime.version.clone(),
                 kubelet_version: format!("v{major}.{minor}.0-bosun.{}", env!("CARGO_PKG_VERSION")),
                 kube_proxy_version: String::new(),
                 operating_system: "linux".to_owned(),
@@ -217,6 +217,7 @@ pub(crate) fn node_object(
             declared_features: [CLAIMED_VOLUMES, NODE_LOSS_POLICIES]
                 .into_iter()
                 .chain(isolates_pods.then_some(POD_ISOLATION))
+                .chain(runtime.cannot_pause.then_some(CANNOT_PAUSE))
                 .map(str::to_owned)
                 .collect(),
             ..NodeStatus::default()
@@ -240,12 +241,16 @@ mod tests {
         config.capacity = BTreeMap::from([("cpu".to_owned(), Amount::from_milli(1500))]);
         config.labels = BTreeMap::from([("zone".to_owned(), "a".to_owned())]);
         config.pods_max = 400;
+        let runtime = |version: &str| Recovery {
+            version: version.to_owned(),
+            ..Recovery::default()
+        };
         let features = |isolates_pods| {
-            let node = node_object(&config, &machine, "docker://9", isolates_pods);
+            let node = node_object(&config, &machine, &runtime("docker://9"), isolates_pods);
             node.status.unwrap().declared_features
         };
         assert_eq!((features(true).len(), features(false).len()), (3, 2));
-        let mut node = node_object(&config, &machine, "process://9", false);
+        let mut node = node_object(&config, &machine, &runtime("process://9"), false);
         set_address(&mut node, "10.0.0.9".parse().unwrap());
         let labels = node.metadata.unwrap().labels;
         assert_eq!(

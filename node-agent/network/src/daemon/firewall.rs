@@ -111,6 +111,11 @@ fn add_marked_rules(chain: &str, listing: &str) -> Result<()> {
     Ok(())
 }
 
+/// All rules of iptables that filter; empty if the machine has no iptables.
+pub(super) fn other_rules() -> String {
+    list("").unwrap_or_default()
+}
+
 /// Removes the table and the marked rules.
 pub(super) fn remove() -> Result<()> {
     for chain in CHAINS.into_iter().chain([INPUT]) {
@@ -142,7 +147,7 @@ fn marked_rules(chain: &str) -> Vec<String> {
 
 /// `None` if the machine has no iptables, or no such chain.
 fn list(chain: &str) -> Option<String> {
-    let output = run("iptables", &format!("-w 5 -S {chain}"), "").ok()?;
+    let output = run("iptables", format!("-w 5 -S {chain}").trim_end(), "").ok()?;
     output
         .status
         .success()

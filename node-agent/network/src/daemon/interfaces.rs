@@ -22,6 +22,7 @@ use netlink_packet_route::{AddressFamily, RouteNetlinkMessage as Message};
 use rustix::io::Errno;
 use rustix::net::netdevice::index_to_name;
 
+use super::Setup;
 use super::upstream::upstream_servers;
 use crate::{BRIDGE, TUNNEL};
 
@@ -43,7 +44,7 @@ pub(super) struct Uplinks {
 }
 
 /// Fails if a range of the cluster would hide a route of the machine, a name server, or one of `servers`.
-pub(super) fn check_overlap(ranges: Ranges, servers: &[IpAddr]) -> Result<()> {
+pub(super) fn check_overlap(ranges: Ranges, servers: &[IpAddr], setup: &Setup) -> Result<()> {
     let own = [find(BRIDGE)?, find(TUNNEL)?].map(|link| link.map(|link| link.header.index));
     let mut reached = Vec::new();
     for (destination, interface, _) in routes()? {
@@ -60,9 +61,17 @@ pub(super) fn check_overlap(ranges: Ranges, servers: &[IpAddr]) -> Result<()> {
         }
     }
     for (option, range) in [("--pod-cidr", ranges.pods), ("--service-cidr", ranges.services)] {
-        if let Some((what, found)) = reached.iter().find(|(_, found)| overlap(*found, range)) {
+        let is_wider = |found: &Ipv4Net| found.prefix_len() < range.prefix_len();
+        let mut hidden = reached.iter().filter(|(_, found)| overlap(*found, range));
+        if let Some((what, found)) = hidden.find(|(_, found)| !(setup.allows_wider_routes && is_wider(found)))
+        {
+            let or_else = if is_wider(found) {
+                ", or give the agent --allow-wider-routes if that network uses no address of the range"
+            } else {
+                ""
+            };
             bail!(
-                "the cluster's range {range} overlaps this machine's {what} {found}; give the servers another {option}"
+                "the cluster's range {range} overlaps this machine's {what} {found}; give the servers another {option}{or_else}"
             );
         }
     }
@@ -172,18 +181,24 @@ fn load_bridge_filter() -> Result<()> {
     Ok(())
 }
 
-/// Lets the bridge send a packet back to the pod from which it came, so that a pod reaches itself through its Service.
-pub(super) fn allow_hairpins() -> Result<()> {
+/// Lets the bridge send a packet back to the pod from which it came, so that a pod reaches itself through its Service. Returns
+/// the indexes of the bridge's ports.
+pub(super) fn allow_hairpins() -> Result<Vec<u32>> {
     let bridge = LinkAttribute::Controller(find(BRIDGE)?.context("the bridge is missing")?.header.index);
     let hairpin = InfoBridgePort::HairpinMode(true);
     let has_hairpin = |info: &LinkInfo| matches!(info, LinkInfo::PortData(InfoPortData::BridgePort(found)) if found.contains(&hairpin));
     let mut ports = LinkMessage::default();
     ports.attributes.push(bridge.clone());
+    let mut indexes = Vec::new();
     for found in send(Message::GetLink(ports), NLM_F_DUMP).context("cannot list the ports of the bridge")? {
-        if let Message::NewLink(port) = found
-            && port.attributes.contains(&bridge)
-            && !info_of(&port).any(has_hairpin)
-        {
+        let Message::NewLink(port) = found else {
+            continue;
+        };
+        if !port.attributes.contains(&bridge) {
+            continue;
+        }
+        indexes.push(port.header.index);
+        if !info_of(&port).any(has_hairpin) {
             let mut change = LinkMessage::default();
             change.header.index = port.header.index;
             let option = LinkInfo::PortData(InfoPortData::BridgePort(vec![hairpin.clone()]));
@@ -195,7 +210,20 @@ pub(super) fn allow_hairpins() -> Result<()> {
             drop(send(Message::NewLink(change), 0));
         }
     }
-    Ok(())
+    Ok(indexes)
+}
+
+/// Makes the interfaces with these indexes ports of the bridge.
+pub(super) fn attach_to_bridge(ports: &[u32]) -> Result<()> {
+    let bridge = find(BRIDGE)?.context("the bridge is missing")?.header.index;
+    for index in ports {
+        let mut change = LinkMessage::default();
+        change.header.index = *index;
+        change.attributes.push(LinkAttribute::Controller(bridge));
+        // An error means that the pod has ended.
+        drop(send(Message::SetLink(change), 0));
+    }
+    allow_hairpins().map(drop)
 }
 
 /// Creates the tunnel with the kernel's WireGuard, unless a tunnel exists. Returns whether the tunnel is the kernel's.

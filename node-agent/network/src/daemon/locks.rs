@@ -67,9 +67,15 @@ pub(super) fn has_had_daemon() -> Result<bool> {
     Ok(path("daemon")?.exists())
 }
 
-fn path(holder: &str) -> Result<PathBuf> {
+/// Not for the daemon itself: closing the file would release its lock.
+pub(super) fn is_daemon_running() -> Result<bool> {
+    Ok(fcntl_getlk(File::open(path("daemon")?)?, &Flock::from(FlockType::WriteLock))?.is_some())
+}
+
+/// The file of this network namespace with this extension.
+pub(super) fn path(extension: &str) -> Result<PathBuf> {
     let namespace = fs::metadata("/proc/self/ns/net")
         .context("cannot read /proc/self/ns/net")?
         .ino();
-    Ok(format!("{DIRECTORY}/{namespace}.{holder}").into())
+    Ok(format!("{DIRECTORY}/{namespace}.{extension}").into())
 }

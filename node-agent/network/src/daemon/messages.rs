@@ -39,6 +39,9 @@ pub struct Setup {
     /// The servers, as `HOST:PORT`. No range may hide them.
     #[prost(string, repeated, tag = "7")]
     pub servers: Vec<String>,
+    /// The ranges may be a part of a wider route of the machine.
+    #[prost(bool, tag = "8")]
+    pub allows_wider_routes: bool,
 }
 
 /// Omits the key.
@@ -81,6 +84,9 @@ pub struct Check {
     #[prost(string, optional, tag = "2")]
     pub problem: Option<String>,
 }
+
+/// Stands in place of a length, and no message follows. The daemon sends it regularly.
+pub const SIGN_OF_LIFE: u32 = u32::MAX;
 
 /// A message behind its length, which has four bytes in network order.
 pub fn frame(message: &impl Message) -> Vec<u8> {

@@ -8,6 +8,7 @@
     reason = "the daemon is an edge: its whole job is the real kernel, and no simulation runs it"
 )]
 
+mod closed_ports;
 mod conntrack;
 mod firewall;
 mod interfaces;
@@ -17,7 +18,9 @@ mod messages;
 mod name_server;
 mod netlink;
 mod probes;
+mod response_cache;
 mod rules;
+mod saved_records;
 mod tunnel;
 mod upstream;
 mod user_tunnel;
@@ -28,16 +31,18 @@ use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 use bosun_proto::network::{Ipv4Net, Ranges, gateway};
 use parking_lot::RwLock;
 use prost::Message;
 
 pub use self::locks::{Lock, claim_network};
-pub use self::messages::{Check, Request, Setup, Status, frame};
+pub use self::messages::{Check, Request, SIGN_OF_LIFE, Setup, Status, frame};
 use self::name_server::NameServer;
 use self::probes::Probes;
 use self::rules::Rules;
+use self::saved_records::SavedRecords;
+pub use self::saved_records::records_of_dead_daemon;
 use self::tunnel::Tunnel;
 pub use self::tunnel::public_key;
 use crate::table::Layout;
@@ -46,6 +51,8 @@ use crate::{BRIDGE, TUNNEL, View};
 
 /// How often the daemon looks for what another program has removed, and repeats what has failed.
 const REPAIR_INTERVAL: Duration = Duration::from_secs(3);
+/// How often the daemon shows the agent that it runs, also while it loads many rules.
+const SIGN_OF_LIFE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs the daemon on this thread, within a runtime of tokio. Returns only if the agent ends before the network is set up.
 pub fn run() -> Result<()> {
@@ -53,20 +60,23 @@ pub fn run() -> Result<()> {
     rustix::process::setsid().context("only an agent can start the network daemon")?;
     let (sender, requests) = mpsc::sync_channel(1);
     std::thread::spawn(move || while read_request().is_ok_and(|request| sender.send(request).is_ok()) {});
-    let mut daemon = Daemon::default();
+    std::thread::spawn(|| {
+        while tell_agent(&SIGN_OF_LIFE.to_be_bytes()).is_ok() {
+            std::thread::sleep(SIGN_OF_LIFE_INTERVAL);
+        }
+    });
+    let (mut daemon, mut saved) = (Daemon::default(), SavedRecords::default());
     loop {
         match requests.recv_timeout(REPAIR_INTERVAL) {
             Ok(request) => {
                 daemon.setup = request.setup.unwrap_or_default();
                 let changed = daemon.view.write().apply(request.changes.unwrap_or_default());
                 daemon.reconcile(&changed);
-                let mut agent = io::stdout().lock();
+                if daemon.lock.is_some() {
+                    saved.save(&daemon.view.read(), &changed);
+                }
                 // An error means that the agent has ended.
-                drop(
-                    agent
-                        .write_all(&frame(&daemon.status))
-                        .and_then(|()| agent.flush()),
-                );
+                drop(tell_agent(&frame(&daemon.status)));
                 continue;
             }
             Err(mpsc::RecvTimeoutError::Timeout) => {}
@@ -76,6 +86,12 @@ pub fn run() -> Result<()> {
         }
         daemon.reconcile(&BTreeSet::new());
     }
+}
+
+fn tell_agent(bytes: &[u8]) -> io::Result<()> {
+    let mut agent = io::stdout().lock();
+    agent.write_all(bytes)?;
+    agent.flush()
 }
 
 fn read_request() -> io::Result<Request> {
@@ -96,6 +112,7 @@ pub fn present_mtu() -> Option<u32> {
 pub fn stop() -> Result<()> {
     if locks::has_had_daemon()? {
         let lock = locks::replace_daemon()?;
+        saved_records::remove();
         firewall::remove()?;
         interfaces::remove(TUNNEL)?;
         lock.remove()?;
@@ -118,6 +135,8 @@ struct Daemon {
     repaired_at: Option<Instant>,
     /// `None` until the interfaces are set up.
     layout: Option<Layout>,
+    /// The interfaces of pods, which lose their bridge if another program deletes it.
+    bridge_ports: Vec<u32>,
     lock: Option<Lock>,
     name_server: Option<NameServer>,
     tunnel: Option<Tunnel>,
@@ -169,7 +188,7 @@ impl Daemon {
             .context("there is no tunnel")?
             .set_peers(view, &self.setup.node)?;
         if changed.iter().any(|key| key.starts_with(LOCAL)) {
-            interfaces::allow_hairpins()?;
+            self.bridge_ports = interfaces::allow_hairpins()?;
         }
         rules
     }
@@ -183,13 +202,9 @@ impl Daemon {
             .as_ref()
             .map_or_else(|| present_mtu().is_some(), |layout| layout.ranges == ranges);
         if !is_in_place {
-            let servers = self
-                .setup
-                .servers
-                .iter()
-                .flat_map(ToSocketAddrs::to_socket_addrs)
-                .flatten();
-            interfaces::check_overlap(ranges, &servers.map(|server| server.ip()).collect::<Vec<_>>())?;
+            let servers = self.setup.servers.iter().flat_map(ToSocketAddrs::to_socket_addrs);
+            let servers: Vec<_> = servers.flatten().map(|server| server.ip()).collect();
+            interfaces::check_overlap(ranges, &servers, &self.setup)?;
             firewall::check_support()?;
         }
         let uplinks = interfaces::uplinks(endpoint.ip())?;
@@ -197,7 +212,11 @@ impl Daemon {
             .setup
             .mtu
             .unwrap_or(uplinks.mtu.saturating_sub(tunnel::OVERHEAD_BYTES));
+        let had_bridge = interfaces::find(BRIDGE)?.is_some();
         interfaces::set_up_bridge(pod_cidr, mtu)?;
+        if !had_bridge {
+            interfaces::attach_to_bridge(&self.bridge_ports)?;
+        }
         if self.setup.has_engine {
             interfaces::filter_bridge()?;
         }
@@ -232,7 +251,18 @@ impl Daemon {
         self.layout = layout;
         firewall::pass_other_rules()?;
         // A route that comes later is only reported, because pods depend on the network by now.
-        interfaces::check_overlap(ranges, &[])
+        interfaces::check_overlap(ranges, &[], &self.setup)?;
+        self.check_firewall(pod_cidr)
+    }
+
+    fn check_firewall(&self, pod_cidr: Ipv4Net) -> Result<()> {
+        let targets = self.rules.local_targets(gateway(pod_cidr));
+        if !targets.is_empty()
+            && let Some(missing) = closed_ports::missing_rule(&firewall::other_rules(), &targets)
+        {
+            bail!(missing);
+        }
+        Ok(())
     }
 }
 

@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::probes;
-use super::upstream::{MESSAGE_BYTES_MAX, Transport, forward, read_framed, write_framed};
+use super::upstream::{MESSAGE_BYTES_MAX, Transport, Upstream, read_framed, write_framed};
 use crate::zone::{Lookup, TTL_SECONDS, lookup, start_of_authority};
 use crate::{DNS_PORT, View};
 
@@ -46,6 +46,7 @@ struct Resolver {
     /// Only forwarded queries are limited, so that silent name servers do not hold up the cluster's own names.
     forwarded: ConcurrencyLimit,
     connections: ConcurrencyLimit,
+    upstream: Upstream,
 }
 
 struct ConcurrencyLimit {
@@ -83,6 +84,7 @@ impl NameServer {
             view,
             forwarded: ConcurrencyLimit::new(FORWARDED_MAX),
             connections: ConcurrencyLimit::new(CONNECTIONS_MAX),
+            upstream: Upstream::default(),
         });
         let mut tasks = JoinSet::new();
         tasks.spawn(Arc::clone(&resolver).serve_udp(UdpSocket::from_std(udp.into())?));
@@ -161,12 +163,12 @@ impl Resolver {
         if !is_complete {
             let _permits = self.forwarded.admit(client)?;
             if response.answers.is_empty() {
-                match forward(bytes, transport).await {
+                match self.upstream.forward(bytes, transport).await {
                     Some(forwarded) => return Some(forwarded),
                     None => response.metadata.response_code = ResponseCode::ServFail,
                 }
             } else {
-                let forwarded = forward(&query.to_vec().ok()?, transport).await;
+                let forwarded = self.upstream.forward(&query.to_vec().ok()?, transport).await;
                 complete_alias(
                     &mut response,
                     forwarded.and_then(|bytes| Message::from_vec(&bytes).ok()),
@@ -274,6 +276,7 @@ mod tests {
             view: Arc::new(view([service("one", "10.96.0.2", []), service("many", "None", backends)]).into()),
             forwarded: ConcurrencyLimit::new([0, 0]),
             connections: ConcurrencyLimit::new([0, 0]),
+            upstream: Upstream::default(),
         };
         let mut query = Message::new(1, MessageType::Query, OpCode::Query);
         query

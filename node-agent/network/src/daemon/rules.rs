@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{BufRead, BufReader};
-use std::net::SocketAddrV4;
+use std::net::{Ipv4Addr, SocketAddrV4};
 use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
@@ -11,6 +11,7 @@ use bosun_proto::Kind;
 use bosun_proto::network::{TCP, UDP, gateway};
 use bosun_proto::node::NetworkWarning;
 
+use super::closed_ports::LocalTarget;
 use super::{Setup, conntrack, firewall};
 use crate::endpoints::port_number;
 use crate::table::loader::{Loader, Refusal, Wanted};
@@ -48,10 +49,7 @@ impl Rules {
             Some(facts) => facts.has_shared_chains,
             None => firewall::has_shared_chains()?,
         };
-        let facts = LocalFacts {
-            has_shared_chains,
-            ..local_facts(view, layout, setup)
-        };
+        let facts = local_facts(view, layout, setup, has_shared_chains);
         let mut keys = changed.clone();
         keys.extend(self.loader.due(now));
         if self.facts.as_ref() != Some(&facts) {
@@ -105,6 +103,29 @@ impl Rules {
         self.loader.warnings().chain(others).collect()
     }
 
+    /// The ports of the node that lead to a host process at this address.
+    pub(super) fn local_targets(&self, gateway: Ipv4Addr) -> Vec<LocalTarget> {
+        let frontends = self
+            .tcp_frontends
+            .values()
+            .chain(self.udp_frontends.values())
+            .flatten();
+        let targets = frontends
+            .filter(|frontend| frontend.address.is_none())
+            .flat_map(|frontend| {
+                let backends = frontend
+                    .backends
+                    .iter()
+                    .filter(move |backend| *backend.ip() == gateway);
+                backends.map(|backend| LocalTarget {
+                    protocol: frontend.protocol,
+                    port: frontend.port,
+                    backend: *backend,
+                })
+            });
+        targets.collect()
+    }
+
     /// Names an object whose rules the kernel has refused, if there is one.
     pub(super) fn refusal(&self) -> Option<String> {
         let warning = self.loader.warnings().next()?;
@@ -153,7 +174,7 @@ fn replace<T>(lists: &mut BTreeMap<String, Vec<T>>, key: &str, list: Vec<T>) -> 
     old.unwrap_or_default()
 }
 
-fn local_facts(view: &View, layout: &Layout, setup: &Setup) -> LocalFacts {
+fn local_facts(view: &View, layout: &Layout, setup: &Setup, has_shared_chains: bool) -> LocalFacts {
     let mut node_ports = BTreeSet::new();
     for port in view.services().flat_map(|service| &service.ports) {
         let numbers = [port.node_port]
@@ -187,6 +208,6 @@ fn local_facts(view: &View, layout: &Layout, setup: &Setup) -> LocalFacts {
             .map(|pod| (pod.namespace.clone(), pod.name.clone()))
             .collect(),
         taken_ports,
-        has_shared_chains: false,
+        has_shared_chains,
     }
 }

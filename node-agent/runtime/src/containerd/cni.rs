@@ -1,6 +1,6 @@
 //! Configures the standard CNI plugins, so that containerd attaches pods to the node's bridge.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bosun_host::{Disk, OpenMode};
@@ -16,6 +16,8 @@ use crate::prepare::PodBridge;
 /// containerd takes the first file by name, so a CNI that is installed later wins.
 const FILE_NAME: &str = "99-bosun.conflist";
 const PLUGINS: [&str; 4] = ["bridge", "host-local", "portmap", "loopback"];
+/// The range in the files that Podman and the script `install-cni` of containerd write.
+const DEFAULT_RANGE: &str = "10.88.0.0/16";
 /// How often, and after which pause, containerd is asked whether it has read a new file.
 const CHECKS_MAX: u32 = 40;
 const CHECK_PAUSE: Duration = Duration::from_millis(50);
@@ -28,26 +30,11 @@ pub(super) async fn configure(
 ) -> Result<(), EngineError> {
     let settings = Settings::fetch(client).await?;
     let directory = Path::new(&settings.cni_config);
-    let (path, files) = (
-        directory.join(FILE_NAME),
-        disk.list(directory).unwrap_or_default(),
-    );
-    let is_foreign = |name: &String| {
-        name != FILE_NAME
-            && [".conf", ".conflist", ".json"]
-                .iter()
-                .any(|end| name.ends_with(end))
-    };
-    if files.iter().any(is_foreign) {
+    let path = directory.join(FILE_NAME);
+    if foreign_file(disk, &settings).is_some() {
         return Ok(());
     }
-    let is_installed = |plugin: &&str| {
-        settings
-            .cni_plugins
-            .iter()
-            .any(|place| disk.open(&Path::new(place).join(plugin), OpenMode::Read).is_ok())
-    };
-    if let Some(plugin) = PLUGINS.iter().find(|plugin| !is_installed(plugin)) {
+    if let Some(plugin) = missing_plugin(disk, &settings) {
         tracing::warn!(plugin, directories = ?settings.cni_plugins, "a pod uses the node's network, because a CNI plugin is missing");
         return Ok(());
     }
@@ -74,6 +61,42 @@ pub(super) async fn configure(
         "containerd has not loaded {}; see its log",
         path.display()
     )))
+}
+
+/// The first of the plugins for Bosun's file that is not installed.
+pub(super) fn missing_plugin(disk: &dyn Disk, settings: &Settings) -> Option<&'static str> {
+    PLUGINS.into_iter().find(|plugin| {
+        let mut paths = settings
+            .cni_plugins
+            .iter()
+            .map(|place| Path::new(place).join(plugin));
+        !paths.any(|path| disk.open(&path, OpenMode::Read).is_ok())
+    })
+}
+
+/// The first configuration of another program.
+fn foreign_file(disk: &dyn Disk, settings: &Settings) -> Option<PathBuf> {
+    let directory = Path::new(&settings.cni_config);
+    let files = disk.list(directory).unwrap_or_default().into_iter();
+    let is_foreign = |name: &String| {
+        name != FILE_NAME
+            && [".conf", ".conflist", ".json"]
+                .iter()
+                .any(|end| name.ends_with(end))
+    };
+    Some(directory.join(files.filter(is_foreign).min()?))
+}
+
+/// Says that the pods of different nodes would get the same addresses.
+pub(super) fn shared_range_warning(disk: &dyn Disk, settings: &Settings) -> Option<String> {
+    let path = foreign_file(disk, settings)?;
+    String::from_utf8_lossy(&disk.read(&path).ok()?).contains(DEFAULT_RANGE).then(|| {
+        format!(
+            "{} gives pods addresses of {DEFAULT_RANGE}, as on every machine with that file, so Services may lead to wrong pods; move \
+             the file away, restart the agent and recreate the pods",
+            path.display()
+        )
+    })
 }
 
 /// Removes the file, if there is one.

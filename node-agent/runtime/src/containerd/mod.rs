@@ -36,7 +36,7 @@ use self::create_requests::{CONTAINER, FACTS, HOST_NETWORK, OWNER, POD, RUN};
 pub(crate) use self::dns::check_name_servers;
 use self::exec_process::StartingCommands;
 use self::locks::Locks;
-pub(crate) use self::pod_network::has_pod_networks;
+pub(crate) use self::pod_network::pod_isolation;
 use self::sandbox::SandboxFiles;
 use self::settings::Settings;
 use crate::agent_address::{API_HOST, address_for_pod};

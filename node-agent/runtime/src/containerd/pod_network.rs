@@ -13,8 +13,10 @@ use bosun_host::{Disk, Host};
 use tokio::time::timeout;
 
 use super::client::ContainerdClient;
+use super::cni;
 use super::settings::Settings;
 use crate::error::EngineError;
+use crate::prepare::{PodBridge, PodIsolation};
 
 /// The file in the data directory that exists once pods had networks of their own.
 const RECORD: &str = "pod-network";
@@ -26,23 +28,36 @@ pub(super) fn record_path(directory: &Path) -> PathBuf {
     directory.join(RECORD)
 }
 
-/// Whether each pod of this data directory gets a network of its own, or waits for one.
-pub(crate) async fn has_pod_networks(host: &Host, socket: &Path, directory: &Path) -> bool {
+/// Whether each pod of this data directory gets a network of its own, or waits for one. With a bridge, configures that first.
+pub(crate) async fn pod_isolation(
+    host: &Host,
+    socket: &Path,
+    directory: &Path,
+    bridge: Option<PodBridge>,
+) -> PodIsolation {
     let (disk, record) = (&*host.disk, record_path(directory));
-    let has_networks = async {
-        if is_recorded(disk, &record)? {
-            return Ok(true);
+    let client = ContainerdClient::new(host, socket.to_owned());
+    let settings = async {
+        let settings = Settings::fetch(&client).await?;
+        match bridge.filter(|_| cni::missing_plugin(disk, &settings).is_none()) {
+            Some(bridge) => cni::configure(&client, disk, bridge).await?,
+            None => return Ok(settings),
         }
-        let client = ContainerdClient::new(host, socket.to_owned());
-        match timeout(ANSWER_MAX, Settings::fetch(&client)).await {
-            Ok(Ok(settings)) => note(disk, &record, &settings),
-            Ok(Err(_)) | Err(_) => Ok(false),
-        }
+        Settings::fetch(&client).await
     };
-    has_networks.await.unwrap_or_else(|error: io::Error| {
+    let settings = timeout(ANSWER_MAX, settings)
+        .await
+        .ok()
+        .and_then(Result::ok)
+        .unwrap_or_default();
+    let is_isolated = note(disk, &record, &settings).unwrap_or_else(|error| {
         tracing::warn!(path = %record.display(), %error, "cannot tell whether pods have networks of their own");
         false
-    })
+    });
+    PodIsolation {
+        is_isolated,
+        warning: cni::shared_range_warning(disk, &settings),
+    }
 }
 
 /// Refuses to create a sandbox with the node's network where pods had networks of their own.

@@ -60,6 +60,8 @@ pub(super) async fn recover<E: Engine>(
         version,
         has_images: true,
         mounts_volumes: true,
+        // The control groups of an engine belong to root.
+        cannot_pause: !rustix::process::geteuid().is_root(),
         inventory: shared.runs.inventory(),
     })
 }

@@ -101,7 +101,7 @@ struct ProcessContainer {
     input: Option<mpsc::Sender<ExecInput>>,
     /// The commands that were started in it, if it may be paused. Some may have ended.
     commands: Vec<ProcessMark>,
-    /// Its pause, from the beginning until it is resumed.
+    /// Its pause, from its preparation until the container is resumed.
     pause: Option<NamespacePause>,
     /// The control group of its latest pause, which is removed at its end.
     freezer: Option<Freezer>,
@@ -129,7 +129,7 @@ impl ProcessContainer {
         }
     }
 
-    /// Returns false if it is not paused.
+    /// Returns false if no pause has been prepared or begun.
     fn kill_if_paused(&self, disk: &dyn Disk) -> bool {
         let paused = self.pause.as_ref().zip(self.pid_namespace.as_ref());
         paused
@@ -224,7 +224,7 @@ impl Runtime for ProcessRuntime {
         cgroups.remove_leftover(&*host.disk, &owner).await;
         shared.runs.report_to(journal, events)?;
         let isolation = Isolation::find(host);
-        let mounts_volumes = isolation.mounts_volumes();
+        let (mounts_volumes, cannot_pause) = (isolation.mounts_volumes(), isolation.init.is_none());
         let recovered = Recovered {
             launchers,
             owner,
@@ -240,6 +240,7 @@ impl Runtime for ProcessRuntime {
             version: format!("process://{}", env!("CARGO_PKG_VERSION")),
             has_images: false,
             mounts_volumes,
+            cannot_pause,
             inventory,
         })
     }

@@ -24,7 +24,7 @@ use super::{
     ABILITIES, OTHER_BYTES, PAUSES, POD_FIELDS, health, logs, messages, prepare, session, streams, usage,
 };
 use crate::container::{ContainerId, ContainerSpec, Recovery, RuntimeEvent, StopSignal};
-use crate::containerd::{check_name_servers, has_pod_networks};
+use crate::containerd::{check_name_servers, pod_isolation};
 use crate::error::{RuntimeError, StreamError};
 use crate::exit::Ended;
 use crate::interface::{Cleanup, Runtime};
@@ -32,7 +32,7 @@ use crate::lease_enforcement;
 use crate::linux::orphans;
 use crate::linux::usage::Usage;
 use crate::logs::{LogRequest, LogStream};
-use crate::prepare::{Preparation, PrepareError, Prepared};
+use crate::prepare::{PodBridge, PodIsolation, Preparation, PrepareError, Prepared};
 use crate::run_table::{STOP_GRACE, STOP_KILL_MAX};
 use crate::selection::RuntimeKind;
 use crate::streams::{Exec, StreamRequest};
@@ -193,6 +193,7 @@ impl Runtime for SupervisedRuntime {
             version: connection.runtime.clone(),
             has_images: shared.kind != RuntimeKind::Process,
             mounts_volumes: connection.mounts_volumes,
+            cannot_pause: connection.cannot_pause,
             inventory: connection.inventory.clone(),
         };
         for (id, state) in &recovery.inventory.containers {
@@ -307,13 +308,16 @@ impl Runtime for SupervisedRuntime {
         streams::connect(self.open(purpose).await?).await
     }
 
-    async fn isolates_pods(&self) -> bool {
+    async fn pod_isolation(&self, bridge: Option<PodBridge>) -> PodIsolation {
         let shared = &self.shared;
         match &shared.kind {
-            RuntimeKind::Process => false,
-            RuntimeKind::Docker(_) => true,
+            RuntimeKind::Process => PodIsolation::default(),
+            RuntimeKind::Docker(_) => PodIsolation {
+                is_isolated: true,
+                warning: None,
+            },
             RuntimeKind::Containerd(socket) => {
-                has_pod_networks(&shared.host, socket, &shared.directory).await
+                pod_isolation(&shared.host, socket, &shared.directory, bridge).await
             }
         }
     }

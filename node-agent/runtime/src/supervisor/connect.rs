@@ -40,6 +40,8 @@ pub(super) struct SupervisorConnection {
     pub(super) runtime: String,
     /// Whether containers can have volumes.
     pub(super) mounts_volumes: bool,
+    /// [`crate::Recovery::cannot_pause`]
+    pub(super) cannot_pause: bool,
     /// The containers that it has.
     pub(super) inventory: Inventory,
 }
@@ -134,6 +136,7 @@ async fn greet(
         abilities,
         runtime,
         mounts_volumes,
+        cannot_pause,
     } = stream.get().await?.ok_or_else(closed)?;
     if protocol != PROTOCOL || abilities < ABILITIES_MIN {
         return Ok(Err(RuntimeError::ForeignSupervisor { pid, version }));
@@ -151,6 +154,7 @@ async fn greet(
                     abilities,
                     runtime,
                     mounts_volumes,
+                    cannot_pause,
                     inventory,
                 }));
             }

@@ -158,6 +158,7 @@ fn welcome(recovery: Recovery) -> Welcome {
         abilities: ABILITIES,
         runtime: recovery.version,
         mounts_volumes: recovery.mounts_volumes,
+        cannot_pause: recovery.cannot_pause,
     }
 }
 

@@ -189,7 +189,7 @@ impl Driver {
         for (number, link) in &mut self.clients {
             if link.traffic.received() >= link.noted_bytes + DOWNLOAD_BYTES {
                 link.noted_bytes = link.traffic.received();
-                self.protocol.note_download(*number);
+                self.protocol.note_download(*number, self.agent.lease.now());
             }
         }
     }

@@ -19,6 +19,8 @@ use super::lease::Lease;
 const LATE_AFTER_INTERVALS: u32 = 2;
 /// The agent leaves its server when the leader has answered so often through another server, and never through its own.
 const ANSWERS_FOR_LEAVING: u32 = 3;
+/// How long a download may stand still before its server is left. TCP needs seconds to make up for a burst of lost packets.
+const DOWNLOAD_STALL_MAX: Duration = Duration::from_secs(6);
 /// The pauses between attempts to join. The longest is much shorter than the time after which a node is not ready.
 const JOIN_PAUSES: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(1));
 /// How long a server may take to accept a connection. The time grows while attempts run into it, because a busy server would otherwise
@@ -132,6 +134,8 @@ pub struct Protocol {
     heartbeat_at: Instant,
     /// The intervals since the leader last answered through the agent's own connection.
     silent_intervals: u32,
+    /// Until when late answers are put down to a download on the agent's own connection.
+    downloading_until: Instant,
     /// The server for hedged heartbeats, and the intervals since the leader last answered through it.
     hedge: Option<(String, u32)>,
     lease: Option<Lease>,
@@ -155,6 +159,7 @@ impl Protocol {
             interval: Duration::ZERO,
             heartbeat_at: now,
             silent_intervals: 0,
+            downloading_until: now,
             hedge: None,
             lease: None,
             round: None,
@@ -189,9 +194,11 @@ impl Protocol {
 
     /// Notes that much data has arrived on a connection. A server whose answers only wait behind that data is not left: the next one
     /// would send all of it again.
-    pub fn note_download(&mut self, connection: u64) {
-        if connection == self.connections.own.connection.number {
-            self.connections.reset_answers();
+    pub fn note_download(&mut self, connection: u64, now: Instant) {
+        if connection == self.connections.own.connection.number
+            && self.silent_intervals >= LATE_AFTER_INTERVALS
+        {
+            self.downloading_until = now + DOWNLOAD_STALL_MAX;
         }
     }
 
@@ -360,9 +367,10 @@ impl Protocol {
         let result = result.and_then(|response| self.extend_lease(&session, sent.at, &response, now));
         let (server, is_own) = (server?, sent.connection == self.connections.own.connection.number);
         let is_streaming = self.phase == Phase::Streaming;
+        let may_leave = now >= self.downloading_until;
         match result {
             Err(Failure::Unreachable) if is_own => {
-                is_streaming.then(|| self.end_stream(Failure::Unreachable, now))
+                (is_streaming && may_leave).then(|| self.end_stream(Failure::Unreachable, now))
             }
             Err(Failure::Refused) => None,
             Err(Failure::Unreachable) => {
@@ -378,7 +386,9 @@ impl Protocol {
                 let is_over = result.is_err() && is_streaming;
                 if is_own {
                     self.note_answer_through_own_server();
-                } else if self.note_answer_through(&server, now) >= ANSWERS_FOR_LEAVING || is_over {
+                } else if (self.note_answer_through(&server, now) >= ANSWERS_FOR_LEAVING && may_leave)
+                    || is_over
+                {
                     self.connections.move_to(&server, now);
                     self.note_answer_through_own_server();
                     return Some(self.end_stream(Failure::Refused, now));
@@ -462,4 +472,46 @@ impl Sent {
 /// A time that a server has named. Never zero, so that the agent cannot spin.
 fn duration(milliseconds: i64) -> Duration {
     Duration::from_millis(milliseconds.max(1).unsigned_abs())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Only hedged heartbeats are answered. Data arrives on the agent's own connection at these seconds. Returns when the agent leaves.
+    fn leaves_at(downloads: &[u64]) -> Option<u64> {
+        let start = Instant::now();
+        let mut protocol = Protocol::new(vec!["a:1".into(), "b:1".into()], "boot".into(), 1, start);
+        let Some(Action::Join(own, sent)) = protocol.step(Event::Timer, start).pop() else {
+            panic!("the agent joins first")
+        };
+        let joined = JoinResponse {
+            heartbeat_interval_ms: 1_000,
+            lease_ms: 8_000,
+            ..JoinResponse::default()
+        };
+        let answer = HeartbeatResponse {
+            heartbeat_interval_ms: 1_000,
+            ..HeartbeatResponse::default()
+        };
+        protocol.step(Event::Joined(sent, joined), start);
+        (1..60).find(|second| {
+            let now = start + Duration::from_secs(*second);
+            if downloads.contains(second) {
+                protocol.note_download(own.number, now);
+            }
+            let Some(Action::Heartbeat(through, sent, ..)) = protocol.step(Event::Timer, now).pop() else {
+                return false;
+            };
+            let answered = Event::Heartbeat(sent, Ok(answer.clone()));
+            through != own && matches!(protocol.step(answered, now).first(), Some(Action::Leave))
+        })
+    }
+
+    #[test]
+    fn a_late_server_is_left_unless_its_data_still_arrives() {
+        assert_eq!(leaves_at(&[]), Some(4));
+        assert_eq!(leaves_at(&[1]), Some(4), "it has hung after its last data");
+        assert_eq!(leaves_at(&[3, 8, 13]), Some(19));
+    }
 }

@@ -353,7 +353,8 @@ fn an_agent_gets_its_pod_over_a_narrow_link() {
     let lab = lab(&["process"]);
     lab.hub
         .run("tc qdisc add dev node-0 root tbf rate 1mbit burst 10k latency 200ms");
-    for name in ["a", "b"] {
+    let names = ["a", "b", "c", "d", "e"];
+    for name in names {
         let fields = format!(
             "metadata: {{name: {name}}}, data: {{a: {}}}",
             name.repeat(900_000)
@@ -363,11 +364,13 @@ fn an_agent_gets_its_pod_over_a_narrow_link() {
             &format!("{{apiVersion: v1, kind: ConfigMap, {fields}}}"),
         );
     }
-    let volumes = "volumes: [{name: a, configMap: {name: a}}, {name: b, configMap: {name: b}}]";
-    let container = "{name: a, command: [sleep, '1000'], volumeMounts: [{name: a, mountPath: /mnt}, {name: b, mountPath: /srv}]}";
-    lab.apply("default", &format!("{{apiVersion: v1, kind: Pod, metadata: {{name: p}}, spec: {{{volumes}, containers: [{container}]}}}}"));
+    let volumes = names
+        .map(|name| format!("{{name: {name}, configMap: {{name: {name}}}}}"))
+        .join(", ");
+    let container = "{name: a, command: [sleep, '1000'], volumeMounts: [{name: e, mountPath: /srv}]}";
+    lab.apply("default", &format!("{{apiVersion: v1, kind: Pod, metadata: {{name: p}}, spec: {{volumes: [{volumes}], containers: [{container}]}}}}"));
     lab.hub
-        .run("bosun wait --for condition=Ready --timeout 60s pod/p");
+        .run("bosun wait --for condition=Ready --timeout 150s pod/p");
     assert_eq!(lab.hub.run("bosun exec p -- wc -c /srv/a"), "900000 /srv/a");
 }
 

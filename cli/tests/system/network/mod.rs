@@ -4,6 +4,7 @@
 mod both_ways;
 mod failures;
 mod isolation;
+mod machines;
 mod names;
 mod policies;
 mod services;

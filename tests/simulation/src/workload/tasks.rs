@@ -172,12 +172,14 @@ async fn damage_disk(operator: &Operator, server: &Machine, damage: DiskDamage) 
 async fn rotate_data_key(operator: &Operator, at: Option<Duration>) {
     if let Some(at) = at {
         sleep(at).await;
-        operator
-            .until_done_within(
-                ROTATION_MAX,
-                |client| async move { client.rotate_data_key().await },
-            )
-            .await;
+        let rotate = |client: Client| async move {
+            match client.rotate_data_key().await {
+                // The answer to an earlier attempt was lost, and a server that stays dead never gets that key.
+                Err(error) if error.to_string().contains("was added before") => Ok(()),
+                added => added.map(drop),
+            }
+        };
+        operator.until_done_within(ROTATION_MAX, rotate).await;
     }
 }
 

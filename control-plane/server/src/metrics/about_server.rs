@@ -100,7 +100,8 @@ impl AboutServer {
                     .load(std::sync::atomic::Ordering::Relaxed),
             );
         }
-        let help = "How often this server, as the leader, has restarted the timeouts of all nodes.";
+        let help =
+            "How often this server, as the leader, has restarted or extended the timeouts of all nodes.";
         if let Some(mut samples) = text.metric("bosun_grace_periods_total", MetricType::Counter, help) {
             samples.add(&[], self.sessions.grace_periods());
         }

@@ -146,7 +146,7 @@ impl<'a> NodeMonitor<'a> {
     }
 
     fn count_grace_period(&self, cause: GraceCause) {
-        tracing::info!(because = cause.text(), "a grace period begins for every node");
+        tracing::info!(because = cause.text(), "every node gets a grace period");
         self.sessions.count_grace_period();
     }
 

@@ -4,11 +4,19 @@
 //! `unsafe` block says why. Code that needs no `unsafe` belongs in `node-agent/runtime/src/linux/`.
 
 pub mod before_exec;
+mod filters;
+mod fork;
+mod keyring;
 pub mod programs;
 mod readable;
+mod signal;
 mod tun;
 mod unshare;
 
+pub use self::filters::{BpfInstruction, attach_device_program, load_seccomp_filter};
+pub use self::fork::{Forked, fork_sibling};
+pub use self::keyring::join_new_keyring;
 pub use self::readable::Readable;
+pub use self::signal::send_signal;
 pub use self::tun::open_tun;
 pub use self::unshare::unshare;

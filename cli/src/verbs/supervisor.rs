@@ -30,7 +30,7 @@ pub(crate) struct Args {
 /// Enters the user namespace. Call it before the process has a second thread.
 pub(crate) fn prepare(args: &Args) -> Result<()> {
     if args.user_namespace
-        && let Err(problem) = enter_user_namespace()
+        && let Err(problem) = enter_user_namespace(&args.runtime)
     {
         // The agent reads this line and starts a supervisor without the option.
         drop(print_line(&problem));

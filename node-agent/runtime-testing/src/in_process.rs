@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bosun_host::Host;
 use bosun_runtime::RuntimeKind;
+use bosun_runtime::images::Settings;
 use bosun_runtime::process::ProcessRuntime;
 use bosun_runtime::supervisor::{Lifetime, StartSupervisor, SupervisedRuntime, serve_kind};
 use tempfile::TempDir;
@@ -19,6 +20,8 @@ pub struct InProcess {
     host: Host,
     directory: Arc<TempDir>,
     kind: RuntimeKind,
+    /// For the runtimes `mixed` and `builtin`.
+    pub images: Option<Settings>,
     life: Arc<Mutex<Option<tokio::runtime::Runtime>>>,
 }
 
@@ -32,6 +35,7 @@ impl InProcess {
             host,
             directory,
             kind,
+            images: None,
             life: Arc::default(),
         }
     }
@@ -42,7 +46,12 @@ impl InProcess {
 
     /// The runtime of an agent.
     pub fn runtime(&self, lifetime: Lifetime) -> SupervisedRuntime {
-        SupervisedRuntime::new(self.host.clone(), self.path(), &self.kind, self.start(), lifetime)
+        let runtime =
+            SupervisedRuntime::new(self.host.clone(), self.path(), &self.kind, self.start(), lifetime);
+        match self.images.clone() {
+            Some(settings) => runtime.with_images(settings),
+            None => runtime,
+        }
     }
 
     fn start(&self) -> StartSupervisor {
@@ -58,9 +67,13 @@ impl InProcess {
                 let (sender, ready) = oneshot::channel();
                 let (host, kind) = (this.host.clone(), this.kind.clone());
                 let directory = Arc::clone(&this.directory);
+                let images = this.images.clone();
                 life.spawn(async move {
                     let ready = || sender.send(()).unwrap_or_default();
-                    let processes = ProcessRuntime::new(host.clone(), directory.path());
+                    let mut processes = ProcessRuntime::new(host.clone(), directory.path());
+                    if let Some(settings) = images {
+                        processes = processes.with_launcher(settings.program);
+                    }
                     let stop = std::future::pending();
                     let served = serve_kind(host, directory.path(), kind, processes, ready, stop);
                     served.await.unwrap();
@@ -89,7 +102,7 @@ impl InProcess {
     /// Kills everything, so that a failed test leaves no processes.
     pub fn clean_up(&self) {
         self.kill();
-        if self.kind == RuntimeKind::Process {
+        if !self.kind.is_engine() {
             end_leftovers_of_a_test(self.path());
         }
     }

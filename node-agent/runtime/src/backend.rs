@@ -26,6 +26,13 @@ pub(crate) trait Backend: Runtime + Clone {
     /// All recorded containers as they are now.
     fn containers(&self) -> Inventory;
 
+    /// Whether containers can run from the node's own store of images.
+    fn image_support(&self) -> impl Future<Output = ImageSupport> + Send {
+        std::future::ready(ImageSupport::none(
+            "its supervisor uses a container engine".to_owned(),
+        ))
+    }
+
     /// Removes everything that an engine keeps of ended containers. Nobody will read it.
     fn remove_everything(&self) -> impl Future<Output = ()> + Send {
         std::future::ready(())
@@ -36,6 +43,24 @@ pub(crate) trait Backend: Runtime + Clone {
         async {
             self.wait_for_starts().await;
             self.containers()
+        }
+    }
+}
+
+/// What a machine allows containers that run from an image without an engine.
+#[derive(Clone, Debug)]
+pub(crate) struct ImageSupport {
+    /// Why they cannot run.
+    pub(crate) obstacle: Option<String>,
+    /// What is missing to keep them from harming the node.
+    pub(crate) missing_isolation: Option<String>,
+}
+
+impl ImageSupport {
+    pub(crate) fn none(obstacle: String) -> Self {
+        Self {
+            missing_isolation: Some(obstacle.clone()),
+            obstacle: Some(obstacle),
         }
     }
 }

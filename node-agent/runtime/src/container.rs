@@ -3,10 +3,13 @@
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fmt;
+use std::os::fd::OwnedFd;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_host::WallTime;
+use rustix::fs::{FlockOperation, Mode, OFlags, flock, open};
 
 use crate::device::ContainerDevice;
 use crate::exit::Ended;
@@ -39,6 +42,8 @@ pub struct ContainerSpec {
     pub id: ContainerId,
     /// The image with its files; empty where containers use the node's files.
     pub image: String,
+    /// Where that image is, on a node without an engine. The runtime sets it.
+    pub root: Option<Box<ImageRoot>>,
     /// Program and arguments. Never empty unless `image_entrypoint` is set.
     pub command: Vec<OsString>,
     /// The program is the image's, and `command` has its arguments. If that is empty, the arguments are the image's,
@@ -85,6 +90,39 @@ pub struct ContainerSpec {
     pub stdin_once: bool,
     /// It has a terminal.
     pub tty: bool,
+}
+
+/// An image in the node's store.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ImageRoot {
+    /// The directory with its layers.
+    pub layers_directory: PathBuf,
+    /// Their names, the top one first.
+    pub layers: Vec<String>,
+    /// The file that [`Self::hold`] locks.
+    pub lock: PathBuf,
+    /// `USER[:GROUP]`, for a container that names no user.
+    pub user: String,
+    /// The directories that it declares as volumes.
+    pub volumes: Vec<String>,
+}
+
+impl ImageRoot {
+    /// Keeps the image in the store until the result is dropped.
+    pub(crate) fn hold(&self) -> std::io::Result<OwnedFd> {
+        let file = open(&self.lock, OFlags::RDONLY | OFlags::CLOEXEC, Mode::empty())?;
+        flock(&file, FlockOperation::LockShared)?;
+        Ok(file)
+    }
+}
+
+/// Which pods get their image on a node without an engine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BuiltinImages {
+    /// Those that could not run as host processes.
+    IfNeeded,
+    /// All that name one.
+    ByDefault,
 }
 
 /// What a runtime reports.
@@ -174,6 +212,8 @@ pub struct Recovery {
     pub version: String,
     /// Whether containers need an image, and [`super::Runtime::prepare`] before they start.
     pub has_images: bool,
+    /// Set if containers may have an image although they need none. Those with one need [`super::Runtime::prepare`].
+    pub builtin_images: Option<BuiltinImages>,
     /// Whether containers can have volumes.
     pub mounts_volumes: bool,
     /// Whether the runtime lacks what it needs to pause any container.

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeSet;
 
+pub use bosun_launcher::{Device as DeviceFile, Hook as DeviceHook};
+
 use crate::error::EngineError;
+use crate::mount::Mount;
 
 /// A device that an engine adds to a container.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -15,28 +18,17 @@ pub struct ContainerDevice {
     pub nvidia_id: Option<String>,
     /// Its device files.
     pub files: Vec<DeviceFile>,
+    /// The rest of its specification, for nodes without an engine. Absent if they cannot apply all of it.
+    pub edits: Option<DeviceEdits>,
 }
 
-/// A device file of the node in a container.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct DeviceFile {
-    /// The path in the container.
-    pub path: String,
-    /// The path on the node.
-    pub host_path: String,
-    /// Letters of the device control group: `r` to read, `w` to write, `m` for mknod.
-    pub permissions: String,
-}
-
-impl DeviceFile {
-    /// A file to read and write, at the same path as on the node.
-    pub fn at(path: &str) -> Self {
-        Self {
-            path: path.to_owned(),
-            host_path: path.to_owned(),
-            permissions: "rw".to_owned(),
-        }
-    }
+/// What a CDI specification adds to a container besides device files and variables.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct DeviceEdits {
+    /// Files of the node, such as the libraries of a driver.
+    pub mounts: Vec<Mount>,
+    /// Programs that run after the mounts.
+    pub hooks: Vec<DeviceHook>,
 }
 
 /// What to ask an engine for.

@@ -82,6 +82,12 @@ pub(crate) struct StartError {
     message: String,
 }
 
+impl From<String> for StartError {
+    fn from(message: String) -> Self {
+        Self::new(message)
+    }
+}
+
 impl StartError {
     /// An error in the spec or on the node, as a sentence for users.
     pub(crate) fn new(message: String) -> Self {

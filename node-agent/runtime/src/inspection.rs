@@ -30,7 +30,7 @@ impl EngineView {
     /// `owner` is the content of the file `owner` in `directory`.
     pub fn new(host: Host, kind: RuntimeKind, directory: &Path, owner: String) -> Self {
         let client = match kind {
-            RuntimeKind::Process => Client::Absent,
+            RuntimeKind::Process | RuntimeKind::Mixed | RuntimeKind::Builtin => Client::Absent,
             RuntimeKind::Containerd(socket) => {
                 Client::Containerd(Box::new(Containerd::new(host, socket, directory)))
             }

@@ -5,6 +5,7 @@ use std::future::Future;
 use std::path::Path;
 use std::sync::Arc;
 
+use bosun_images::{PullProgress, Store};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
@@ -39,6 +40,7 @@ pub enum Cleanup {
 /// | to | |
 /// |---|---|
 /// | run a container | [`recover`](Self::recover), [`prepare`](Self::prepare), [`check_host_path`](Self::check_host_path), [`start`](Self::start), [`signal`](Self::signal), [`clean_up`](Self::clean_up), [`stop_all`](Self::stop_all) |
+/// | get images without an engine | [`pull_progress`](Self::pull_progress), [`image_store`](Self::image_store) |
 /// | never run one twice | [`extend_lease`](Self::extend_lease), [`resume`](Self::resume) |
 /// | let users see into it | [`logs`](Self::logs), [`connect`](Self::connect) |
 /// | say which pods may run here | [`pod_isolation`](Self::pod_isolation) |
@@ -61,6 +63,16 @@ pub trait Runtime: Send + Sync + 'static {
         _preparation: Preparation,
     ) -> impl Future<Output = Result<Prepared, PrepareError>> + Send {
         std::future::ready(Ok(Prepared::default()))
+    }
+
+    /// How far the pull of a container's image is. `None` if that is unknown, as with engines.
+    fn pull_progress(&self, _id: &ContainerId) -> Option<PullProgress> {
+        None
+    }
+
+    /// The node's images, unless an engine has them or there are none.
+    fn image_store(&self) -> Option<Store> {
+        None
     }
 
     /// Whether a container can mount what is at this path of the node.

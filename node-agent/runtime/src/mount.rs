@@ -3,6 +3,7 @@
 use std::io;
 use std::path::Path;
 
+pub use bosun_launcher::Propagation;
 use rustix::fs::{FileType, Gid, chown, stat};
 use rustix::io::Errno;
 
@@ -21,17 +22,6 @@ pub struct Mount {
     pub read_only: bool,
     /// Where later mounts below it become visible.
     pub propagation: Propagation,
-}
-
-/// Where mounts become visible that are made below a mount after the container has started (mount_namespaces(7)).
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Propagation {
-    /// The container's mounts stay in it. A runtime may still show it those of the node.
-    Private,
-    /// The container sees those of the node (rslave).
-    HostToContainer,
-    /// The node also sees those of the container (rshared).
-    Bidirectional,
 }
 
 /// The source of a mount.
@@ -62,6 +52,8 @@ pub enum MountSource {
 pub enum HostPathKind {
     /// Anything. If there is nothing, a directory is created.
     Any,
+    /// Anything but nothing. Only for the mounts of devices: the Kubernetes API has no such kind.
+    Existing,
     /// A directory. Created if there is nothing.
     DirectoryOrCreate,
     /// A directory.
@@ -78,7 +70,8 @@ pub enum HostPathKind {
     BlockDevice,
 }
 
-const KINDS: [(HostPathKind, &str); 8] = [
+const KINDS: [(HostPathKind, &str); 9] = [
+    (HostPathKind::Existing, "Existing"),
     (HostPathKind::Any, ""),
     (HostPathKind::DirectoryOrCreate, "DirectoryOrCreate"),
     (HostPathKind::Directory, "Directory"),
@@ -111,7 +104,12 @@ impl HostPathKind {
         match self {
             Self::Any | Self::DirectoryOrCreate => Some(true),
             Self::FileOrCreate => Some(false),
-            Self::Directory | Self::File | Self::Socket | Self::CharDevice | Self::BlockDevice => None,
+            Self::Existing
+            | Self::Directory
+            | Self::File
+            | Self::Socket
+            | Self::CharDevice
+            | Self::BlockDevice => None,
         }
     }
 
@@ -123,7 +121,7 @@ impl HostPathKind {
             Err(error) => return Err(HostPathError::Missing(path.to_owned(), error.into())),
         };
         let wanted = match self {
-            Self::Any => return Ok(()),
+            Self::Any | Self::Existing => return Ok(()),
             Self::DirectoryOrCreate | Self::Directory => FileType::Directory,
             Self::FileOrCreate | Self::File => FileType::RegularFile,
             Self::Socket => FileType::Socket,

@@ -1,9 +1,9 @@
 //! What must exist before a container with an image can start: the image, and the sandbox that it shares with the
 //! other containers of its pod.
 
-use std::fmt;
 use std::time::Duration;
 
+pub use bosun_images::{Credential, PullPolicy};
 use bosun_proto::network::Ipv4Net;
 
 use crate::container::ContainerId;
@@ -34,35 +34,6 @@ impl Preparation {
             self.credentials.iter().map(Some).collect()
         }
     }
-}
-
-/// A login for a registry. The `Debug` form omits the password.
-#[derive(Clone, Default, PartialEq, Eq)]
-pub struct Credential {
-    /// The registry, as HOST or HOST:PORT.
-    pub server: String,
-    /// The user name.
-    pub username: String,
-    /// The password.
-    pub password: String,
-}
-
-impl fmt::Debug for Credential {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{}@{}", self.username, self.server)
-    }
-}
-
-/// When to pull an image.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum PullPolicy {
-    /// Never. The image must be on the node.
-    Never,
-    /// If the image is not on the node.
-    #[default]
-    IfMissing,
-    /// Each time, since the name may refer to another image by now.
-    Always,
 }
 
 /// What the containers of a pod share. Created once, then unchanged.

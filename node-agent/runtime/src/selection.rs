@@ -10,6 +10,7 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::time::timeout;
 
+use crate::container::BuiltinImages;
 use crate::containerd::{self, Containerd};
 use crate::docker::{self, Docker};
 use crate::engine::Engine;
@@ -26,6 +27,10 @@ const ANSWER_MAX: Duration = Duration::from_secs(3);
 pub enum RuntimeKind {
     /// The node itself: containers are processes with its files.
     Process,
+    /// The node itself, with images for the pods that need theirs.
+    Mixed,
+    /// The node itself, with images for all pods that name one.
+    Builtin,
     /// containerd, by its socket.
     Containerd(PathBuf),
     /// Docker, by its socket.
@@ -36,9 +41,23 @@ impl RuntimeKind {
     /// The prefix of versions and container IDs.
     pub fn name(&self) -> &'static str {
         match self {
-            Self::Process => "process",
+            Self::Process | Self::Mixed | Self::Builtin => "process",
             Self::Containerd(_) => "containerd",
             Self::Docker(_) => "docker",
+        }
+    }
+
+    /// Whether another program runs the containers.
+    pub fn is_engine(&self) -> bool {
+        matches!(self, Self::Containerd(_) | Self::Docker(_))
+    }
+
+    /// Which pods get their image from the node's own store.
+    pub fn builtin_images(&self) -> Option<BuiltinImages> {
+        match self {
+            Self::Mixed => Some(BuiltinImages::IfNeeded),
+            Self::Builtin => Some(BuiltinImages::ByDefault),
+            Self::Process | Self::Containerd(_) | Self::Docker(_) => None,
         }
     }
 
@@ -56,7 +75,7 @@ impl RuntimeKind {
         let directory = Path::new("");
         let removed = match self {
             _ if !self.answers(host, directory).await => Ok(()),
-            Self::Process => Ok(()),
+            Self::Process | Self::Mixed | Self::Builtin => Ok(()),
             Self::Containerd(socket) => {
                 containerd::cni::remove(&Containerd::new(host.clone(), socket.clone(), directory)).await
             }
@@ -74,7 +93,9 @@ impl RuntimeKind {
     async fn version(&self, host: &Host, directory: &Path) -> Result<String, String> {
         let version = async {
             match self {
-                Self::Process => Err(EngineError::Refused("it is no engine".to_owned())),
+                Self::Process | Self::Mixed | Self::Builtin => {
+                    Err(EngineError::Refused("it is no engine".to_owned()))
+                }
                 Self::Containerd(socket) => {
                     let engine = Containerd::new(host.clone(), socket.clone(), directory);
                     engine.version().await
@@ -97,6 +118,8 @@ impl fmt::Display for RuntimeKind {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Process => formatter.write_str(self.name()),
+            Self::Mixed => formatter.write_str("mixed"),
+            Self::Builtin => formatter.write_str("builtin"),
             Self::Containerd(socket) | Self::Docker(socket) => {
                 write!(formatter, "{}={}", self.name(), socket.display())
             }
@@ -115,9 +138,14 @@ impl FromStr for RuntimeKind {
         let at = |usual: &str| PathBuf::from(socket.unwrap_or(usual));
         match name {
             "process" if socket.is_none() => Ok(Self::Process),
+            "mixed" if socket.is_none() => Ok(Self::Mixed),
+            "builtin" if socket.is_none() => Ok(Self::Builtin),
             "containerd" => Ok(Self::Containerd(at(containerd::SOCKET))),
             "docker" => Ok(Self::Docker(at(docker::SOCKET))),
-            _ => Err("use process, containerd or docker; an engine may be followed by =SOCKET".to_owned()),
+            _ => Err(
+                "use mixed, builtin, process, containerd or docker; an engine may be followed by =SOCKET"
+                    .to_owned(),
+            ),
         }
     }
 }
@@ -132,14 +160,13 @@ pub struct RuntimeChoice {
 }
 
 /// Selects the runtime of a data directory: the one it used before, else the first engine that answers, else
-/// processes.
+/// `mixed`.
 pub fn choose_runtime<'a>(host: &'a Host, directory: &'a Path) -> BoxFuture<'a, RuntimeChoice> {
     recorded_or_answering(host, directory).boxed()
 }
 
 async fn recorded_or_answering(host: &Host, directory: &Path) -> RuntimeChoice {
-    let recorded = host.disk.read(&directory.join(RECORD)).unwrap_or_default();
-    if let Ok(kind) = String::from_utf8_lossy(&recorded).trim().parse() {
+    if let Some(kind) = recorded_runtime(host, directory) {
         let reason = format!(
             "as before; remove {} to choose again",
             directory.join(RECORD).display()
@@ -157,9 +184,15 @@ async fn recorded_or_answering(host: &Host, directory: &Path) -> RuntimeChoice {
         }
     }
     RuntimeChoice {
-        kind: RuntimeKind::Process,
+        kind: RuntimeKind::Mixed,
         reason: format!("no container engine can be used: {}", problems.join("; ")),
     }
+}
+
+/// The runtime that a data directory has used last.
+pub fn recorded_runtime(host: &Host, directory: &Path) -> Option<RuntimeKind> {
+    let recorded = host.disk.read(&directory.join(RECORD)).ok()?;
+    String::from_utf8_lossy(&recorded).trim().parse().ok()
 }
 
 /// Stores the runtime of a data directory for the next [`choose_runtime`].
@@ -193,13 +226,19 @@ mod tests {
             ..Host::system()
         };
         let choice = choose_runtime(&host, Path::new("/nonexistent")).await;
-        assert_eq!(choice.kind, RuntimeKind::Process);
+        assert_eq!(choice.kind, RuntimeKind::Mixed);
         assert!(choice.reason.contains("disabled_plugins"), "{}", choice.reason);
     }
 
     #[test]
     fn a_runtime_is_read_as_it_is_written() {
-        for text in ["process", "containerd=/b.sock", "docker=/a.sock"] {
+        for text in [
+            "process",
+            "mixed",
+            "builtin",
+            "containerd=/b.sock",
+            "docker=/a.sock",
+        ] {
             assert_eq!(text.parse::<RuntimeKind>().unwrap().to_string(), text);
         }
         assert_eq!("docker".parse(), Ok(RuntimeKind::Docker(docker::SOCKET.into())));

@@ -15,6 +15,7 @@ use crate::container::{ContainerId, ContainerSpec};
 use crate::hosts_file::{self, HOSTS};
 use crate::linux::mounts::{create_file, create_target, is_mounted, open_beneath};
 use crate::linux::propagation::make_shared;
+use crate::linux::tree_removal::remove_tree;
 use crate::mount::{HostPathKind, Mount, MountSource, Propagation, set_group};
 
 /// Every user may write to a pod's own volume.
@@ -126,7 +127,7 @@ impl Volumes {
             return;
         }
         self.unmount(disk, pod_uid);
-        if let Err(error) = disk.remove_directory(&directory) {
+        if let Err(error) = remove_tree(&directory) {
             tracing::warn!(path = %directory.display(), %error, "cannot remove the volumes of an ended pod");
         }
     }

@@ -1,11 +1,13 @@
-//! Finds the devices that specifications of the Container Device Interface describe. Engines apply the specifications.
+//! Finds the devices that specifications of the Container Device Interface describe. Runtimes apply the specifications.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::Path;
 
 use bosun_host::Disk;
-use bosun_runtime::{ContainerDevice, DeviceFile};
+use bosun_runtime::{
+    ContainerDevice, DeviceEdits, DeviceFile, DeviceHook, HostPathKind, Mount, MountSource, Propagation,
+};
 use serde::Deserialize;
 
 use super::Device;
@@ -110,7 +112,9 @@ struct Entry {
 struct Edits {
     env: Vec<String>,
     device_nodes: Vec<DeviceNode>,
-    /// Mounts, hooks and more, which only an engine with CDI can apply.
+    mounts: Vec<CdiMount>,
+    hooks: Vec<Hook>,
+    /// What only an engine with CDI can apply.
     #[serde(flatten)]
     others: BTreeMap<String, serde_json::Value>,
 }
@@ -121,6 +125,53 @@ struct DeviceNode {
     path: String,
     host_path: Option<String>,
     permissions: Option<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct CdiMount {
+    host_path: String,
+    container_path: String,
+    options: Vec<String>,
+    r#type: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Hook {
+    #[serde(rename = "hookName")]
+    occasion: String,
+    path: String,
+    args: Vec<String>,
+    env: Vec<String>,
+}
+
+/// `None` if the edits have something that only an engine can apply.
+fn without_engine(all: [&Edits; 2]) -> Option<DeviceEdits> {
+    let mounts = all.iter().flat_map(|edits| &edits.mounts).map(|mount| {
+        matches!(mount.r#type.as_str(), "" | "bind" | "none").then(|| Mount {
+            path: mount.container_path.clone(),
+            source: MountSource::Host {
+                path: mount.host_path.clone(),
+                kind: HostPathKind::Existing,
+            },
+            sub_path: String::new(),
+            read_only: mount.options.iter().any(|option| option == "ro"),
+            propagation: Propagation::Private,
+        })
+    });
+    let hooks = all.iter().flat_map(|edits| &edits.hooks).map(|hook| {
+        (hook.occasion == "createContainer").then(|| DeviceHook {
+            path: hook.path.clone(),
+            args: hook.args.clone(),
+            env: hook.env.clone(),
+        })
+    });
+    let edits = DeviceEdits {
+        mounts: mounts.collect::<Option<_>>()?,
+        hooks: hooks.collect::<Option<_>>()?,
+    };
+    all.iter().all(|edits| edits.others.is_empty()).then_some(edits)
 }
 
 impl Specification {
@@ -147,11 +198,13 @@ impl Specification {
                 path: file.path,
             }
         });
+        let edits = without_engine(edits);
         Ok(Device {
             variables: variables.collect::<Result<_, String>>()?,
             for_engine: ContainerDevice {
                 cdi_name,
-                needs_cdi: edits.iter().any(|edits| !edits.others.is_empty()),
+                needs_cdi: edits != Some(DeviceEdits::default()),
+                edits,
                 files: files.collect(),
                 nvidia_id: None,
             },

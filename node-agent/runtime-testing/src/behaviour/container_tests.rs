@@ -320,7 +320,9 @@ pub async fn nothing_is_left_of_a_pod_that_is_removed(rig: &mut Rig) {
         entries.map_or(true, |mut entries| entries.next().is_none())
     };
     let gone = async {
-        while !["logs", "volumes", "parts"].into_iter().all(is_empty)
+        while !["logs", "volumes", "parts", "containers"]
+            .into_iter()
+            .all(is_empty)
             || engines::left(&rig.kind, directory).await > 0
         {
             tokio::time::sleep(Duration::from_millis(2)).await;

@@ -5,6 +5,7 @@
 
 pub mod container_tests;
 pub mod device_tests;
+pub mod image_tests;
 pub mod network_tests;
 pub mod pause_tests;
 pub mod propagation_tests;
@@ -23,6 +24,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bosun_host::{Clock, Host, WallTime};
+use bosun_images_testing::{Registry, TestImage};
+use bosun_runtime::images::{Registries, Settings};
 use bosun_runtime::supervisor::{Lifetime, SupervisedRuntime};
 use bosun_runtime::{
     ContainerId, ContainerSpec, Ended, Exec, ExecOutput, ExecRequest, Inventory, LogRequest, Preparation,
@@ -74,6 +77,8 @@ pub struct Rig {
     pub clock: Arc<LeadingClock>,
     /// The image of the containers; empty for processes.
     image: &'static str,
+    /// The mirror of the built-in runtime.
+    registry: Option<Registry>,
     supervisor: InProcess,
     runtime: Option<SupervisedRuntime>,
     events: mpsc::Receiver<RuntimeEvent>,
@@ -90,6 +95,34 @@ impl Rig {
     pub async fn privileged(name: &str) -> Self {
         let (kind, image) = engines::require(name);
         Self::of(restricted_disk::host_for(name), kind, image).await
+    }
+
+    /// With the built-in runtime, on a machine like that of the process runtime of this name. `program` calls
+    /// [`bosun_runtime::run_subprogram`].
+    pub async fn builtin(name: &str, program: &str) -> Self {
+        engines::require(name);
+        let registry = Registry::start();
+        let path = |image: &'static str| image.trim_start_matches("docker.io/");
+        let image = || TestImage::busybox().cmd(&["sleep", "2147483647"]);
+        registry.push(path(engines::IMAGE), &image());
+        registry.push(path(engines::STOPPING_IMAGE), &image().stop_signal("SIGRTMIN+3"));
+        let mut rig = Self::unconnected(
+            restricted_disk::host_for(name),
+            RuntimeKind::Builtin,
+            engines::IMAGE,
+        );
+        rig.supervisor.images = Some(Settings {
+            directory: rig.supervisor.path().join("images"),
+            registries: Registries {
+                mirrors: vec![registry.url().parse().unwrap()],
+                ..Registries::default()
+            },
+            local_docker: None,
+            program: program.into(),
+        });
+        rig.registry = Some(registry);
+        rig.connect().await;
+        rig
     }
 
     /// Runs a check. Cleans up also after a failure, because an engine keeps what tests leave in it.
@@ -111,6 +144,12 @@ impl Rig {
     }
 
     pub async fn of(host: Host, kind: RuntimeKind, image: &'static str) -> Self {
+        let mut rig = Self::unconnected(host, kind, image);
+        rig.connect().await;
+        rig
+    }
+
+    fn unconnected(host: Host, kind: RuntimeKind, image: &'static str) -> Self {
         let directory = Arc::new(tempfile::tempdir().unwrap());
         let clock = Arc::<LeadingClock>::default();
         let host = Host {
@@ -118,7 +157,8 @@ impl Rig {
             ..host
         };
         let supervisor = InProcess::of(host, directory, kind.clone());
-        let mut rig = Self {
+        Self {
+            registry: None,
             kind,
             clock,
             image,
@@ -126,9 +166,7 @@ impl Rig {
             runtime: None,
             events: mpsc::channel(1).1,
             inventory: Inventory::default(),
-        };
-        rig.connect().await;
-        rig
+        }
     }
 
     /// Starts another agent, which takes over.
@@ -167,9 +205,13 @@ impl Rig {
 
     /// Prepares a container in this sandbox, whose names are set here.
     async fn prepare_in(&self, id: &ContainerId, sandbox: SandboxSpec) -> Prepared {
+        self.prepare_image(id, self.image, sandbox).await
+    }
+
+    async fn prepare_image(&self, id: &ContainerId, image: &str, sandbox: SandboxSpec) -> Prepared {
         let preparation = Preparation {
             id: id.clone(),
-            image: self.image.to_owned(),
+            image: image.to_owned(),
             sandbox: SandboxSpec {
                 // Engines treat two pods with the same namespace and name as one.
                 namespace: self
@@ -191,7 +233,8 @@ impl Rig {
 
     /// Prepares and starts a container, as agents do.
     async fn start(&self, spec: &ContainerSpec) {
-        self.prepare(&spec.id).await;
+        self.prepare_image(&spec.id, &spec.image, SandboxSpec::default())
+            .await;
         self.runtime().start(spec.clone());
     }
 

@@ -228,7 +228,7 @@ pub async fn the_delay_and_the_pause_limit_hold_without_an_agent(rig: &mut Rig) 
 /// Containers in an engine stay paused, and their limit goes on. Processes end with the supervisor.
 pub async fn paused_containers_after_the_death_of_their_supervisor(rig: &mut Rig) {
     let (spec, ticks, _) = rig.with_paused().await;
-    if !rig.has_images() {
+    if !rig.kind.is_engine() {
         let count = ticks.count();
         rig.replace_supervisor(|_| {}).await;
         ticks.end().await;
@@ -276,7 +276,7 @@ pub async fn a_frozen_container_without_a_record_is_killed(rig: &mut Rig) {
 pub async fn a_process_without_a_pid_namespace_is_killed_and_says_why(rig: &mut Rig) {
     let (spec, ticks) = rig.ticking(|spec| spec.host_pid = true).await;
     rig.clock.go_ahead(LEASE);
-    if rig.has_images() {
+    if rig.kind.is_engine() {
         rig.paused().await;
         let count = ticks.count();
         rig.runtime().signal(&spec.id, StopSignal::Kill);

@@ -97,7 +97,9 @@ impl Registry {
         let (push, socket) = match kind {
             RuntimeKind::Docker(socket) => (PUSH_BY_DOCKER, socket),
             RuntimeKind::Containerd(socket) => (PUSH_BY_CONTAINERD, socket),
-            RuntimeKind::Process => panic!("processes have no images"),
+            RuntimeKind::Process | RuntimeKind::Mixed | RuntimeKind::Builtin => {
+                panic!("only an engine can push")
+            }
         };
         let pushed = registry.directory.path().join("pushed");
         std::fs::create_dir(&pushed).unwrap();

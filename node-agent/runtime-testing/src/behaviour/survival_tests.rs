@@ -44,7 +44,7 @@ pub async fn containers_after_the_death_of_their_supervisor(rig: &mut Rig) {
     rig.start(&runs).await;
     rig.started().await;
     let ends = rig.shell("ends", "read line; exit 6");
-    if rig.has_images() {
+    if rig.kind.is_engine() {
         let mut ends = ends.clone();
         ends.stdin = true;
         ends.environment = vec![("MARK".to_owned(), mark(rig).into())];
@@ -53,7 +53,7 @@ pub async fn containers_after_the_death_of_their_supervisor(rig: &mut Rig) {
     }
     drop(rig.runtime.take());
     rig.supervisor.kill();
-    if rig.has_images() {
+    if rig.kind.is_engine() {
         // Ends while there is no supervisor.
         kill_first_process(rig, "read line").await;
     }
@@ -64,8 +64,11 @@ pub async fn containers_after_the_death_of_their_supervisor(rig: &mut Rig) {
             .map(|(_, found)| found.clone())
     };
     let (first, second) = (found("runs"), found("ends"));
-    assert_eq!(matches!(first, Some(RunState::Running { .. })), rig.has_images());
-    if rig.has_images() {
+    assert_eq!(
+        matches!(first, Some(RunState::Running { .. })),
+        rig.kind.is_engine()
+    );
+    if rig.kind.is_engine() {
         let ended = match second {
             Some(RunState::Ended(ended)) => ended,
             // The engine may notice that late.
@@ -92,7 +95,7 @@ pub async fn a_sandbox_survives_its_supervisor_unless_it_was_being_stopped(rig: 
             std::fs::write(path.join("leaving"), "").unwrap();
         }
         rig.connect().await;
-        assert_eq!(holds(&rig.kind, &path, "p").await, rig.has_images() && !begun);
+        assert_eq!(holds(&rig.kind, &path, "p").await, rig.kind.is_engine() && !begun);
     }
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use bosun_launcher::{MASKED, READ_ONLY};
 use bosun_proto::cri::security_profile::ProfileType;
 use bosun_proto::cri::{
     Capability, ContainerConfig, ContainerMetadata, CreateContainerRequest, ImageSpec, Int64Value, KeyValue,
@@ -26,30 +27,6 @@ pub(super) const RUN: &str = "bosun.dev/run";
 pub(super) const FACTS: &str = "bosun.dev/facts";
 /// Marks a sandbox that uses the node's network.
 pub(super) const HOST_NETWORK: &str = "bosun.dev/host-network";
-
-/// Files in /proc and /sys that no container sees, and others that none may write to. Through them, root could read
-/// the node's memory or restart it. Source: Docker's list, which the kubelet uses as well.
-const MASKED: [&str; 12] = [
-    "/proc/acpi",
-    "/proc/asound",
-    "/proc/interrupts",
-    "/proc/kcore",
-    "/proc/keys",
-    "/proc/latency_stats",
-    "/proc/sched_debug",
-    "/proc/scsi",
-    "/proc/timer_list",
-    "/proc/timer_stats",
-    "/sys/devices/virtual/powercap",
-    "/sys/firmware",
-];
-const READ_ONLY: [&str; 5] = [
-    "/proc/bus",
-    "/proc/fs",
-    "/proc/irq",
-    "/proc/sys",
-    "/proc/sysrq-trigger",
-];
 
 pub(super) fn labels(labels: &[(&str, &str)]) -> BTreeMap<String, String> {
     let labels = labels.iter();

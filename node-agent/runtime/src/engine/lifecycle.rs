@@ -103,7 +103,7 @@ async fn start<E: Engine>(
     let facts = ContainerFacts::of(spec);
     let starting = async {
         start_or_remove(shared, id, &handle).await?;
-        Ok(track(shared, id, &handle, facts.clone()).await)
+        Ok::<_, StartError>(track(shared, id, &handle, facts.clone()).await)
     };
     let since = guarded(shared, id, &handle, starting).await?;
     if let Some(count) = spec.limits.processes {

@@ -59,6 +59,7 @@ pub(super) async fn recover<E: Engine>(
     Ok(Recovery {
         version,
         has_images: true,
+        builtin_images: None,
         mounts_volumes: true,
         // The control groups of an engine belong to root.
         cannot_pause: !rustix::process::geteuid().is_root(),

@@ -1,5 +1,5 @@
 //! Control groups, version 1 and 2: finds out which ones this process can create, creates them with limits, reads
-//! and removes them. A container without limits gets none: it would cost 5 to 8 % of a pod, and still let some
+//! and removes them. A host process without limits gets none: it would cost 5 to 8 % of a pod, and still let some
 //! processes escape.
 //!
 //! [`Join`] starts a process inside the groups.
@@ -12,6 +12,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use bosun_host::{Disk, OpenMode};
+use bosun_launcher::{Device, device_filter};
 use bosun_proto::Backoff;
 use rustix::fs::{AtFlags, CWD, unlinkat};
 use rustix::io::Errno;
@@ -55,6 +56,7 @@ pub(crate) struct Cgroups {
     cpu: Option<Hierarchy>,
     memory: Option<Hierarchy>,
     processes: Option<Hierarchy>,
+    devices: Option<Hierarchy>,
     /// Absent if this machine executes no programs in memory.
     joiner: Option<JoinProgram>,
 }
@@ -91,8 +93,13 @@ impl Cgroups {
             cpu: hierarchy("cpu"),
             memory: hierarchy("memory"),
             processes: hierarchy("pids"),
+            devices: hierarchy("devices"),
             joiner: None,
         };
+        if found.devices.is_none() {
+            // Version 2 has no such controller: every group can filter devices.
+            found.devices = found.processes.clone().filter(|it| it.version == Version::Two);
+        }
         if !found.is_empty() {
             found.joiner = JoinProgram::find();
         }
@@ -147,12 +154,48 @@ impl Cgroups {
         }
         (!group.directories.is_empty()).then_some(group)
     }
-}
 
-impl Cgroups {
+    /// Gives the container `name` time on busy CPUs in proportion to its request, if this machine can.
+    pub(crate) fn set_weight(
+        &self,
+        disk: &dyn Disk,
+        name: &str,
+        requested_milli: u64,
+        group: &mut ControlGroup,
+    ) {
+        let Some(hierarchy) = &self.cpu else { return };
+        let shares = cpu_shares(requested_milli);
+        let setting = match hierarchy.version {
+            Version::One => ("cpu.shares", shares.to_string()),
+            // The default of 1024 shares is a weight of 100.
+            Version::Two => ("cpu.weight", (shares * 100 / 1024).clamp(1, 10_000).to_string()),
+        };
+        group.add(disk, hierarchy, name, setting);
+    }
+
+    /// Lets the container `name` open only the standard devices and these.
+    pub(crate) fn filter_devices(
+        &self,
+        disk: &dyn Disk,
+        name: &str,
+        devices: &[Device],
+        group: &mut ControlGroup,
+    ) -> io::Result<()> {
+        let hierarchy = self
+            .devices
+            .as_ref()
+            .ok_or_else(|| io::Error::other("the control groups are not writable"))?;
+        let directory = hierarchy.parent.join(name);
+        group.create(disk, &directory)?;
+        match hierarchy.version {
+            Version::One => device_filter::apply_version_1(&directory, devices),
+            Version::Two => device_filter::apply_version_2(&directory, devices),
+        }
+    }
+
     /// Removes the groups that the previous run left, and kills the processes in them. Their names end with `owner`.
     pub(crate) async fn remove_leftover(&self, disk: &dyn Disk, owner: &str) {
-        let parents: BTreeSet<&PathBuf> = [&self.cpu, &self.memory, &self.processes]
+        let parents: BTreeSet<&PathBuf> = [&self.cpu, &self.memory, &self.processes, &self.devices]
             .into_iter()
             .flatten()
             .map(|it| &it.parent)
@@ -172,17 +215,31 @@ impl Cgroups {
 impl ControlGroup {
     fn add(&mut self, disk: &dyn Disk, hierarchy: &Hierarchy, name: &str, setting: (&str, String)) -> bool {
         let directory = hierarchy.parent.join(name);
-        let created = disk.create_directory(&directory);
-        // Also if the limit cannot be set, so that the group is removed.
-        if created.is_ok() && !self.directories.contains(&directory) {
-            self.directories.push(directory.clone());
-        }
+        let created = self.create(disk, &directory);
         let set = created.and_then(|()| write(disk, &directory.join(setting.0), &setting.1));
         if let Err(error) = &set {
             let path = directory.display();
             tracing::warn!(%path, %error, "cannot set a resource limit of a container");
         }
         set.is_ok()
+    }
+
+    fn create(&mut self, disk: &dyn Disk, directory: &Path) -> io::Result<()> {
+        if !self.directories.iter().any(|known| known == directory) {
+            disk.create_directory(directory)?;
+            self.directories.push(directory.to_owned());
+        }
+        Ok(())
+    }
+
+    /// The files through which a process with a single thread joins the groups. Version 1 can move one thread, which spares the wait
+    /// for a lock of the whole machine.
+    pub(crate) fn files_to_join(&self) -> Vec<PathBuf> {
+        let file = |directory: &PathBuf| {
+            let of_threads = Some(directory.join("tasks")).filter(|file| rustix::fs::stat(file).is_ok());
+            of_threads.unwrap_or_else(|| directory.join("cgroup.procs"))
+        };
+        self.directories.iter().map(file).collect()
     }
 
     /// A command that joins the groups, changes to `user`, and then executes `program`.
@@ -328,6 +385,7 @@ fn hierarchy(disk: &dyn Disk, mounts: &str, controller: &str, owner: &str) -> Op
     let file = match (controller, version) {
         ("cpu", Version::One) => "cpu.cfs_quota_us",
         ("cpu", Version::Two) => "cpu.max",
+        ("devices", _) => "devices.deny",
         ("pids", _) => PROCESSES_MAX,
         (_, Version::One) => "memory.limit_in_bytes",
         (_, Version::Two) => "memory.max",

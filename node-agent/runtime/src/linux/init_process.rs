@@ -8,6 +8,7 @@
 use std::io::{self, PipeReader, PipeWriter, Read, pipe};
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
 use std::process::{Child, Command};
 use std::sync::Arc;
 
@@ -19,6 +20,7 @@ use rustix::thread::{
     configure_capability_in_ambient_set, set_capabilities,
 };
 
+use super::escaped_processes::MARK;
 use super::memfd;
 use super::namespaces::restore;
 use super::user::{User, ids_of, may_change_user};
@@ -58,6 +60,8 @@ pub struct InitProcess {
     pub user: Option<User>,
     /// Where the container's output goes.
     pub output: OwnedFd,
+    /// The mark of a container whose own processes do not have it in their environment.
+    pub mark: Option<PathBuf>,
 }
 
 impl InitProcess {
@@ -76,6 +80,7 @@ impl InitProcess {
         command
             .arg0("bosun-init")
             .env_clear()
+            .envs(self.mark.map(|mark| (MARK, mark)))
             .current_dir("/")
             .process_group(0)
             .stdin(holder)
@@ -107,10 +112,10 @@ impl InitProcess {
 
 /// Calls `start`, whose child process keeps the `needed` capabilities. Unless the user is root, execve(2) drops every
 /// capability that is not ambient (capabilities(7)).
-fn with_ambient_capabilities(
+pub(crate) fn with_ambient_capabilities<T>(
     needed: CapabilitySet,
-    start: impl FnOnce() -> io::Result<Child>,
-) -> io::Result<Child> {
+    start: impl FnOnce() -> io::Result<T>,
+) -> io::Result<T> {
     if getuid().is_root() {
         return start();
     }

@@ -21,6 +21,7 @@ pub mod proc;
 pub(crate) mod process_tree;
 pub(crate) mod propagation;
 pub mod signal_names;
+pub(crate) mod tree_removal;
 pub(crate) mod usage;
 pub mod user;
 pub(crate) mod user_namespace;

@@ -4,14 +4,9 @@ use std::io;
 use std::os::fd::{AsRawFd, OwnedFd};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{
-    CWD, FileType, Mode, OFlags, ResolveFlags, StatVfsMountFlags, chmod, fstat, mkdirat, open, openat2, stat,
-    statvfs,
-};
+use rustix::fs::{CWD, FileType, Mode, OFlags, ResolveFlags, chmod, fstat, mkdirat, open, openat2, stat};
 use rustix::io::Errno;
-use rustix::mount::{
-    MountFlags, MoveMountFlags, UnmountFlags, mount_bind_recursive, mount_remount, move_mount, unmount,
-};
+use rustix::mount::{MoveMountFlags, UnmountFlags, mount_bind_recursive, move_mount, unmount};
 
 use super::mirror;
 
@@ -35,7 +30,7 @@ pub(crate) fn mount_all(mounts: &[OpenedMount]) -> Result<(), String> {
         put(mount, &mut mirrors).map_err(|problem| format!("{:?}: {problem}", mount.target))?;
     }
     for mount in mounts.iter().filter(|mount| mount.read_only) {
-        protect(&mount.target)
+        bosun_launcher::make_read_only(&mount.target)
             .map_err(|error| format!("{:?}: it cannot be made read-only: {error}", mount.target))?;
     }
     mirror::protect(&mirrors)
@@ -63,22 +58,6 @@ fn put(mount: &OpenedMount, mirrors: &mut Vec<PathBuf>) -> Result<(), String> {
         mount_bind_recursive(path_of(source), path)
     };
     mounted.map_err(|error| error.to_string())
-}
-
-/// Makes a mount read-only. Keeps nosuid, nodev and noexec: a remount without them would lift them, which the kernel
-/// refuses in a user namespace.
-fn protect(target: &str) -> Result<(), Errno> {
-    let now = statvfs(target)?.f_flag;
-    let kept = [
-        (StatVfsMountFlags::NOSUID, MountFlags::NOSUID),
-        (StatVfsMountFlags::NODEV, MountFlags::NODEV),
-        (StatVfsMountFlags::NOEXEC, MountFlags::NOEXEC),
-    ];
-    let kept = kept.into_iter().filter(|(state, _)| now.contains(*state));
-    let flags = kept.fold(MountFlags::BIND | MountFlags::RDONLY, |flags, (_, flag)| {
-        flags | flag
-    });
-    mount_remount(target, flags, c"")
 }
 
 /// A path that leads to an open file, even after it was renamed.

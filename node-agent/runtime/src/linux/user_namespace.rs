@@ -1,14 +1,17 @@
 //! A user namespace for the supervisor of an agent without CAP_SYS_ADMIN: one that is not root, or root in most
 //! containers. In it the supervisor has the capabilities to mount and to create PID namespaces, so it runs containers
 //! by the same code as with full root. Users and groups are mapped to themselves: containers own the files that they
-//! create. An agent that may not change its user can only map its own.
+//! create. An agent that may not change its user can only map its own and, for images, its subordinate IDs (subuid(5)).
 //!
 //! Only a process with a single thread can create a user namespace (unshare(2)), so the program enters it before it
 //! starts other threads.
 
 use std::io;
 use std::process::{Child, Command, Stdio};
+use std::sync::OnceLock;
 
+use bosun_images::SubordinateIds;
+use bosun_launcher::IdMapping;
 use rustix::fs::{Mode, OFlags, open};
 use rustix::mount::{MountPropagationFlags, mount_change};
 use rustix::process::{getgid, getuid};
@@ -29,6 +32,26 @@ END
 map "$1" uid_map && map "$1" gid_map
 "#;
 
+/// Follows from the user namespace of this process, which never changes once it has threads.
+static ID_MAPPING: OnceLock<IdMapping> = OnceLock::new();
+
+/// What the users of an image are on this node. The store gives the files of images the same owners.
+pub(crate) fn id_mapping() -> IdMapping {
+    let of_inherited_namespace = || {
+        // It is denied where an ordinary user has mapped only itself, as with `unshare --map-root-user`.
+        let setgroups = open(
+            "/proc/self/setgroups",
+            OFlags::RDONLY | OFlags::CLOEXEC,
+            Mode::empty(),
+        );
+        match setgroups.map(|file| io::read_to_string(std::fs::File::from(file))) {
+            Ok(Ok(text)) if text.trim() == "deny" => IdMapping::Single,
+            _ => IdMapping::Same,
+        }
+    };
+    ID_MAPPING.get_or_init(of_inherited_namespace).clone()
+}
+
 /// Whether this process lacks the capability to create mount and PID namespaces, which a user namespace would give it.
 pub(crate) fn is_needed() -> bool {
     !capabilities(None).is_ok_and(|own| own.effective.contains(CapabilitySet::SYS_ADMIN))
@@ -39,30 +62,52 @@ pub(crate) fn is_needed() -> bool {
 /// # Errors
 /// The machine does not allow it. The process has to end then: it may already be in a namespace to which its user is
 /// not mapped.
-pub(crate) fn enter() -> Result<(), String> {
+pub(crate) fn enter(subordinate: Option<SubordinateIds>) -> Result<(), String> {
     let (uid, gid) = (getuid().as_raw(), getgid().as_raw());
-    let mapper = may_change_user().then(start_mapper);
+    let wants_all = may_change_user();
+    let script = if wants_all {
+        Some(MAP_ALL.to_owned())
+    } else {
+        subordinate.as_ref().map(|ids| map_subordinate(uid, gid, ids))
+    };
+    let mapper = script.as_deref().map(start_mapper);
     bosun_linux::unshare(UnshareFlags::NEWUSER | UnshareFlags::NEWNS)
         .map_err(|error| format!("unshare: {error}"))?;
-    let maps_all = mapper.is_some_and(|mapper| mapper.is_ok_and(write_maps));
-    if !maps_all {
+    let is_mapped = mapper.is_some_and(|mapper| mapper.is_ok_and(write_maps));
+    if !is_mapped {
         map_own(uid, gid)?;
     }
+    ID_MAPPING.get_or_init(|| match subordinate.filter(|_| is_mapped) {
+        Some(SubordinateIds { uids, gids }) => IdMapping::Subordinate { uids, gids },
+        None => IdMapping::Single,
+    });
     // AppArmor may allow the namespace but deny all capabilities in it. This call needs one, so it fails then.
     let flags = MountPropagationFlags::DOWNSTREAM | MountPropagationFlags::REC;
     mount_change("/", flags).map_err(|error| format!("mount: {error}"))?;
-    if maps_all {
+    if wants_all && is_mapped {
         Ok(())
     } else {
         drop_useless_capabilities()
     }
 }
 
-/// Starts [`MAP_ALL`]. Only a process outside the namespace may map other users than its own (user_namespaces(7)), so
+/// A script like [`MAP_ALL`] for an ordinary user. The two programs are setuid, and check the ranges.
+fn map_subordinate(uid: u32, gid: u32, ids: &SubordinateIds) -> String {
+    let map = |own: u32, range: &std::ops::Range<u32>| {
+        format!("{own} {own} 1 {0} {0} {1}", range.start, range.len())
+    };
+    format!(
+        "read -r _; newuidmap $1 {} && newgidmap $1 {}",
+        map(uid, &ids.uids),
+        map(gid, &ids.gids)
+    )
+}
+
+/// Starts a script that writes the maps. Only a process outside the namespace may map other users than its own (user_namespaces(7)), so
 /// it has to exist before the namespace does.
-fn start_mapper() -> io::Result<Child> {
+fn start_mapper(script: &str) -> io::Result<Child> {
     Command::new("/bin/sh")
-        .args(["-c", MAP_ALL, "sh", &std::process::id().to_string()])
+        .args(["-c", script, "sh", &std::process::id().to_string()])
         .stdin(Stdio::piped())
         .stdout(Stdio::null())
         .stderr(Stdio::null())
@@ -88,14 +133,14 @@ fn map_own(uid: u32, gid: u32) -> Result<(), String> {
     Ok(())
 }
 
-/// Drops the capabilities to change to another user, of which none is mapped. Without them, a change of user fails with
-/// EPERM, not EINVAL.
+/// Drops the capabilities to change to another user, of which none is mapped for host processes. Without them, a change of user fails with
+/// EPERM, not EINVAL. They stay permitted, for the launcher of images.
 fn drop_useless_capabilities() -> Result<(), String> {
     let own = capabilities(None).map_err(|error| format!("capget: {error}"))?;
     let useless = CapabilitySet::SETUID | CapabilitySet::SETGID;
     let kept = CapabilitySets {
         effective: own.effective - useless,
-        permitted: own.permitted - useless,
+        permitted: own.permitted,
         inheritable: own.inheritable - useless,
     };
     set_capabilities(None, kept).map_err(|error| format!("capset: {error}"))

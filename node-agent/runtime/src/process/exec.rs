@@ -15,7 +15,7 @@ use super::isolation::RunningContainer;
 use super::launch::Launched;
 use super::monitor::DRAIN_MAX;
 use super::standard_streams::{Source, Streams, feed};
-use super::{Recovered, Shared};
+use super::{Recovered, Shared, images};
 use crate::container::{ContainerId, ContainerSpec};
 use crate::error::StreamError;
 use crate::fence::Fence;
@@ -107,14 +107,19 @@ fn begin(shared: &Shared, recovered: &Recovered, request: ExecRequest) -> Result
             pid: container.pid,
             pid_namespace: container.pid_namespace.clone(),
         };
-        (leader, spec, container.group.clone())
+        (leader, spec, container.group.clone(), container.image.clone())
     });
-    let (leader, spec, group) = found.ok_or(StreamError::NotRunning)?;
+    let (leader, spec, group, image) = found.ok_or(StreamError::NotRunning)?;
     let leader_pid = leader.pid;
-    let launched = recovered
-        .isolation
-        .launch(&shared.host, &shared.volumes, &spec, group.as_ref(), Some(leader))
-        .map_err(StreamError::Failed)?;
+    let launched = match image {
+        Some(image) => images::start_command(shared, &recovered.images, &image, &spec),
+        None => {
+            recovered
+                .isolation
+                .launch(&shared.host, &shared.volumes, &spec, group.as_ref(), Some(leader))
+        }
+    };
+    let launched = launched.map_err(StreamError::Failed)?;
     // Ending the container kills its process group while it holds this lock, and then the sessions that it knows.
     // So a command that joins here ends with it.
     let joined = shared.runs.with_running(&id, |running| {
@@ -187,13 +192,23 @@ async fn forward(
     } = launched;
     let ended = match (exit_of(pidfd), Source::new(Some(stdout)), Source::new(stderr)) {
         (Ok(exit), Ok(mut stdout), Ok(mut stderr)) => {
+            let mut reaped = None;
+            // Does not wait for a slow client: the first process of a PID namespace cannot end before all others are reaped.
+            let reap_at_exit = async {
+                if exit.readable().await.is_ok() {
+                    reaped = Some(reap(pid));
+                }
+                std::future::pending().await
+            };
             let end = tokio::select! {
+                end = reap_at_exit => end,
                 end = forward_output(&exit, &mut stdout, &mut stderr, &sender) => end,
                 never = feed(stdin, input) => match never {},
             };
-            match end {
-                Ok(OutputEnd::Complete) => reap(pid),
-                Ok(OutputEnd::ClientGone) | Err(_) => {
+            match (reaped, end) {
+                (Some(status), _) => status,
+                (None, Ok(OutputEnd::Complete)) => reap(pid),
+                (None, Ok(OutputEnd::ClientGone) | Err(_)) => {
                     hang_up(&shared, &id, pid, &exit, [stdout, stderr]).await
                 }
             }

@@ -3,6 +3,7 @@
 //! code has to run between fork and exec, and nothing has to be cleaned up: a namespace ends with its last process.
 
 use std::os::fd::OwnedFd;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use bosun_host::Host;
@@ -108,34 +109,53 @@ impl Isolation {
                 init,
                 user: spec.user,
                 output: far.output().map_err(no_streams)?,
+                mark: None,
             }),
             None => None,
         };
         let view = self.view(host, volumes, spec, leader, init_process)?;
         let (clock, started_at) = (Arc::clone(&host.clock), host.clock.wall());
-        let stays = matches!(view, View::Node);
-        let start = move |spec: &ContainerSpec, group: Option<&ControlGroup>| {
-            let pid_namespace = view.enter()?;
-            Ok::<_, String>((spawn(&*clock, spec, group, process_group, far), pid_namespace))
+        let (spawned, pid_namespace) = if matches!(view, View::Node) {
+            (spawn(&*clock, spec, group, process_group, far)?, None)
+        } else {
+            let (spec, group) = (spec.clone(), group.cloned());
+            self.start_in(host, view, move || {
+                spawn(&*clock, &spec, group.as_ref(), process_group, far)
+            })?
         };
-        let (spawned, pid_namespace) = match &self.own_namespaces {
-            _ if stays => start(spec, group)?,
-            Some(own) => own.leave_for(|| start(spec, group))?,
-            None => {
-                let (spec, group) = (spec.clone(), group.cloned());
-                on_own_thread(host, move || start(&spec, group.as_ref()))?
-            }
+        Ok(Launched::new(host, spawned, streams, pid_namespace, started_at))
+    }
+
+    /// Calls `start` so that its process is in a new PID namespace, whose init process has this mark and no output.
+    pub(super) fn below_init<T: Send + 'static>(
+        &self,
+        host: &Host,
+        mark: PathBuf,
+        start: impl FnOnce() -> Result<T, String> + Send + 'static,
+    ) -> Result<(T, Option<Arc<PidNamespace>>), String> {
+        let init = self
+            .init
+            .as_ref()
+            .ok_or("containers get no PID namespaces on this node")?;
+        self.start_in(host, only_init(init, Some(mark))?, start)
+    }
+
+    /// Calls `start` on a thread that is in the view. Also returns the PID namespace, if the view has a new one.
+    fn start_in<T: Send + 'static>(
+        &self,
+        host: &Host,
+        view: View,
+        start: impl FnOnce() -> Result<T, String> + Send + 'static,
+    ) -> Result<(T, Option<Arc<PidNamespace>>), String> {
+        let work = move || Ok((view.enter()?, start()));
+        let (pid_namespace, started) = match &self.own_namespaces {
+            Some(own) => own.leave_for(work)?,
+            None => on_own_thread(host, work)?,
         };
-        let pid_namespace = pid_namespace.filter(|_| is_container);
-        match spawned {
-            Ok(spawned) => Ok(Launched::new(host, spawned, streams, pid_namespace, started_at)),
-            Err(error) => {
-                if let Some(pid_namespace) = pid_namespace {
-                    pid_namespace.discard();
-                }
-                Err(error)
-            }
+        if let (Err(_), Some(pid_namespace)) = (&started, &pid_namespace) {
+            pid_namespace.discard();
         }
+        Ok((started?, pid_namespace))
     }
 
     fn view(
@@ -190,17 +210,13 @@ impl Isolation {
 }
 
 impl View {
-    /// Moves this thread, and what it starts, into the view. Returns the container's own namespaces, if it has
-    /// them.
+    /// Moves this thread, and what it starts, into the view. Returns the PID namespace, if it is a new one.
     fn enter(self) -> Result<Option<Arc<PidNamespace>>, String> {
         let explain = |error| format!("the container cannot be entered: {error}");
         match self {
             Self::Node => Ok(None),
             Self::FilesOf(process) => enter_mounts_of(process).map(|()| None).map_err(explain),
-            Self::Inside(pid_namespace) => pid_namespace
-                .enter()
-                .map(|()| Some(pid_namespace))
-                .map_err(explain),
+            Self::Inside(pid_namespace) => pid_namespace.enter().map(|()| None).map_err(explain),
             Self::New(mounts, init) => {
                 let processes = init
                     .as_ref()
@@ -216,16 +232,22 @@ impl View {
     }
 }
 
+/// New namespaces without mounts, whose init process has no output.
+fn only_init(init: &Arc<InitProgram>, mark: Option<PathBuf>) -> Result<View, String> {
+    let output = open("/dev/null", OFlags::WRONLY | OFlags::CLOEXEC, Mode::empty());
+    let init_process = InitProcess {
+        init: Arc::clone(init),
+        user: None,
+        output: output.map_err(|error| error.to_string())?,
+        mark,
+    };
+    Ok(View::New(Vec::new(), Some(init_process)))
+}
+
 /// Creates namespaces and enters them, as a test. Returns what is needed to create others.
 fn try_pid_namespace(host: &Host) -> Result<Arc<InitProgram>, String> {
     let init = Arc::new(InitProgram::new().map_err(|error| error.to_string())?);
-    let output = open("/dev/null", OFlags::WRONLY | OFlags::CLOEXEC, Mode::empty());
-    let init_process = InitProcess {
-        init: Arc::clone(&init),
-        user: None,
-        output: output.map_err(|error| error.to_string())?,
-    };
-    let view = View::New(Vec::new(), Some(init_process));
+    let view = only_init(&init, None)?;
     let Some(made) = on_own_thread(host, || view.enter())? else {
         return Err("it has no first process".to_owned());
     };

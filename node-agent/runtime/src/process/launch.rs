@@ -28,19 +28,19 @@ use crate::linux::proc::{process_stat, ticks_since_boot};
 use crate::linux::user::{User, group_of, ids_of, may_change_user, with_groups};
 
 /// The PATH of containers that set none.
-pub(super) const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+pub const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 /// The working directory of containers that set none, as in most images.
-const DEFAULT_DIRECTORY: &str = "/";
+pub(super) const DEFAULT_DIRECTORY: &str = "/";
 
 /// The TERM of containers that have a terminal and set none, as with other runtimes.
-const TERMINAL: &str = "xterm";
+pub(super) const TERMINAL: &str = "xterm";
 
 /// A process that was started.
 pub(super) struct Spawned {
-    pid: Pid,
-    pidfd: OwnedFd,
+    pub(super) pid: Pid,
+    pub(super) pidfd: OwnedFd,
     /// When it started, in clock ticks since boot, if the clock alone shows that.
-    start_ticks: Option<u64>,
+    pub(super) start_ticks: Option<u64>,
 }
 
 /// A running process with its standard streams.
@@ -115,7 +115,7 @@ pub(super) fn spawn(
     } else {
         find_program(name, path).ok_or_else(|| {
             let (name, path) = (name.to_string_lossy(), path.display());
-            format!("command {name:?} was not found on this node (PATH is {path}); the process runtime takes programs from the node, not from an image")
+            format!("command {name:?} was not found on this node (PATH is {path})")
         })?
     };
     let mut command = command(spec, &program, group).map_err(|error| explain(name, directory, &error))?;

@@ -2,19 +2,25 @@
 
 use std::sync::Arc;
 
+use bosun_launcher::IdMapping;
 use tokio::sync::{Semaphore, mpsc};
 
 use super::attach::AttachedClients;
 use super::exec::EXEC_STARTS_MAX;
 use super::launch::Launched;
-use super::{ProcessContainer, Recovered, Shared, monitor};
+use super::{ProcessContainer, Recovered, Shared, images, monitor};
 use crate::container::{ContainerId, ContainerSpec, RuntimeEvent, StopSignal};
 use crate::exit::{Ended, StartError};
 use crate::lease_enforcement;
 use crate::linux::cgroups::ControlGroup;
+use crate::linux::user_namespace;
 use crate::logs::writer::LogWriter;
 use crate::mount::TerminationMessage;
 use crate::streams::{ExecInput, INPUT_CHUNKS_MAX};
+
+/// The message of a container from an image that has failed where it could not change its user.
+const SINGLE_USER: &str = "on this node, a container has only one user, so chown and su fail; if that is the cause, install the package \
+                           uidmap and give the agent's user ranges in /etc/subuid and /etc/subgid, or set runAsUser";
 
 /// A container that runs.
 pub(super) struct StartedContainer {
@@ -30,7 +36,19 @@ pub(super) struct StartedContainer {
 /// Runs one container from its spec to its exit.
 pub(super) async fn run(shared: Arc<Shared>, spec: ContainerSpec) {
     let id = spec.id.clone();
-    let ended = start_and_monitor(&shared, spec).await;
+    let (has_image, names_user) = (spec.root.is_some(), spec.user.is_some());
+    let mut ended = start_and_monitor(&shared, spec).await;
+    if has_image {
+        images::remove_scratch(&shared, id.clone()).await;
+        let is_unexplained =
+            |ended: &&mut Ended| ended.exit_code != 0 && ended.signal == 0 && ended.message.is_empty();
+        if !names_user
+            && user_namespace::id_mapping() == IdMapping::Single
+            && let Some(ended) = ended.as_mut().filter(is_unexplained)
+        {
+            SINGLE_USER.clone_into(&mut ended.message);
+        }
+    }
     if shared.runs.end(&id, ended.as_ref()) {
         shared.remove(&id.pod_uid);
     }
@@ -83,18 +101,19 @@ fn start(
         return Err(StartError::no_lease());
     }
     let disk = &*shared.host.disk;
-    let group = recovered
+    let mut group = recovered
         .cgroups
         .create(disk, &cgroup_name(&spec.id, &recovered.owner), spec.limits);
-    let launched = recovered
-        .isolation
-        .launch(&shared.host, &shared.volumes, spec, group.as_ref(), None);
-    let launched = launched.map_err(|message| {
-        if let Some(group) = &group {
-            group.discard();
-        }
-        StartError::new(message)
-    })?;
+    let launched = match &spec.root {
+        Some(root) => images::start_container(shared, recovered, spec, root, group.get_or_insert_default())
+            .map(|(launched, image)| (launched, Some(Arc::new(image)))),
+        None => recovered
+            .isolation
+            .launch(&shared.host, &shared.volumes, spec, group.as_ref(), None)
+            .map(|launched| (launched, None))
+            .map_err(StartError::new),
+    };
+    let (launched, image) = launched.inspect_err(|_| group.iter().for_each(ControlGroup::discard))?;
     let output = LogWriter::new(Arc::clone(&shared.host.disk), &shared.logs_root, &spec.id);
     shared.runs.record_start(&spec.id, launched.mark);
     let clients = AttachedClients::new(spec);
@@ -108,6 +127,7 @@ fn start(
             command: Vec::new(),
             ..spec.clone()
         }),
+        image,
         group: group.clone(),
         progress: output.progress(),
         sessions: spec.tty.then(|| launched.session()).into_iter().collect(),

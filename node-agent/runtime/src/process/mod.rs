@@ -1,5 +1,5 @@
-//! Runs containers as processes of the node, each in its own process group. They have no image: programs, files and
-//! network are the node's. Owns the table of what runs; [`lifecycle`] takes one container through it.
+//! Runs containers as processes of the node, each in its own process group. Host processes have the node's programs, files and
+//! network; [`images`] gives the others their own. Owns the table of what runs; [`lifecycle`] takes one container through it.
 //!
 //! The processes are children of the process that holds this runtime, and do not survive it. So agents do not hold
 //! it themselves, but through a supervisor ([`super::supervisor`]).
@@ -8,6 +8,7 @@
 
 mod attach;
 mod exec;
+mod images;
 mod isolation;
 mod launch;
 mod launchers;
@@ -15,6 +16,7 @@ mod lifecycle;
 mod monitor;
 mod name_mounts;
 mod pause;
+mod pod_network;
 mod recovery;
 mod standard_streams;
 
@@ -24,14 +26,16 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bosun_host::{Disk, Host};
-use rustix::process::{Pid, Signal, getpid, kill_process, kill_process_group};
+use rustix::process::{Pid, Signal, getpid, kill_process_group};
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::Instant;
 
 use self::attach::AttachedClients;
+use self::images::{ImageContainer, Images};
 use self::isolation::Isolation;
+pub use self::launch::DEFAULT_PATH;
 use self::launchers::Launchers;
-use crate::backend::Backend;
+use crate::backend::{Backend, ImageSupport};
 use crate::container::{ContainerId, ContainerSpec, Inventory, Recovery, RuntimeEvent, StopSignal};
 use crate::directory_identity::directory_identity;
 use crate::error::{RuntimeError, StreamError};
@@ -50,9 +54,13 @@ use crate::linux::usage::{Usage, measure};
 use crate::linux::{escaped_processes, ignored_signals};
 use crate::logs::writer::LogProgress;
 use crate::logs::{self, Follow, LogRequest, LogStream, run_path};
+use crate::prepare::{Preparation, PrepareError, Prepared};
 use crate::run_table::RunTable;
 use crate::streams::{Exec, ExecInput, StreamRequest};
 use crate::volumes::Volumes;
+
+/// This program, even if an upgrade has replaced its file.
+pub(crate) const OWN_PROGRAM: &str = "/proc/self/exe";
 
 /// The process runtime of one node.
 #[derive(Clone)]
@@ -67,6 +75,8 @@ struct Shared {
     logs_root: PathBuf,
     volumes: Arc<Volumes>,
     leads_session: bool,
+    /// The program that launches containers from images.
+    launcher: PathBuf,
     recovered: OnceLock<Recovered>,
     runs: RunTable<ProcessContainer>,
     lease: LeaseDeadline,
@@ -80,6 +90,7 @@ struct Recovered {
     owner: String,
     cgroups: Cgroups,
     isolation: Isolation,
+    images: Images,
 }
 
 /// A container whose process exists and is not reaped yet.
@@ -89,6 +100,8 @@ struct ProcessContainer {
     pid_namespace: Option<Arc<PidNamespace>>,
     /// Its spec without the command. Commands that run in it need the same settings.
     spec: Box<ContainerSpec>,
+    /// Absent for a host process.
+    image: Option<Arc<ImageContainer>>,
     group: Option<ControlGroup>,
     progress: watch::Receiver<LogProgress>,
     /// Its own session, if it has a terminal, and those of exec commands that have one. They end with the
@@ -117,8 +130,7 @@ impl ProcessContainer {
         let sent = match signal {
             StopSignal::Kill => kill_process_group(self.pid, Signal::KILL),
             StopSignal::Terminate => {
-                let own = self.spec.stop_signal.and_then(Signal::from_named_raw);
-                kill_process(self.pid, own.unwrap_or(Signal::TERM))
+                bosun_linux::send_signal(self.pid, self.spec.stop_signal.unwrap_or(Signal::TERM.as_raw()))
             }
         };
         tracing::debug!(container = %self.spec.id, ?signal, ?sent, "signalled");
@@ -149,6 +161,7 @@ impl ProcessRuntime {
                 logs_root: directory.join("logs"),
                 volumes: Arc::new(Volumes::new(directory.join("volumes"))),
                 leads_session: false,
+                launcher: OWN_PROGRAM.into(),
                 recovered: OnceLock::new(),
                 runs: RunTable::new(),
                 awaited_children: AwaitedChildren::default(),
@@ -164,6 +177,15 @@ impl ProcessRuntime {
             shared.leads_session = true;
         }
         runtime
+    }
+
+    /// For a process whose own program does not call [`run_subprogram`](crate::run_subprogram). `program` has to.
+    #[must_use]
+    pub fn with_launcher(mut self, program: PathBuf) -> Self {
+        if let Some(shared) = Arc::get_mut(&mut self.shared) {
+            shared.launcher = program;
+        }
+        self
     }
 
     /// Why containers have no PID namespaces of their own; `None` if they have.
@@ -195,6 +217,10 @@ impl Backend for ProcessRuntime {
 
     fn containers(&self) -> Inventory {
         self.shared.runs.inventory()
+    }
+
+    async fn image_support(&self) -> ImageSupport {
+        images::support(&self.shared).await
     }
 }
 
@@ -230,6 +256,7 @@ impl Runtime for ProcessRuntime {
             owner,
             cgroups,
             isolation,
+            images: Images::new(host, directory, shared.launcher.clone()),
         };
         if shared.recovered.set(recovered).is_err() {
             return Err(RuntimeError::Unfit("the runtime is in use already".to_owned()));
@@ -239,18 +266,33 @@ impl Runtime for ProcessRuntime {
         Ok(Recovery {
             version: format!("process://{}", env!("CARGO_PKG_VERSION")),
             has_images: false,
+            builtin_images: None,
             mounts_volumes,
             cannot_pause,
             inventory,
         })
     }
 
+    async fn prepare(&self, preparation: Preparation) -> Result<Prepared, PrepareError> {
+        if preparation.image.is_empty() {
+            return Ok(Prepared::default());
+        }
+        // Also tells later starts what they can insist on.
+        match images::support(&self.shared).await.obstacle {
+            Some(obstacle) => Err(PrepareError::Other(obstacle)),
+            None => images::prepare(&self.shared, preparation).await,
+        }
+    }
+
     fn start(&self, mut spec: ContainerSpec) {
         let shared = Arc::clone(&self.shared);
-        spec.environment.push((
-            escaped_processes::MARK.to_owned(),
-            shared.mark_of(&spec.id).into(),
-        ));
+        // Nothing escapes from the PID namespace of an image.
+        if spec.root.is_none() || spec.host_pid {
+            spec.environment.push((
+                escaped_processes::MARK.to_owned(),
+                shared.mark_of(&spec.id).into(),
+            ));
+        }
         if shared.runs.request(&spec.id, Fence::new(LeaseTerms::of(&spec))) {
             bosun_host::spawn(lifecycle::run(shared, spec));
         }
@@ -282,7 +324,7 @@ impl Runtime for ProcessRuntime {
                 if let Some(journal) = shared.runs.journal() {
                     journal.finished(&pod_uid);
                 }
-                shared.volumes.remove_in_background(&shared.host, &pod_uid);
+                shared.release(&pod_uid);
             }
             Cleanup::Pod(pod_uid) => shared.remove(&pod_uid),
             Cleanup::AllPodsExcept(kept) => {
@@ -321,13 +363,24 @@ impl Runtime for ProcessRuntime {
         measure(&self.shared.host, pids).await
     }
 
-    /// Only its output: what a host process writes outside its volumes cannot be told from other files of the node.
-    fn disk_usage(&self, id: &ContainerId) -> impl Future<Output = Option<u64>> + Send {
-        std::future::ready(Some(logs::run_bytes(
-            &*self.shared.host.disk,
-            &self.shared.logs_root,
-            id,
-        )))
+    /// Of a host process, only its output: what it writes outside its volumes cannot be told from other files of the node.
+    async fn disk_usage(&self, id: &ContainerId) -> Option<u64> {
+        let Shared {
+            host,
+            logs_root,
+            recovered,
+            runs,
+            ..
+        } = &*self.shared;
+        let output = logs::run_bytes(&*host.disk, logs_root, id);
+        if runs.with_running(id, |running| running.container.image.is_some()) != Some(true) {
+            return Some(output);
+        }
+        let (disk, scratch) = (Arc::clone(&host.disk), recovered.get()?.images.scratch(id));
+        host.workers
+            .run("bosun-disk", move || output + disk.taken(&scratch))
+            .await
+            .ok()
     }
 
     async fn stop_all(&self) {
@@ -377,7 +430,15 @@ impl Shared {
         if let Err(error) = self.host.disk.remove_directory(&directory) {
             tracing::warn!(path = %directory.display(), %error, "cannot remove the output of a deleted pod");
         }
+        self.release(pod_uid);
+    }
+
+    /// Removes the volumes and the sandbox of a pod.
+    fn release(&self, pod_uid: &Arc<str>) {
         self.volumes.remove_in_background(&self.host, pod_uid);
+        if let Some(recovered) = self.recovered.get() {
+            recovered.images.sandboxes.remove(pod_uid);
+        }
     }
 
     /// All pods of which the runtime has anything.
@@ -387,6 +448,12 @@ impl Shared {
         let volumes = self.volumes.pods(disk);
         let mut known = self.runs.recorded_pods();
         known.extend(outputs.into_iter().chain(volumes).map(Arc::from));
+        known.extend(
+            self.recovered
+                .get()
+                .into_iter()
+                .flat_map(|it| it.images.sandboxes.pods()),
+        );
         known
     }
 }

@@ -29,10 +29,14 @@ pub(super) async fn keep(runtime: Weak<Shared>) {
     let mut known = versions();
     while let Some(shared) = runtime.upgrade() {
         if std::mem::replace(&mut known, versions()) != known {
-            for (pid, mut mounts) in shared
-                .runs
-                .map_running(|_, container| (container.pid, container.spec.mounts.clone()))
-            {
+            // The mounts of an image cover its own files, not the node's.
+            let host_processes = shared.runs.map_running(|_, container| {
+                container
+                    .image
+                    .is_none()
+                    .then(|| (container.pid, container.spec.mounts.clone()))
+            });
+            for (pid, mut mounts) in host_processes.into_iter().flatten() {
                 mounts.retain(|mount| FILES.contains(&mount.path.as_str()) && mount.sub_path.is_empty());
                 for mount in mounts {
                     let mounted = shared

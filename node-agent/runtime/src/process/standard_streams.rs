@@ -1,31 +1,23 @@
-//! The standard streams of a process: pipes or a terminal. The near ends belong to this program, the far ends to
-//! the process.
+//! Reads and writes the standard streams of a process.
 
 use std::convert::Infallible;
 use std::io;
-use std::os::fd::{AsFd, OwnedFd};
-use std::process::{Command, Stdio};
+use std::os::fd::OwnedFd;
 
+pub(super) use bosun_launcher::streams::{FarEnds, Streams};
+use bosun_launcher::streams::{pipes, resize, terminal};
 use bytes::{Bytes, BytesMut};
-use rustix::fs::{OFlags, fchown, fcntl_getfl, fcntl_setfl};
-use rustix::process::{Gid, Resource, Rlimit, Uid, getrlimit, setrlimit};
-use rustix::pty::{OpenptFlags, grantpt, ioctl_tiocgptpeer, openpt, unlockpt};
-use rustix::termios::{Winsize, tcsetwinsize};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::net::unix::pipe;
 use tokio::sync::mpsc;
 
 use crate::container::ContainerSpec;
-use crate::streams::{ExecInput, TerminalSize};
+use crate::streams::ExecInput;
 
 /// Bytes read at once.
 const READ_BYTES: usize = 16 << 10;
 /// What may be left in a pipe when its writer has exited, in bytes (pipe(7)). A terminal holds less.
 const LEFT_BYTES_MAX: usize = 64 << 10;
-/// The size of a terminal until a client sets one.
-const SIZE_DEFAULT: TerminalSize = TerminalSize {
-    columns: 80,
-    rows: 24,
-};
 
 /// Each running container holds four descriptors; the usual soft limit of 1024 is too small for a full node.
 pub(super) fn raise_open_files_limit() {
@@ -39,92 +31,13 @@ pub(super) fn raise_open_files_limit() {
     }
 }
 
-/// The near ends of a process's standard streams.
-pub(super) struct Streams {
-    /// Absent if it has no standard input.
-    pub(super) stdin: Option<OwnedFd>,
-    pub(super) stdout: OwnedFd,
-    /// Absent with a terminal, which carries all output.
-    pub(super) stderr: Option<OwnedFd>,
-}
-
-/// The far ends, for the process itself.
-pub(super) struct FarEnds {
-    stdin: Option<OwnedFd>,
-    stdout: OwnedFd,
-    stderr: OwnedFd,
-}
-
-impl FarEnds {
-    /// Connects them to a process that is about to be started.
-    pub(super) fn connect(self, command: &mut Command) {
-        let stdin = self.stdin.map_or_else(Stdio::null, Stdio::from);
-        command.stdin(stdin).stdout(self.stdout).stderr(self.stderr);
-    }
-
-    /// A duplicate of the end for its output.
-    pub(super) fn output(&self) -> io::Result<OwnedFd> {
-        self.stdout.try_clone()
-    }
-}
-
 /// Creates the standard streams of a process that is about to be started.
 pub(super) fn open(spec: &ContainerSpec) -> io::Result<(Streams, FarEnds)> {
     let (near, far) = if spec.tty { terminal() } else { pipes(spec.stdin) }?;
     if let Some(uid) = spec.user.and_then(|user| user.uid) {
-        // Programs also open them by their path: /dev/stdout.
-        for end in far.stdin.iter().chain([&far.stdout, &far.stderr]) {
-            fchown(end, Some(Uid::from_raw(uid)), None::<Gid>)?;
-        }
+        far.give_to(uid)?;
     }
     Ok((near, far))
-}
-
-fn pipes(reads: bool) -> io::Result<(Streams, FarEnds)> {
-    let (read_end, write_end) = reads.then(std::io::pipe).transpose()?.unzip();
-    let ((stdout, far_stdout), (stderr, far_stderr)) = (std::io::pipe()?, std::io::pipe()?);
-    let near = Streams {
-        stdin: write_end.map(OwnedFd::from),
-        stdout: stdout.into(),
-        stderr: Some(stderr.into()),
-    };
-    let far = FarEnds {
-        stdin: read_end.map(OwnedFd::from),
-        stdout: far_stdout.into(),
-        stderr: far_stderr.into(),
-    };
-    Ok((near, far))
-}
-
-fn terminal() -> io::Result<(Streams, FarEnds)> {
-    let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
-    let near = openpt(flags)?;
-    grantpt(&near)?;
-    unlockpt(&near)?;
-    let far = ioctl_tiocgptpeer(&near, flags)?;
-    resize(&far, SIZE_DEFAULT)?;
-    fcntl_setfl(&near, fcntl_getfl(&near)? | OFlags::NONBLOCK)?;
-    let far = FarEnds {
-        stdin: Some(far.try_clone()?),
-        stdout: far.try_clone()?,
-        stderr: far,
-    };
-    let near = Streams {
-        stdin: Some(near.try_clone()?),
-        stdout: near,
-        stderr: None,
-    };
-    Ok((near, far))
-}
-
-fn resize(terminal: impl AsFd, size: TerminalSize) -> io::Result<()> {
-    let size = Winsize {
-        ws_row: size.rows,
-        ws_col: size.columns,
-        ws_xpixel: 0,
-        ws_ypixel: 0,
-    };
-    Ok(tcsetwinsize(terminal, size)?)
 }
 
 /// An output stream of a process.
@@ -209,7 +122,7 @@ pub(super) async fn feed(stdin: Option<OwnedFd>, mut input: mpsc::Receiver<ExecI
         let Some(open) = &stdin else { continue };
         let written = match piece {
             ExecInput::Data(data) => write_all(open, &data).await,
-            ExecInput::Resize(size) if is_terminal => resize(open, size),
+            ExecInput::Resize(size) if is_terminal => resize(open, size.columns, size.rows),
             ExecInput::Resize(_) => Ok(()),
         };
         if written.is_err() {

@@ -7,11 +7,12 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bosun_host::Host;
+use bosun_images::{PullProgress, Settings, Store};
 use bosun_proto::supervisor::from_agent::Request;
 use bosun_proto::supervisor::hello::Purpose;
 use bosun_proto::supervisor::{
-    AttachQuery, DiskQuery, FreeImages, HealthQuery, ResumeContainer, Retain, SignalContainer, StopAll,
-    UsageQuery,
+    AttachQuery, DiskQuery, FreeImages, HealthQuery, ImageSupportQuery, ResumeContainer, Retain,
+    SignalContainer, StopAll, UsageQuery,
 };
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{mpsc, watch};
@@ -20,9 +21,12 @@ use tokio::time::{Instant, timeout};
 
 use super::connect::{self, StartSupervisor};
 use super::message_stream::MessageStream;
+use super::pod_images::PodImages;
 use super::{
-    ABILITIES, OTHER_BYTES, PAUSES, POD_FIELDS, health, logs, messages, prepare, session, streams, usage,
+    ABILITIES, IMAGES, OTHER_BYTES, PAUSES, POD_FIELDS, health, image_support, logs, messages, prepare,
+    session, streams, usage,
 };
+use crate::backend::ImageSupport;
 use crate::container::{ContainerId, ContainerSpec, Recovery, RuntimeEvent, StopSignal};
 use crate::containerd::{check_name_servers, pod_isolation};
 use crate::error::{RuntimeError, StreamError};
@@ -42,6 +46,9 @@ const STOPPED_MAX: Duration = Duration::from_secs(2);
 /// The error of a command that an older supervisor would not understand.
 const ONLY_UTF8: &str = "the supervisor of this node's containers is older than the agent and supports only commands that are valid UTF-8; \
                          drain the node and restart its agent without --keep-pods, which replaces the supervisor";
+/// Why an older supervisor runs no images.
+const NO_IMAGES: &str = "the supervisor of its containers is older than the agent; drain the node and restart its agent without \
+                         --keep-pods, which replaces the supervisor";
 
 /// How long containers may run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,6 +67,8 @@ pub struct SupervisedRuntime {
     /// Taken by [`Runtime::recover`].
     queue: Mutex<Option<mpsc::UnboundedReceiver<Request>>>,
     session: OnceLock<AbortHandle>,
+    /// Absent with an engine, and where all containers are host processes.
+    images: Option<PodImages>,
 }
 
 /// What the runtime and its session share.
@@ -126,7 +135,33 @@ impl SupervisedRuntime {
             requests,
             queue: Mutex::new(Some(queue)),
             session: OnceLock::new(),
+            images: None,
         }
+    }
+
+    /// Gives the runtimes `mixed` and `builtin` their store. Changes nothing for the others.
+    #[must_use]
+    pub fn with_images(mut self, settings: Settings) -> Self {
+        let Shared { host, kind, .. } = &*self.shared;
+        self.images = kind
+            .builtin_images()
+            .map(|_| PodImages::new(Store::new(host.clone(), settings)));
+        self
+    }
+
+    async fn image_support(&self) -> Result<ImageSupport, String> {
+        if self.shared.abilities.load(Ordering::Relaxed) < IMAGES {
+            return Ok(ImageSupport::none(NO_IMAGES.to_owned()));
+        }
+        let stream = self.open(Purpose::ImageSupport(ImageSupportQuery {})).await;
+        image_support::read(stream.map_err(|error| error.to_string())?).await
+    }
+
+    async fn prepare_by_supervisor(&self, preparation: Preparation) -> Result<Prepared, PrepareError> {
+        let stream = self
+            .open(Purpose::Prepare(prepare::encode_query(preparation)))
+            .await;
+        prepare::read(stream.map_err(|error| PrepareError::Other(error.to_string()))?).await
     }
 
     /// Opens a connection for one request.
@@ -191,7 +226,8 @@ impl Runtime for SupervisedRuntime {
         shared.abilities.store(connection.abilities, Ordering::Relaxed);
         let recovery = Recovery {
             version: connection.runtime.clone(),
-            has_images: shared.kind != RuntimeKind::Process,
+            has_images: shared.kind.is_engine(),
+            builtin_images: shared.kind.builtin_images(),
             mounts_volumes: connection.mounts_volumes,
             cannot_pause: connection.cannot_pause,
             inventory: connection.inventory.clone(),
@@ -211,16 +247,39 @@ impl Runtime for SupervisedRuntime {
     }
 
     async fn prepare(&self, preparation: Preparation) -> Result<Prepared, PrepareError> {
-        let purpose = Purpose::Prepare(prepare::encode_query(preparation));
-        prepare::read(
-            self.open(purpose)
-                .await
-                .map_err(|error| PrepareError::Other(error.to_string()))?,
-        )
-        .await
+        let Some(images) = &self.images else {
+            return self.prepare_by_supervisor(preparation).await;
+        };
+        if let Some(obstacle) = self.image_support().await.map_err(PrepareError::Other)?.obstacle {
+            return Err(PrepareError::Pull(format!(
+                "this node cannot run images: {obstacle}"
+            )));
+        }
+        let image = images.get(&preparation).await?;
+        let sandbox = self.prepare_by_supervisor(Preparation {
+            credentials: Vec::new(),
+            ..preparation
+        });
+        Ok(Prepared {
+            address: sandbox.await?.address,
+            image_id: image.id,
+            image_user: image.config.user,
+            pulled_in: image.pulled_in,
+        })
     }
 
-    fn start(&self, spec: ContainerSpec) {
+    fn pull_progress(&self, id: &ContainerId) -> Option<PullProgress> {
+        self.images.as_ref()?.progress(id)
+    }
+
+    fn image_store(&self) -> Option<Store> {
+        self.images.as_ref().map(|images| images.store.clone())
+    }
+
+    fn start(&self, mut spec: ContainerSpec) {
+        if let Some(images) = &self.images {
+            images.complete(&mut spec);
+        }
         let start = messages::encode_start(&spec);
         let container = RequestedContainer {
             spec: Some(spec.clone()),
@@ -257,6 +316,9 @@ impl Runtime for SupervisedRuntime {
     }
 
     fn clean_up(&self, what: Cleanup) {
+        if let Some(images) = &self.images {
+            images.clean_up(&what);
+        }
         self.send(match what {
             Cleanup::AllButOutput(pod_uid) => Request::Finish(pod_uid.to_string()),
             Cleanup::Pod(pod_uid) => Request::Remove(pod_uid.to_string()),
@@ -312,6 +374,22 @@ impl Runtime for SupervisedRuntime {
         let shared = &self.shared;
         match &shared.kind {
             RuntimeKind::Process => PodIsolation::default(),
+            RuntimeKind::Mixed | RuntimeKind::Builtin => {
+                let missing = self
+                    .image_support()
+                    .await
+                    .map_or_else(Some, |support| support.missing_isolation);
+                if let Some(reason) = &missing {
+                    tracing::info!(
+                        reason,
+                        "this node takes no pods of namespaces with a Pod Security level"
+                    );
+                }
+                PodIsolation {
+                    is_isolated: bridge.is_some() && missing.is_none(),
+                    warning: None,
+                }
+            }
             RuntimeKind::Docker(_) => PodIsolation {
                 is_isolated: true,
                 warning: None,

@@ -18,9 +18,11 @@
 mod client;
 mod connect;
 mod health;
+mod image_support;
 mod logs;
 mod message_stream;
 mod messages;
+mod pod_images;
 mod prepare;
 mod process;
 mod server;
@@ -41,7 +43,7 @@ pub use self::process::{enter_user_namespace, own_command, own_program, serve_ki
 const PROTOCOL: u32 = 1;
 /// Counts the additions to the protocol that an older side would ignore. A supervisor outlives an upgrade of its agent,
 /// so the agent must not send it what it does not know.
-const ABILITIES: u32 = 10;
+const ABILITIES: u32 = 11;
 /// Agents refuse supervisors with fewer abilities. Those do not report the health of their engine, among other things.
 const ABILITIES_MIN: u32 = 5;
 /// From these abilities on, arguments and environment variables may contain bytes that are not valid UTF-8.
@@ -53,6 +55,8 @@ const PAUSES: u32 = 9;
 const POD_FIELDS: u32 = 10;
 /// From these abilities on, engines add devices to containers.
 const DEVICES: u32 = 10;
+/// From these abilities on, containers run from images without an engine.
+const IMAGES: u32 = 11;
 
 /// Where the supervisor of a data directory listens.
 fn socket_path(directory: &Path) -> PathBuf {

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_host::Host;
+use bosun_images::SubordinateIds;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use rustix::fs::{Mode, OFlags};
@@ -24,11 +25,9 @@ use crate::docker::Docker;
 use crate::engine::EngineRuntime;
 use crate::error::RuntimeError;
 use crate::linux::{escaped_processes, user_namespace};
-use crate::process::ProcessRuntime;
+use crate::process::{OWN_PROGRAM, ProcessRuntime};
 use crate::selection::RuntimeKind;
 
-/// This program, even if an upgrade has replaced its file.
-const OWN_PROGRAM: &str = "/proc/self/exe";
 /// The line that the supervisor prints once agents can connect. Any other line is an error message.
 const READY: &str = "ready";
 /// The prefix of a line that the supervisor prints before [`READY`] if containers have no PID namespaces. The reason
@@ -59,8 +58,9 @@ pub fn own_program(host: Host, directory: &Path, kind: &RuntimeKind) -> StartSup
 /// # Errors
 /// The machine does not allow user namespaces. The text is the line to print for the agent; then the process has to
 /// end.
-pub fn enter_user_namespace() -> Result<(), String> {
-    user_namespace::enter().map_err(|problem| format!("{NO_NAMESPACE}{problem}"))
+pub fn enter_user_namespace(kind: &RuntimeKind) -> Result<(), String> {
+    let subordinate = kind.builtin_images().and_then(|_| SubordinateIds::of_this_user());
+    user_namespace::enter(subordinate).map_err(|problem| format!("{NO_NAMESPACE}{problem}"))
 }
 
 /// What `bosun supervisor` does: serves agents of `directory`. It runs in its own session, so that neither a
@@ -123,7 +123,9 @@ pub async fn serve_kind(
     stop: impl Future<Output = ()>,
 ) -> Result<(), RuntimeError> {
     match kind {
-        RuntimeKind::Process => serve(host, processes, directory, ready, stop).await,
+        RuntimeKind::Process | RuntimeKind::Mixed | RuntimeKind::Builtin => {
+            serve(host, processes, directory, ready, stop).await
+        }
         RuntimeKind::Containerd(socket) => {
             let engine = Containerd::new(host.clone(), socket, directory);
             let runtime = EngineRuntime::new(host.clone(), directory, engine);
@@ -142,7 +144,7 @@ async fn start(host: &Host, directory: &Path, kind: &RuntimeKind) -> Result<(), 
     // process by it.
     let directory =
         std::path::absolute(directory).map_err(|error| format!("{}: {error}", directory.display()))?;
-    let enters_namespace = *kind == RuntimeKind::Process && user_namespace::is_needed();
+    let enters_namespace = !kind.is_engine() && user_namespace::is_needed();
     // The next supervisor cannot do this: leftover processes are found by their environment, which is not readable from
     // another user namespace.
     if enters_namespace && let Ok(_no_supervisor_runs) = host.disk.lock(&lock_path(&directory)) {

@@ -13,7 +13,8 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::message_stream::{MessageStream, WAITING_BYTES_MAX};
 use super::{
-    ABILITIES, PROTOCOL, health, lock_path, logs, messages, pid_path, prepare, socket_path, streams, usage,
+    ABILITIES, PROTOCOL, health, image_support, lock_path, logs, messages, pid_path, prepare, socket_path,
+    streams, usage,
 };
 use crate::backend::Backend;
 use crate::container::{Recovery, RuntimeEvent, StopSignal};
@@ -399,6 +400,9 @@ impl<R: Backend> Connection<R> {
                 prepare::serve(self.stream, self.runtime.prepare(preparation)).await;
             }
             Some(hello::Purpose::Health(_)) => health::serve(self.stream, self.runtime.problem()).await,
+            Some(hello::Purpose::ImageSupport(_)) => {
+                image_support::serve(self.stream, self.runtime.image_support().await).await;
+            }
             Some(hello::Purpose::Usage(_)) => usage::serve(self.stream, self.runtime.usage().await).await,
             Some(hello::Purpose::Disk(query)) => {
                 let bytes = self.runtime.disk_usage(&messages::decode_id(query.id)).await;

@@ -20,9 +20,10 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::client::{Lifetime, RequestedContainer, Shared, lost};
 use super::connect::{self, SupervisorConnection};
 use super::message_stream::{MESSAGE_BYTES_MAX, MessageStream, WAITING_BYTES_MAX};
-use super::{DEVICES, OTHER_BYTES, POD_FIELDS, messages};
+use super::{DEVICES, IMAGES, OTHER_BYTES, POD_FIELDS, messages};
 use crate::container::{ContainerId, RunState, RuntimeEvent, StopSignal};
 use crate::exit::StartError;
+use crate::selection::RuntimeKind;
 
 /// Log an error if the supervisor does not answer for this long.
 const ANSWER_MAX: Duration = Duration::from_secs(3);
@@ -250,7 +251,7 @@ async fn send(
     request: Request,
 ) {
     if let Request::Start(start) = &request
-        && let Some(obstacle) = obstacle(start, abilities)
+        && let Some(obstacle) = obstacle(start, &shared.kind, abilities)
     {
         let ended = StartError::new(obstacle.to_owned()).into_ended(shared.host.clock.wall());
         let id = messages::decode_id(start.id.clone());
@@ -285,10 +286,16 @@ fn has_pod_fields(start: &StartContainer) -> bool {
 }
 
 /// Why this start request cannot be sent.
-fn obstacle(start: &StartContainer, abilities: u32) -> Option<&'static str> {
+fn obstacle(start: &StartContainer, kind: &RuntimeKind, abilities: u32) -> Option<&'static str> {
     let values = start.environment.iter().map(|variable| &variable.value);
     if start.encoded_len() > START_BYTES_MAX {
         Some("command, args and env are together longer than the kernel accepts")
+    } else if kind.builtin_images().is_some()
+        && !start.image.is_empty()
+        && (start.root.is_none() || abilities < IMAGES)
+    {
+        // It would become a host process.
+        Some("its image was not prepared")
     } else if abilities < DEVICES && !start.devices.is_empty() {
         Some(
             "the supervisor of this node's containers is older than the agent and cannot add devices; restart the agent while \

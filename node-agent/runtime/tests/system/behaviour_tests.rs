@@ -76,6 +76,43 @@ mod process {
     }
 }
 
+/// What `bosun` is for a real agent.
+const SUBPROGRAMS: &str = env!("CARGO_BIN_EXE_bosun-runtime-subprograms");
+
+/// The tests of `bosun-images` cover pulls, and those of the command line the network.
+mod builtin {
+    use super::*;
+
+    unprivileged_checks!(Rig::builtin("process", SUBPROGRAMS));
+    privileged_checks!(Rig::builtin("process", SUBPROGRAMS));
+    pause_checks!(Rig::builtin("process", SUBPROGRAMS));
+    checks!(Rig::builtin("process", SUBPROGRAMS);
+        container_tests::containers_get_the_stop_signal_of_their_image,
+        security_tests::security_options_are_applied,
+        security_tests::a_privileged_container_may_open_the_settings_of_the_kernel,
+        network_tests::containers_of_a_pod_share_memory,
+        network_tests::a_pod_without_a_network_of_its_own_has_no_address,
+        image_tests::containers_are_as_with_containerd,
+        image_tests::the_node_says_that_it_isolates_pods_that_have_a_network,
+        image_tests::only_its_own_devices_can_be_opened,
+        image_tests::an_image_that_points_at_the_node_does_not_start,
+        image_tests::a_container_whose_image_was_not_prepared_does_not_run_on_the_host,
+        image_tests::each_run_begins_with_the_files_of_its_image,
+        image_tests::a_client_that_does_not_read_delays_no_exit,
+        image_tests::a_device_brings_its_mounts_and_hooks,
+    );
+}
+
+/// As on Compose.
+mod builtin_without_cgroups {
+    use super::*;
+
+    pause_checks!(Rig::builtin("process_without_cgroups", SUBPROGRAMS));
+    checks!(Rig::builtin("process_without_cgroups", SUBPROGRAMS);
+        image_tests::without_a_device_filter_the_node_isolates_no_pods,
+    );
+}
+
 mod docker {
     use super::*;
 

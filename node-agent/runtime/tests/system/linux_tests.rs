@@ -20,6 +20,7 @@ use rustix::thread::UnshareFlags;
 fn status_of_init(uid: u32) -> Result<String, String> {
     on_own_thread(&Host::system(), move || {
         let process = InitProcess {
+            mark: None,
             init: Arc::new(InitProgram::new().map_err(|error| error.to_string())?),
             user: Some(User {
                 uid: Some(uid),

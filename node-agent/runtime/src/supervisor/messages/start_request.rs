@@ -6,8 +6,8 @@ use std::time::Duration;
 use bosun_proto::supervisor as wire;
 
 use super::{decode_bytes, decode_id, encode_bytes, encode_id};
-use crate::container::{ContainerSpec, Limits, Seccomp, SecurityOptions, User};
-use crate::device::{ContainerDevice, DeviceFile};
+use crate::container::{ContainerSpec, ImageRoot, Limits, Seccomp, SecurityOptions, User};
+use crate::device::{ContainerDevice, DeviceEdits, DeviceFile, DeviceHook};
 use crate::hosts_file::HostAlias;
 use crate::mount::{HostPathKind, Mount, MountSource, Propagation, TerminationMessage};
 
@@ -41,6 +41,7 @@ pub(in crate::supervisor) fn encode_start(spec: &ContainerSpec) -> wire::StartCo
         stdin_once: spec.stdin_once,
         tty: spec.tty,
         image: spec.image.clone(),
+        root: spec.root.as_deref().cloned().map(encode_root),
         image_entrypoint: spec.image_entrypoint,
         host_network: spec.host_network,
         host_pid: spec.host_pid,
@@ -81,6 +82,7 @@ pub(in crate::supervisor) fn decode_start(start: wire::StartContainer) -> Contai
         stdin_once: start.stdin_once,
         tty: start.tty,
         image: start.image,
+        root: start.root.map(decode_root).map(Box::new),
         image_entrypoint: start.image_entrypoint,
         host_network: start.host_network,
         host_pid: start.host_pid,
@@ -95,13 +97,38 @@ pub(in crate::supervisor) fn decode_alias(wire::HostAlias { address, names }: wi
     HostAlias { address, names }
 }
 
+fn encode_root(root: ImageRoot) -> wire::ImageRoot {
+    wire::ImageRoot {
+        layers_directory: encode_bytes(&root.layers_directory.into()),
+        layers: root.layers,
+        lock: encode_bytes(&root.lock.into()),
+        user: root.user,
+        volumes: root.volumes,
+    }
+}
+
+fn decode_root(root: wire::ImageRoot) -> ImageRoot {
+    ImageRoot {
+        layers_directory: decode_bytes(root.layers_directory).into(),
+        layers: root.layers,
+        lock: decode_bytes(root.lock).into(),
+        user: root.user,
+        volumes: root.volumes,
+    }
+}
+
 fn encode_device(device: ContainerDevice) -> wire::Device {
     let files = device.files.into_iter().map(|file| wire::DeviceFile {
         path: file.path,
         host_path: file.host_path,
         permissions: file.permissions,
     });
+    let hook = |DeviceHook { path, args, env }| wire::Hook { path, args, env };
     wire::Device {
+        edits: device.edits.map(|edits| wire::DeviceEdits {
+            mounts: edits.mounts.iter().map(encode_mount).collect(),
+            hooks: edits.hooks.into_iter().map(hook).collect(),
+        }),
         cdi_name: device.cdi_name,
         needs_cdi: device.needs_cdi,
         nvidia_id: device.nvidia_id,
@@ -115,7 +142,12 @@ fn decode_device(device: wire::Device) -> ContainerDevice {
         host_path: file.host_path,
         permissions: file.permissions,
     });
+    let hook = |wire::Hook { path, args, env }| DeviceHook { path, args, env };
     ContainerDevice {
+        edits: device.edits.map(|edits| DeviceEdits {
+            mounts: edits.mounts.into_iter().filter_map(decode_mount).collect(),
+            hooks: edits.hooks.into_iter().map(hook).collect(),
+        }),
         cdi_name: device.cdi_name,
         needs_cdi: device.needs_cdi,
         nvidia_id: device.nvidia_id,
@@ -248,6 +280,16 @@ mod tests {
         ]
     }
 
+    fn full_root() -> ImageRoot {
+        ImageRoot {
+            layers_directory: "/l".into(),
+            layers: vec!["a".to_owned()],
+            lock: "/k".into(),
+            user: "u".to_owned(),
+            volumes: vec!["/v".to_owned()],
+        }
+    }
+
     /// A spec with every field set.
     fn full_spec() -> ContainerSpec {
         ContainerSpec {
@@ -279,6 +321,10 @@ mod tests {
                 needs_cdi: true,
                 nvidia_id: Some("0".to_owned()),
                 files: vec![DeviceFile::at("/dev/d")],
+                edits: Some(DeviceEdits {
+                    mounts: full_mounts(),
+                    hooks: vec![DeviceHook::default()],
+                }),
             }],
             termination_message: TerminationMessage {
                 path: Some("/m".to_owned()),
@@ -302,6 +348,7 @@ mod tests {
             stdin_once: true,
             tty: true,
             image: "i:1".to_owned(),
+            root: Some(Box::new(full_root())),
             image_entrypoint: true,
             host_network: true,
             host_pid: true,

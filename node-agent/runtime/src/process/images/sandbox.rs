@@ -1,0 +1,115 @@
+//! The namespaces that the containers of a pod share. The supervisor holds them by descriptor, so they need no process and end
+//! with it.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::os::fd::{AsFd, OwnedFd};
+use std::path::Path;
+use std::sync::Arc;
+
+use bosun_host::{ContainersOnLoopback, Host};
+use parking_lot::Mutex;
+use rustix::fs::{Mode, OFlags, open};
+use rustix::process::getuid;
+use rustix::thread::UnshareFlags;
+
+use crate::linux::namespaces::on_own_thread;
+use crate::prepare::SandboxSpec;
+use crate::process::pod_network::{PodNetwork, PodNetworks};
+
+/// The sandbox of one pod. Locked while it is created, so that containers which start together get the same one.
+type Slot = Arc<Mutex<Option<Arc<Sandbox>>>>;
+
+/// The sandboxes of all pods.
+pub(in crate::process) struct Sandboxes {
+    host: Host,
+    networks: PodNetworks,
+    by_pod: Mutex<BTreeMap<Arc<str>, Slot>>,
+}
+
+pub(super) struct Sandbox {
+    /// Absent if the pod uses the node's network.
+    network: Option<PodNetwork>,
+    /// Absent if the pod has a single container, which then creates its own.
+    ipc: Option<OwnedFd>,
+    /// On the node's network, this tells a server that not every client on loopback is its owner.
+    _announcement: Option<ContainersOnLoopback>,
+}
+
+impl Sandboxes {
+    pub(super) fn new(host: &Host, directory: &Path) -> Self {
+        Self {
+            host: host.clone(),
+            networks: PodNetworks::new(host, directory),
+            by_pod: Mutex::default(),
+        }
+    }
+
+    /// Returns the sandbox of the pod if it has one.
+    pub(super) fn create(&self, pod_uid: &Arc<str>, spec: &SandboxSpec) -> Result<Arc<Sandbox>, String> {
+        let slot = Arc::clone(self.by_pod.lock().entry(Arc::clone(pod_uid)).or_default());
+        let mut slot = slot.lock();
+        if let Some(sandbox) = &*slot {
+            return Ok(Arc::clone(sandbox));
+        }
+        let network = self.networks.create(pod_uid, spec)?;
+        let announcement = network
+            .is_none()
+            .then(|| ContainersOnLoopback::announce(getuid().as_raw()));
+        let sandbox = Sandbox {
+            network,
+            ipc: spec
+                .several_containers
+                .then(|| on_own_thread(&self.host, new_ipc_namespace))
+                .transpose()?,
+            _announcement: announcement
+                .transpose()
+                .map_err(|error| format!("cannot tell the servers of this machine about the pod: {error}"))?,
+        };
+        Ok(Arc::clone(slot.insert(Arc::new(sandbox))))
+    }
+
+    pub(super) fn get(&self, pod_uid: &str) -> Option<Arc<Sandbox>> {
+        let slot = self.by_pod.lock().get(pod_uid).cloned()?;
+        slot.lock().clone()
+    }
+
+    /// The sandbox ends with the last container in it.
+    pub(in crate::process) fn remove(&self, pod_uid: &str) {
+        self.by_pod.lock().remove(pod_uid);
+    }
+
+    pub(in crate::process) fn pods(&self) -> Vec<Arc<str>> {
+        self.by_pod.lock().keys().cloned().collect()
+    }
+}
+
+impl Sandbox {
+    pub(super) fn address(&self) -> Option<String> {
+        self.network.as_ref().map(|network| network.address().to_string())
+    }
+
+    /// Whether several containers share it.
+    pub(super) fn is_shared(&self) -> bool {
+        self.ipc.is_some()
+    }
+
+    /// What a container has to join.
+    pub(super) fn namespaces(&self) -> io::Result<Vec<OwnedFd>> {
+        let network = self.network.iter().map(PodNetwork::namespace);
+        let all = network.chain(self.ipc.iter().map(AsFd::as_fd));
+        all.map(|namespace| namespace.try_clone_to_owned()).collect()
+    }
+}
+
+fn new_ipc_namespace() -> Result<OwnedFd, String> {
+    bosun_linux::unshare(UnshareFlags::NEWIPC)
+        .and_then(|()| {
+            open(
+                "/proc/thread-self/ns/ipc",
+                OFlags::RDONLY | OFlags::CLOEXEC,
+                Mode::empty(),
+            )
+        })
+        .map_err(|error| format!("cannot create the IPC namespace of the pod: {error}"))
+}

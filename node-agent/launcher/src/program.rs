@@ -125,7 +125,7 @@ fn execute(
 ) -> Result<Infallible, String> {
     let process = &plan.process;
     bosun_host::mark_as_container().or_cannot("mark the process as a container")?;
-    join_new_keyring().or_cannot("leave the session keyring of the node")?;
+    join_new_keyring().or_cannot("create a session keyring (the sysctl kernel.keys.maxkeys limits them)")?;
     privileges::change_user(&identity, &plan.ids)?;
     // As the container's user, because an NFS server may refuse root.
     let directory = &process.working_directory;

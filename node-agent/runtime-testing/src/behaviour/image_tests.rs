@@ -9,6 +9,7 @@ use bosun_runtime::{
     MountSource, Propagation, Runtime, Seccomp, StopSignal, StreamRequest, User,
 };
 
+use super::ticks::until;
 use super::{Rig, logs};
 
 /// Prints what a process is and sees. Leaves out what depends on how the image is stored, and on the version of containerd, and
@@ -231,12 +232,8 @@ pub async fn an_image_that_points_at_the_node_does_not_start(rig: &mut Rig) {
             "{pod}: {ended:?}"
         );
     }
-    assert_eq!(
-        std::fs::read_dir(rig.supervisor.path().join("containers"))
-            .unwrap()
-            .count(),
-        0
-    );
+    let scratch = || std::fs::read_dir(rig.supervisor.path().join("containers")).unwrap();
+    until("their writable layers are removed", || scratch().count() == 0).await;
 }
 
 pub async fn a_container_whose_image_was_not_prepared_does_not_run_on_the_host(rig: &mut Rig) {

@@ -76,7 +76,7 @@ impl Ticks {
 }
 
 /// Gives up before a request to an engine times out, so that no such timeout helps.
-async fn until(what: &str, is_true: impl Fn() -> bool) {
+pub(super) async fn until(what: &str, is_true: impl Fn() -> bool) {
     let waiting = async {
         while !is_true() {
             sleep(Duration::from_millis(10)).await;

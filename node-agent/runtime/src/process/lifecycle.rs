@@ -36,21 +36,22 @@ pub(super) struct StartedContainer {
 /// Runs one container from its spec to its exit.
 pub(super) async fn run(shared: Arc<Shared>, spec: ContainerSpec) {
     let id = spec.id.clone();
-    let (has_image, names_user) = (spec.root.is_some(), spec.user.is_some());
+    let has_image = spec.root.is_some();
+    let may_lack_users =
+        has_image && spec.user.is_none() && user_namespace::id_mapping() == IdMapping::Single;
     let mut ended = start_and_monitor(&shared, spec).await;
-    if has_image {
-        images::remove_scratch(&shared, id.clone()).await;
-        let is_unexplained =
-            |ended: &&mut Ended| ended.exit_code != 0 && ended.signal == 0 && ended.message.is_empty();
-        if !names_user
-            && user_namespace::id_mapping() == IdMapping::Single
-            && let Some(ended) = ended.as_mut().filter(is_unexplained)
-        {
-            SINGLE_USER.clone_into(&mut ended.message);
-        }
+    if let Some(ended) = ended.as_mut().filter(|_| may_lack_users)
+        && ended.exit_code != 0
+        && ended.signal == 0
+        && ended.message.is_empty()
+    {
+        SINGLE_USER.clone_into(&mut ended.message);
     }
     if shared.runs.end(&id, ended.as_ref()) {
         shared.remove(&id.pod_uid);
+    }
+    if let Some(recovered) = shared.recovered.get().filter(|_| has_image) {
+        recovered.images.remove_scratch(&shared.host, &id);
     }
     if let Some(ended) = ended {
         shared.runs.tell(RuntimeEvent::Ended { id, ended }).await;

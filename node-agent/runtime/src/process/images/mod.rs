@@ -48,9 +48,7 @@ impl Images {
     /// Removes the writable layers of the previous run. `program` is opened now, since an upgrade may replace its file.
     pub(super) fn new(host: &Host, data_directory: &Path, program: PathBuf) -> Self {
         let directory = data_directory.join("containers");
-        if let Err(error) = remove_tree(&directory) {
-            tracing::warn!(path = %directory.display(), %error, "cannot remove the writable layers of ended containers");
-        }
+        remove_layers(&directory);
         let launcher = on_own_thread(host, move || {
             enter_new(UnshareFlags::NEWNS)?;
             Launcher::open(&program).map_err(|error| format!("cannot mount this program read-only: {error}"))
@@ -60,6 +58,17 @@ impl Images {
             directory,
             sandboxes: Sandboxes::new(host, data_directory),
             support: OnceLock::new(),
+        }
+    }
+
+    /// Removes the writable layer of an ended container on a worker, since it can be large.
+    pub(super) fn remove_scratch(&self, host: &Host, id: &ContainerId) {
+        let scratch = self.scratch(id);
+        if let Err(error) = host
+            .workers
+            .spawn("bosun-remove", Box::pin(async move { remove_layers(&scratch) }))
+        {
+            tracing::warn!(%error, "cannot start a thread that removes the writable layer of an ended container");
         }
     }
 
@@ -109,14 +118,9 @@ pub(super) async fn prepare(
     })
 }
 
-/// Removes the writable layer of a container that has ended.
-pub(super) async fn remove_scratch(shared: &Arc<Shared>, id: ContainerId) {
-    let removed = on_launcher_thread(shared, move |_, recovered| {
-        let path = recovered.images.scratch(&id);
-        remove_tree(&path).map_err(|error| format!("{}: {error}", path.display()))
-    });
-    if let Err(error) = removed.await {
-        tracing::warn!(error, "cannot remove the writable layer of a container");
+fn remove_layers(path: &Path) {
+    if let Err(error) = remove_tree(path) {
+        tracing::warn!(path = %path.display(), %error, "cannot remove the writable layer of an ended container");
     }
 }
 

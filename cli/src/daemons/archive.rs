@@ -1,7 +1,6 @@
 //! The option `--archive-logs`: the object store for the whole output of containers.
 
 use crate::daemons::aws_profile;
-use crate::daemons::http_client;
 use crate::environment::Environment;
 use anyhow::{Context as _, Result, bail};
 use bosun_control_plane::Archive;
@@ -56,7 +55,7 @@ pub(crate) fn open(url: &Url, environment: &Environment, disk: &dyn Disk) -> Res
 
 fn bucket(url: &Url, variables: &[(String, String)]) -> Result<AmazonS3> {
     // The store builds its client with the provider of the process. One that is installed already is as good.
-    drop(http_client::provider().install_default());
+    drop(bosun_identity::default_provider().install_default());
     let mut builder = AmazonS3Builder::new()
         .with_url(url.as_str())
         // The largest output, of 32 MiB, needs that at 1 Mbit/s. The server gives up a read sooner if no bytes move.

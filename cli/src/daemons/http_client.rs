@@ -1,15 +1,11 @@
 //! What the HTTP clients for webhooks and for the collector of traces have in common.
 
-use crate::daemons::trusted_certificates::TrustedCertificates;
 use bosun_client::innermost_cause;
 use chrono::DateTime;
 use reqwest::header::{DATE, HeaderMap, RETRY_AFTER};
 use reqwest::redirect::Policy;
 use reqwest::{Client, ClientBuilder, Response};
-use rustls::ClientConfig;
-use rustls::crypto::CryptoProvider;
 use rustls::pki_types::CertificateDer;
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -21,27 +17,10 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(1);
 /// It follows no redirect. A redirect could lead to an address that is not allowed, or give credentials to another server.
 pub(crate) fn builder(mut certificates: Vec<CertificateDer<'static>>) -> ClientBuilder {
     certificates.extend(rustls_native_certs::load_native_certs().certs);
-    let provider = Arc::new(provider());
-    let verifier = TrustedCertificates::new(certificates, &provider);
-    let tls = ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .expect("ring has the default versions of TLS")
-        .dangerous()
-        .with_custom_certificate_verifier(Arc::new(verifier))
-        .with_no_client_auth();
     Client::builder()
         .user_agent(concat!("bosun/", env!("CARGO_PKG_VERSION")))
-        .tls_backend_preconfigured(tls)
+        .tls_backend_preconfigured(bosun_identity::client_trusting(certificates))
         .redirect(Policy::none())
-}
-
-/// The cryptography for HTTP clients.
-#[expect(
-    deprecated,
-    reason = "the other provider needs more than a C compiler to be built"
-)]
-pub(crate) fn provider() -> CryptoProvider {
-    rustls::crypto::ring::default_provider()
 }
 
 /// Why a request failed, without the address.

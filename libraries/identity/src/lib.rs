@@ -23,6 +23,7 @@ mod tls_settings;
 #[cfg(test)]
 mod tls_tests;
 mod token_key;
+mod trusted_certificates;
 mod unverified_tls;
 
 pub use authority::{API_SERVICE_NAMES, Authority, AuthorityDigest, COMMON_SERVER_NAME};
@@ -36,6 +37,7 @@ pub use keyring::{EarlyInvitation, Keyring, KeyringError};
 pub use server_tls::ServerTls;
 pub use tls_network::{Fallback, ServerTrust, TlsClient, TlsNetwork};
 pub use token_key::TokenKey;
+pub use trusted_certificates::{client_trusting, default_provider};
 pub use unverified_tls::connect_unverified;
 
 /// Why a key, a certificate or TLS cannot be used.

@@ -1,4 +1,6 @@
-//! Which certificates of receivers and collectors a server accepts.
+//! TLS to services outside the cluster, such as webhooks and registries: which of their certificates are accepted.
+
+use std::sync::Arc;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
@@ -7,14 +9,37 @@ use rustls::crypto::{
 };
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
-use rustls::{CertificateError, DigitallySignedStruct, Error, OtherError, RootCertStore, SignatureScheme};
+use rustls::{
+    CertificateError, ClientConfig, DigitallySignedStruct, Error, OtherError, RootCertStore, SignatureScheme,
+};
+
+/// The settings of a TLS client that trusts only these certificates. Unlike in the cluster, certificates expire.
+pub fn client_trusting(certificates: Vec<CertificateDer<'static>>) -> ClientConfig {
+    let provider = Arc::new(default_provider());
+    let verifier = TrustedCertificates::new(certificates, &provider);
+    ClientConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .expect("ring has the default versions of TLS")
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(verifier))
+        .with_no_client_auth()
+}
+
+/// The cryptography for services outside the cluster.
+#[expect(
+    deprecated,
+    reason = "the other provider needs more than a C compiler to be built"
+)]
+pub fn default_provider() -> CryptoProvider {
+    rustls::crypto::ring::default_provider()
+}
 
 /// Accepts a certificate for the right name if a trusted certificate has signed it, or if it is a trusted certificate itself.
 ///
 /// The verifier of rustls refuses the second case if the certificate is marked as a CA, which `openssl req -x509` does by default. It
 /// also cannot be made without any trusted certificate.
 #[derive(Debug)]
-pub(crate) struct TrustedCertificates {
+struct TrustedCertificates {
     certificates: Vec<CertificateDer<'static>>,
     roots: RootCertStore,
     algorithms: WebPkiSupportedAlgorithms,
@@ -22,7 +47,7 @@ pub(crate) struct TrustedCertificates {
 
 impl TrustedCertificates {
     /// Trusts these certificates.
-    pub(crate) fn new(certificates: Vec<CertificateDer<'static>>, provider: &CryptoProvider) -> Self {
+    fn new(certificates: Vec<CertificateDer<'static>>, provider: &CryptoProvider) -> Self {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(certificates.iter().cloned());
         Self {
@@ -99,7 +124,6 @@ fn is_marked_as_ca(error: &Error) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::daemons::http_client::provider;
     use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, date_time_ymd};
     use std::time::Duration;
 
@@ -133,7 +157,8 @@ mod tests {
                 (Some(&other), "hooks.example", IN_2026, false),
                 (None, "hooks.example", IN_2026, false),
             ] {
-                let verifier = TrustedCertificates::new(trusted.into_iter().cloned().collect(), &provider());
+                let verifier =
+                    TrustedCertificates::new(trusted.into_iter().cloned().collect(), &default_provider());
                 let now = UnixTime::since_unix_epoch(Duration::from_secs(seconds));
                 let verdict =
                     verifier.verify_server_cert(shown, &[], &ServerName::try_from(name).unwrap(), &[], now);

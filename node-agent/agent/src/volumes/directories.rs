@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use bosun_host::{Clock, Disk, Host, OpenMode, read_fully};
 use bosun_proto::node::VolumeRemoval;
+use bosun_runtime::images::retry_removal;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -124,7 +125,10 @@ impl VolumeDirectories {
             let path = trash.join(&name);
             // Removing would also remove the files of a disk that somebody has mounted within the volume.
             let removed = match self.is_mounted(&name) {
-                Ok(false) => self.disk.remove_directory(&path),
+                Ok(false) => self
+                    .disk
+                    .remove_directory(&path)
+                    .or_else(|error| retry_removal(&path, error)),
                 Ok(true) => Err(io::Error::other("something is mounted in it")),
                 Err(error) => Err(error),
             };

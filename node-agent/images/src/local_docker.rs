@@ -1,0 +1,118 @@
+//! Asks the Docker of this machine for images, so that `docker build` is enough to run one. Changes nothing in Docker.
+
+use std::fs::File;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use reqwest::Response;
+use serde::Deserialize;
+use tokio::io::AsyncWriteExt as _;
+use tokio::time::{Instant, timeout};
+
+use crate::digest::Digest;
+use crate::failure::Failure;
+use crate::name::ImageName;
+use crate::registry::http::{self, reason};
+use crate::unpack::limits::DiskReserve;
+
+/// How long Docker may take to say whether it has an image.
+const INSPECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// After a timeout, Docker is not asked for this long, so that not every pod waits.
+const PAUSE_AFTER_TIMEOUT: Duration = Duration::from_secs(15);
+/// How long Docker may be silent while it exports an image. It can copy the whole image before it sends the first byte.
+const SAVE_TIMEOUT: Duration = Duration::from_mins(5);
+
+/// A client of Docker's API.
+pub(crate) struct LocalDocker {
+    socket: PathBuf,
+    timed_out_at: Mutex<Option<Instant>>,
+}
+
+/// What Docker says about a name.
+pub(crate) enum Answer {
+    /// With its ID, which changes with the image.
+    Has(Digest),
+    /// Also if Docker does not run, or this user may not use it.
+    Lacks,
+    Silent,
+}
+
+impl LocalDocker {
+    pub(crate) fn new(socket: PathBuf) -> Self {
+        Self {
+            socket,
+            timed_out_at: Mutex::default(),
+        }
+    }
+
+    pub(crate) async fn inspect(&self, name: &ImageName) -> Answer {
+        #[derive(Deserialize)]
+        struct Inspected {
+            #[serde(rename = "Id")]
+            id: Digest,
+        }
+        if self
+            .timed_out_at
+            .lock()
+            .is_some_and(|time| time.elapsed() < PAUSE_AFTER_TIMEOUT)
+        {
+            return Answer::Silent;
+        }
+        let ask = async {
+            let body = http::document(self.get(&format!("{name}/json")).await.ok()?)
+                .await
+                .ok()?;
+            serde_json::from_slice::<Inspected>(&body).ok()
+        };
+        let Ok(inspected) = timeout(INSPECT_TIMEOUT, ask).await else {
+            tracing::warn!(socket = %self.socket.display(), "Docker does not answer, so images that were just built are not found");
+            *self.timed_out_at.lock() = Some(Instant::now());
+            return Answer::Silent;
+        };
+        inspected.map_or(Answer::Lacks, |inspected| Answer::Has(inspected.id))
+    }
+
+    /// Writes what `docker save` would.
+    pub(crate) async fn save(
+        &self,
+        id: &Digest,
+        file: File,
+        mut reserve: DiskReserve,
+    ) -> Result<(), Failure> {
+        let silent = |_| {
+            Failure::other(format!(
+                "Docker has sent nothing for {} s",
+                SAVE_TIMEOUT.as_secs()
+            ))
+        };
+        let mut response = timeout(SAVE_TIMEOUT, self.get(&format!("{id}/get")))
+            .await
+            .map_err(silent)??;
+        let mut file = tokio::fs::File::from(file);
+        while let Some(chunk) = timeout(SAVE_TIMEOUT, response.chunk())
+            .await
+            .map_err(silent)?
+            .map_err(reason)?
+        {
+            reserve.make_sure_of(chunk.len() as u64)?;
+            file.write_all(&chunk).await?;
+        }
+        Ok(file.flush().await?)
+    }
+
+    async fn get(&self, path: &str) -> Result<Response, Failure> {
+        let client = http::builder(bosun_identity::client_trusting(Vec::new()))
+            .no_proxy()
+            .unix_socket(self.socket.clone());
+        let request = client
+            .build()
+            .map_err(reason)?
+            .get(format!("http://localhost/images/{path}"));
+        request
+            .send()
+            .await
+            .and_then(Response::error_for_status)
+            .map_err(reason)
+    }
+}

@@ -1,0 +1,178 @@
+//! Single HTTP requests: TLS, proxies, timeouts, retries and limits of size.
+
+use std::error::Error;
+use std::io;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use bytes::Bytes;
+use reqwest::header::RETRY_AFTER;
+use reqwest::redirect::Policy;
+use reqwest::{Client, ClientBuilder, Request, Response};
+use rustls::ClientConfig;
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject as _;
+use tokio::time::{sleep, timeout};
+
+use super::endpoints::{authority, is_loopback};
+use crate::failure::{Cause, Failure};
+use crate::manifest::DOCUMENT_BYTES_MAX;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
+/// How long a server may send nothing. Also the time for a whole document.
+const STALL_TIMEOUT: Duration = Duration::from_mins(1);
+/// The pause before each retry, unless the server names one.
+const RETRY_PAUSES: [Duration; 3] = [
+    Duration::from_millis(250),
+    Duration::from_secs(1),
+    Duration::from_secs(3),
+];
+/// If a server asks for a longer pause, the pull fails, so that the pod shows the reason.
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(10);
+
+/// The connections of a store. They hold no logins, tokens or cookies, so all pods share them.
+pub(crate) struct Clients {
+    /// For loopback, which a proxy cannot reach.
+    direct: Client,
+    proxied: Client,
+}
+
+impl Clients {
+    /// Reads the certificates of the machine and these files. Blocks.
+    pub(crate) fn new(ca_files: &[PathBuf]) -> io::Result<Self> {
+        let mut certificates = rustls_native_certs::load_native_certs().certs;
+        for path in ca_files {
+            let problem =
+                match CertificateDer::pem_file_iter(path).and_then(Iterator::collect::<Result<Vec<_>, _>>) {
+                    Ok(found) if found.is_empty() => "it has no certificate in PEM format".to_owned(),
+                    Ok(found) => {
+                        certificates.extend(found);
+                        continue;
+                    }
+                    Err(error) => error.to_string(),
+                };
+            return Err(io::Error::other(format!(
+                "cannot read --registry-ca {}: {problem}",
+                path.display()
+            )));
+        }
+        let tls = bosun_identity::client_trusting(certificates);
+        Ok(Self {
+            direct: builder(tls.clone())
+                .no_proxy()
+                .build()
+                .map_err(io::Error::other)?,
+            proxied: builder(tls).build().map_err(io::Error::other)?,
+        })
+    }
+
+    /// Sends a request, and repeats it if the connection breaks or the server is overloaded. Follows no redirect.
+    pub(super) async fn send(&self, request: &Request) -> Result<Response, Failure> {
+        let client = if is_loopback(request.url()) {
+            &self.direct
+        } else {
+            &self.proxied
+        };
+        let (server, mut pauses) = (authority(request.url()), RETRY_PAUSES.into_iter());
+        loop {
+            let copy = request.try_clone().expect("the body is not a stream");
+            let result = timeout(STALL_TIMEOUT, client.execute(copy))
+                .await
+                .map_err(|_| stalled(server))?;
+            let pause = pauses.next().and_then(|pause| match &result {
+                Ok(response) if matches!(response.status().as_u16(), 408 | 429 | 500 | 502..=504) => {
+                    Some(retry_after(response).unwrap_or(pause)).filter(|pause| *pause <= RETRY_AFTER_MAX)
+                }
+                Ok(_) => None,
+                Err(error) => (!error.is_connect()).then_some(pause),
+            });
+            match pause {
+                Some(pause) => sleep(pause).await,
+                None => return result.map_err(|error| unreachable(server, error)),
+            }
+        }
+    }
+}
+
+pub(crate) fn builder(tls: ClientConfig) -> ClientBuilder {
+    Client::builder()
+        .user_agent(concat!("bosun/", env!("CARGO_PKG_VERSION")))
+        .tls_backend_preconfigured(tls)
+        .connect_timeout(CONNECT_TIMEOUT)
+        .redirect(Policy::none())
+}
+
+/// The pause that a response asks for, if it is given in seconds.
+pub(super) fn retry_after(response: &Response) -> Option<Duration> {
+    header(response, RETRY_AFTER.as_str())?
+        .parse()
+        .ok()
+        .map(Duration::from_secs)
+}
+
+pub(super) fn header<'a>(response: &'a Response, name: &str) -> Option<&'a str> {
+    response.headers().get(name)?.to_str().ok()
+}
+
+/// The next part of a body.
+pub(super) async fn chunk(response: &mut Response) -> Result<Option<Bytes>, Failure> {
+    let chunk = timeout(STALL_TIMEOUT, response.chunk()).await;
+    let server = authority(response.url());
+    chunk
+        .map_err(|_| stalled(server))?
+        .map_err(|error| reason(error).within(format_args!("the connection to {server} broke")))
+}
+
+/// A whole body that is expected to be small.
+pub(crate) async fn document(mut response: Response) -> Result<Vec<u8>, Failure> {
+    let server = authority(response.url()).to_owned();
+    let read = async {
+        let mut body = Vec::new();
+        while let Some(chunk) = chunk(&mut response).await? {
+            body.extend_from_slice(&chunk);
+            if body.len() > DOCUMENT_BYTES_MAX {
+                return Err(Failure::other(format!(
+                    "{server} sent a document of more than {} MiB",
+                    DOCUMENT_BYTES_MAX >> 20
+                )));
+            }
+        }
+        Ok(body)
+    };
+    timeout(STALL_TIMEOUT, read).await.map_err(|_| stalled(&server))?
+}
+
+/// The innermost cause of an error, without the URL.
+pub(crate) fn reason(error: reqwest::Error) -> Failure {
+    let mut innermost: &dyn Error = &error.without_url();
+    while let Some(cause) = innermost.source() {
+        innermost = cause;
+    }
+    Failure::other(innermost)
+}
+
+fn stalled(server: &str) -> Failure {
+    Failure::other(format!(
+        "{server} has not answered for {} s",
+        STALL_TIMEOUT.as_secs()
+    ))
+}
+
+fn unreachable(server: &str, error: reqwest::Error) -> Failure {
+    let is_connect = error.is_connect();
+    let reason = reason(error).message;
+    let cure = if reason.ends_with("UnknownIssuer") {
+        "; install the package ca-certificates on the node, or name the registry's CA with --registry-ca"
+            .to_owned()
+    } else if reason.ends_with("InvalidContentType") {
+        format!("; if it speaks plain HTTP, add --insecure-registry {server}")
+    } else {
+        String::new()
+    };
+    let cause = if is_connect && !reason.contains("certificate") {
+        Cause::NoConnection
+    } else {
+        Cause::Other
+    };
+    Failure::new(cause, format!("cannot reach {server}: {reason}{cure}"))
+}

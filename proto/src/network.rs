@@ -16,6 +16,8 @@ pub const API_SERVICE: (&str, &str) = ("default", "kubernetes");
 pub const NODE_PREFIX_LENGTH: u8 = 24;
 /// The default UDP port of the tunnel between nodes.
 pub const TUNNEL_PORT: u16 = 7691;
+/// The addresses that the built-in runtime gives to pods on nodes outside the network of pods. Every machine has the same ones.
+pub const PRIVATE_RANGE: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(10, 191, 0, 0), 16);
 
 /// The Namespace whose annotations have the settings of the network. Nobody can delete it.
 pub const SETTINGS_NAMESPACE: &str = "kube-system";
@@ -160,6 +162,7 @@ impl NetworkPod {
             ports: ports.collect(),
             paused: false,
             host_ports: Vec::new(),
+            port_mappings: Vec::new(),
         }
     }
 }

@@ -1,10 +1,14 @@
 //! The network for connections on behalf of pods and their clients: port-forward, probes and lifecycle hooks. A
-//! server on this machine can distinguish them from connections of the machine's users.
+//! server on this machine can distinguish them from connections of the machine's users. It also reaches the pods in the
+//! machine's [private networks](bosun_network::private).
 
 use std::io;
+use std::net::{IpAddr, SocketAddr, SocketAddrV4};
 use std::sync::Arc;
 
-use bosun_host::{Connection, Host, Network};
+use bosun_host::{Connection, Host, Network, POD_SOURCE, Peer};
+use bosun_network::private;
+use tokio::net::TcpSocket;
 use tokio::sync::watch;
 
 use crate::session::known_servers::{KnownServers, ServerList};
@@ -33,9 +37,30 @@ impl Network for PodNetwork {
     }
 
     async fn connect(&self, address: &str) -> io::Result<Connection> {
+        if let Some((pod, socket)) = private_socket(address) {
+            let name = |error: io::Error| {
+                io::Error::new(error.kind(), format!("cannot connect to {address}: {error}"))
+            };
+            let stream = socket?.connect(pod).await.map_err(name)?;
+            stream.set_nodelay(true)?;
+            return Ok(Connection::new(stream, Peer::unknown(pod)));
+        }
         let ports = ports(&self.servers.borrow().named);
         self.network.connect_for_pod(address, &ports).await
     }
+
+    /// Pods in a private network reach the agent on loopback, through their gateway.
+    async fn source_address(&self, address: &str) -> io::Result<IpAddr> {
+        match private_socket(address) {
+            Some(_) => Ok(POD_SOURCE.into()),
+            None => self.network.source_address(address).await,
+        }
+    }
+}
+
+fn private_socket(address: &str) -> Option<(SocketAddr, io::Result<TcpSocket>)> {
+    let pod: SocketAddrV4 = address.parse().ok()?;
+    Some((pod.into(), private::socket_for(*pod.ip())?))
 }
 
 /// The ports of `HOST:PORT` addresses.

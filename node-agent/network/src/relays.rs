@@ -1,20 +1,23 @@
 //! Services on a node that leaves routes and firewall alone: the names for hosts files, and the ports that the agent relays.
 //!
 //! A name leads straight to the backends if they listen on the ports of the Service. Otherwise it leads to a relay.
-//! A name that would reach another program leads [nowhere](NOWHERE).
+//! A name that would reach another program leads [nowhere](NOWHERE). Pods in a [private network](crate::private) need none of this
+//! themselves, but only a relay reaches them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-use bosun_proto::network::{CLUSTER_DOMAIN, TCP, gateway};
+use bosun_proto::network::{CLUSTER_DOMAIN, Ipv4Net, PRIVATE_RANGE, TCP, gateway, protocol_name};
 use bosun_proto::node::{NetworkBackend, NetworkService, NetworkWarning};
 
 use crate::View;
-use crate::endpoints::{choose, hostname, is_api, port_number, warning};
+use crate::endpoints::{choose, hostname, is_api, port_number, port_of, warning};
 
 /// The broadcast address of loopback. TCP cannot connect to it, so not even a program that listens on all addresses answers.
 /// A missing name would not do: the resolver would go on to ask the node's name servers for it.
 const NOWHERE: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 255, 255, 255));
+/// The addresses of relays to single pods of private networks.
+const POD_FRONTS: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(127, 64, 0, 0), 10);
 
 /// Where the relays of a node can listen.
 #[derive(Clone, Copy, Debug)]
@@ -32,8 +35,9 @@ pub struct Addresses {
 pub struct Relay {
     /// Where connections go.
     pub backends: Vec<SocketAddr>,
-    /// Names the Service. The agent adds a message if it cannot listen.
+    /// Names the Service, or the pod of a `hostPort`. The agent adds a message if it cannot listen.
     pub warning: NetworkWarning,
+    is_host_port: bool,
 }
 
 /// A namespace, a name within it, and one of its addresses.
@@ -49,25 +53,94 @@ pub struct Plan {
     pub relays: BTreeMap<SocketAddr, Relay>,
     /// What cannot work in this way.
     pub warnings: Vec<NetworkWarning>,
+    /// The `hostPort`s that do not work. Each warning names a pod.
+    pub pod_warnings: Vec<NetworkWarning>,
 }
 
 impl Plan {
-    /// Pods find the API by their variables, so its Service is left out.
+    /// Names, and all relays for Services.
     pub fn new(view: &View, node: &str, addresses: Addresses) -> Self {
+        Self::with_each_service(view, node, addresses.node, |plan, service| {
+            plan.add(view, service, addresses)
+        })
+    }
+
+    /// For a node whose pods are all in its private network: only the relays for visitors.
+    pub fn for_visitors(view: &View, node: &str, address: IpAddr) -> Self {
+        Self::with_each_service(view, node, address, |plan, service| {
+            if let Err(what) = plan.add_relays(view, service, None, address) {
+                plan.warnings.push(lacks(service, what));
+            }
+        })
+    }
+
+    /// Pods find the API by their variables, so its Service is left out.
+    fn with_each_service(
+        view: &View,
+        node: &str,
+        address: IpAddr,
+        add: impl Fn(&mut Self, &NetworkService),
+    ) -> Self {
         let mut plan = Self::default();
         for service in view.services().filter(|service| !is_api(service)) {
             let (count, mut service) = (service.backends.len(), service.clone());
-            // Nodes on loopback share their machine, and so its containers.
-            service.backends.retain(|backend| {
-                backend.node == node || addresses.node.is_loopback() || !is_container(view, backend)
-            });
+            service
+                .backends
+                .retain(|backend| is_reachable(view, backend, node, address));
             if service.backends.len() < count {
                 let message = "containers on other nodes cannot be reached; `bosun network check` says why";
                 plan.warnings.push(warning(&service, message.to_owned()));
             }
-            plan.add(view, &service, addresses);
+            add(&mut plan, &service);
         }
         plan
+    }
+
+    /// Adds the `hostPort`s of pods of the built-in runtime. For pods in `routed`, the kernel serves all addresses but loopback.
+    pub fn add_host_ports(&mut self, view: &View, node: IpAddr, routed: Option<Ipv4Net>) {
+        for (pod, address) in view
+            .local_pods()
+            .filter_map(|pod| Some((pod, Ipv4Addr::from(pod.address?))))
+        {
+            let is_routed = routed.is_some_and(|range| range.contains(&address));
+            for mapping in &pod.port_mappings {
+                let Some((host_port, port)) = port_number(mapping.host_port).zip(port_number(mapping.port))
+                else {
+                    continue;
+                };
+                let front = match mapping.host_address.map(Ipv4Addr::from) {
+                    Some(named) if named.is_loopback() || !is_routed => named.into(),
+                    None if !is_routed => node,
+                    None | Some(Ipv4Addr::UNSPECIFIED) if mapping.protocol == TCP => {
+                        Ipv4Addr::LOCALHOST.into()
+                    }
+                    None | Some(_) => continue,
+                };
+                let mut warning = NetworkWarning {
+                    namespace: pod.namespace.clone(),
+                    name: pod.name.clone(),
+                    ..NetworkWarning::default()
+                };
+                if mapping.protocol == TCP {
+                    let (front, backends) = (SocketAddr::new(front, host_port), vec![(address, port).into()]);
+                    self.give_up(front, taken_by_pod(host_port));
+                    self.relays.insert(
+                        front,
+                        Relay {
+                            backends,
+                            warning,
+                            is_host_port: true,
+                        },
+                    );
+                } else {
+                    let protocol = protocol_name(mapping.protocol);
+                    warning.message = format!(
+                        "the agent cannot relay the hostPort {host_port}/{protocol}; use hostNetwork"
+                    );
+                    self.pod_warnings.push(warning);
+                }
+            }
+        }
     }
 
     /// The lines for the hosts file of pods in a namespace. `own` is a pod's own name in that namespace, with its address.
@@ -83,7 +156,22 @@ impl Plan {
 
     /// Gives up a relay that cannot listen. The name of its Service would lead to the program that has the port.
     pub fn give_up(&mut self, address: SocketAddr, message: String) {
-        if let Some(Relay { backends, warning }) = self.relays.remove(&address) {
+        if let Some(Relay {
+            backends,
+            warning,
+            is_host_port,
+        }) = self.relays.remove(&address)
+        {
+            if is_host_port {
+                return self.pod_warnings.push(NetworkWarning { message, ..warning });
+            }
+            let of_pod = self
+                .names
+                .iter()
+                .filter(|name| name.2 == address.ip() && is_in(POD_FRONTS, name.2));
+            for name in of_pod.cloned().collect::<Vec<_>>() {
+                self.lead_nowhere(name);
+            }
             // A name that leads straight to a backend does not depend on the node ports there.
             if backends.iter().all(|backend| backend.ip() != address.ip()) {
                 self.lead_nowhere((warning.namespace.clone(), warning.name.clone(), address.ip()));
@@ -99,11 +187,7 @@ impl Plan {
             .keys()
             .filter(|address| ports.contains(&address.port()));
         for address in taken.copied().collect::<Vec<_>>() {
-            let message = format!(
-                "the agent cannot relay port {}, because a pod has it; choose another port",
-                address.port()
-            );
-            self.give_up(address, message);
+            self.give_up(address, taken_by_pod(address.port()));
         }
     }
 
@@ -127,12 +211,7 @@ impl Plan {
     }
 
     fn add(&mut self, view: &View, service: &NetworkService, addresses: Addresses) {
-        let lacks = |what| {
-            warning(
-                service,
-                format!("{what} needs the routed network, which this node does not have"),
-            )
-        };
+        let lacks = |what| lacks(service, what);
         let named = |name: &str, address| (service.namespace.clone(), name.to_owned(), address);
         if !service.external_name.is_empty() {
             self.warnings.push(lacks("an ExternalName"));
@@ -140,9 +219,19 @@ impl Plan {
         if service.affinity_seconds > 0 || service.internal_local || service.external_local {
             self.warnings.push(lacks("session affinity or a traffic policy"));
         }
+        // An engine's network may have the same range.
+        let is_private = |backend: &NetworkBackend| {
+            addresses.gateway.is_none() && is_in(PRIVATE_RANGE, reachable_address(view, backend))
+        };
         let mut targets = BTreeSet::new();
         for backend in service.backends.iter().filter(|backend| backend.ready) {
-            let address = reachable_address(view, backend);
+            let mut address = reachable_address(view, backend);
+            if is_private(backend) {
+                if service.cluster_ip.is_some() && backend.hostname.is_empty() {
+                    continue;
+                }
+                address = self.add_pod_relays(service, backend, addresses.offset);
+            }
             targets.insert(address);
             self.names
                 .insert(named(&format!("{}.{}", hostname(backend), service.name), address));
@@ -152,7 +241,8 @@ impl Plan {
                 Ipv4Addr::from(0x7f80_0000 | (cluster_ip.wrapping_add(addresses.offset) % 0x7f_ffff));
             let has_same_ports =
                 |backend: &NetworkBackend| service.ports.iter().map(|port| &port.port).eq(&backend.ports);
-            let is_direct = service.backends.iter().all(has_same_ports);
+            let is_direct =
+                service.backends.iter().all(has_same_ports) && !service.backends.iter().any(is_private);
             let front = (!is_direct).then(|| addresses.gateway.unwrap_or(loopback.into()));
             if let Err(what) = self.add_relays(view, service, front, addresses.node) {
                 self.warnings.push(lacks(what));
@@ -172,12 +262,29 @@ impl Plan {
             }
         }
         let has_targets = !targets.is_empty();
-        targets.retain(|address| !self.leads_elsewhere(service, *address));
+        targets.retain(|address| is_in(POD_FRONTS, *address) || !self.leads_elsewhere(service, *address));
         if has_targets && targets.is_empty() {
             targets.insert(NOWHERE);
         }
         self.names
             .extend(targets.into_iter().map(|address| named(&service.name, address)));
+    }
+
+    /// Relays the TCP ports of one backend in a private network. Returns the address for its name.
+    fn add_pod_relays(&mut self, service: &NetworkService, backend: &NetworkBackend, offset: u32) -> IpAddr {
+        let front = POD_FRONTS.network()
+            | (Ipv4Addr::from(backend.address.wrapping_add(offset)) & POD_FRONTS.hostmask());
+        let ports = service
+            .ports
+            .iter()
+            .enumerate()
+            .filter(|(_, port)| port.protocol == TCP);
+        for port in ports.filter_map(|(index, _)| port_of(backend, index)) {
+            let pod = (Ipv4Addr::from(backend.address), port).into();
+            self.relays
+                .insert((front, port).into(), Relay::of(service, vec![pod]));
+        }
+        front.into()
     }
 
     /// The ports of a Service that have neither a relay at this address nor a backend that listens on the node.
@@ -231,7 +338,7 @@ impl Plan {
                     continue;
                 }
                 if port.protocol != TCP {
-                    result = Err("a node port or another targetPort for UDP or SCTP");
+                    result = Err("a relay for UDP or SCTP, as for a node port or another targetPort,");
                 } else if self
                     .relays
                     .get(&address)
@@ -240,8 +347,7 @@ impl Plan {
                     result =
                         Err("a port that differs from its targetPort, and that another Service has too,");
                 } else {
-                    let (backends, warning) = (backends.clone(), warning(service, String::new()));
-                    self.relays.insert(address, Relay { backends, warning });
+                    self.relays.insert(address, Relay::of(service, backends.clone()));
                 }
             }
         }
@@ -258,9 +364,37 @@ impl Plan {
 }
 
 impl Relay {
+    fn of(service: &NetworkService, backends: Vec<SocketAddr>) -> Self {
+        Self {
+            backends,
+            warning: warning(service, String::new()),
+            is_host_port: false,
+        }
+    }
+
     fn is_of(&self, service: &NetworkService) -> bool {
         self.warning.name == service.name && self.warning.namespace == service.namespace
     }
+}
+
+fn lacks(service: &NetworkService, what: &str) -> NetworkWarning {
+    warning(
+        service,
+        format!("{what} needs the routed network, which this node does not have"),
+    )
+}
+
+fn taken_by_pod(port: u16) -> String {
+    format!("the agent cannot relay port {port}, because a pod has it; choose another port")
+}
+
+fn is_in(range: Ipv4Net, address: IpAddr) -> bool {
+    matches!(address, IpAddr::V4(address) if range.contains(&address))
+}
+
+/// Whether the node with this name and address reaches a backend. Nodes on loopback share their machine, and so its containers.
+pub(crate) fn is_reachable(view: &View, backend: &NetworkBackend, node: &str, address: IpAddr) -> bool {
+    backend.node == node || address.is_loopback() || !is_container(view, backend)
 }
 
 fn is_container(view: &View, backend: &NetworkBackend) -> bool {
@@ -272,7 +406,7 @@ fn is_container(view: &View, backend: &NetworkBackend) -> bool {
 }
 
 /// This node has no route to the address that another node has in the network of pods.
-fn reachable_address(view: &View, backend: &NetworkBackend) -> IpAddr {
+pub(crate) fn reachable_address(view: &View, backend: &NetworkBackend) -> IpAddr {
     let address = Ipv4Addr::from(backend.address);
     let is_of_node = view.pod_cidr(&backend.node).map(gateway) == Some(address);
     let peer = view.peer(&backend.node).filter(|_| is_of_node);
@@ -321,6 +455,31 @@ mod tests {
         );
         assert!(plan.hosts("default", None).contains(" same.default same\n"));
         assert!(plan.hosts("far", None).contains(" same.default \n"));
+    }
+
+    #[test]
+    fn a_pod_in_a_private_network_is_reached_only_by_relays() {
+        assert!(
+            plan(None, "10.191.0.2")
+                .0
+                .contains("same relayed to [10.191.0.2:80]")
+        );
+        let view = view(["a", "b"].map(|name| service(name, "None", [backend("10.191.0.2", 8080)])));
+        let node = Ipv4Addr::LOCALHOST.into();
+        assert_eq!(Plan::for_visitors(&view, "n", node), Plan::default());
+        let mut plan = Plan::new(
+            &view,
+            "n",
+            Addresses {
+                node,
+                gateway: None,
+                offset: 0,
+            },
+        );
+        let front = *plan.relays.keys().next().unwrap();
+        assert!(plan.names.iter().map(|name| name.2).eq([front.ip(); 4]));
+        plan.give_up(front, "in use".to_owned());
+        assert!(plan.names.iter().map(|name| name.2).eq([NOWHERE; 4]));
     }
 
     #[test]

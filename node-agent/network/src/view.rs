@@ -68,6 +68,20 @@ impl View {
         Some(key)
     }
 
+    /// A view with the same settings, and these Services.
+    pub(crate) fn with_only(&self, services: Vec<NetworkService>) -> Self {
+        let settings = self
+            .settings()
+            .map(|settings| (SETTINGS_KEY.to_owned(), Value::Settings(settings.clone())));
+        let services = services.into_iter().map(|service| {
+            let key = record_key(Kind::Service, &service.namespace, &service.name);
+            (key, Value::Service(service))
+        });
+        Self {
+            records: services.chain(settings).collect(),
+        }
+    }
+
     /// The keys of all records.
     pub fn keys(&self) -> BTreeSet<String> {
         self.records.keys().cloned().collect()

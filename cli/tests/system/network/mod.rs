@@ -2,6 +2,7 @@
 //! tests of Kubernetes with those names.
 
 mod both_ways;
+mod builtin;
 mod failures;
 mod isolation;
 mod machines;

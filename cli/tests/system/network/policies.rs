@@ -2,7 +2,7 @@
 
 use crate::network::{CONTAINERD, DOCKER, PROCESS, Team};
 
-fn policy(team: &Team, spec: &str) {
+pub(super) fn policy(team: &Team, spec: &str) {
     team.apply(
         "networking.k8s.io/v1",
         "NetworkPolicy",

@@ -3,13 +3,14 @@
 use std::net::{Ipv4Addr, SocketAddr};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
+use bosun_core::kinds::node::runs_processes;
 use bosun_core::kinds::pod;
 use bosun_core::state::Snapshot;
 use bosun_proto::core_v1::{Node, Pod, Service};
 use bosun_proto::discovery_v1::{Endpoint, EndpointSlice};
 use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::network::{
-    TUNNEL_KEY_ANNOTATION, TUNNEL_PORT_ANNOTATION, gateway, offered_pod_cidr, protocol_number,
+    PRIVATE_RANGE, TUNNEL_KEY_ANNOTATION, TUNNEL_PORT_ANNOTATION, gateway, offered_pod_cidr, protocol_number,
 };
 use bosun_proto::networking_v1::NetworkPolicy;
 use bosun_proto::node::network_record::Value;
@@ -167,15 +168,16 @@ fn backend(snapshot: &Snapshot, endpoint: &Endpoint, ports: &[u32]) -> Option<Ne
             .unwrap_or_default(),
         node_local: snapshot
             .find::<Node>("", &node)
-            .is_some_and(|node| is_on_default_bridge(node, address)),
+            .is_some_and(|node| is_local_to(node, address)),
         node,
     })
 }
 
-/// Docker gives the same addresses on every machine to pods that are not in the network.
-fn is_on_default_bridge(node: &Node, address: Ipv4Addr) -> bool {
+/// Docker and the built-in runtime give the same addresses on every machine to pods that are not in the network.
+fn is_local_to(node: &Node, address: Ipv4Addr) -> bool {
     let info = node.status.as_ref().and_then(|status| status.node_info.as_ref());
-    info.is_some_and(|info| info.container_runtime_version.starts_with("docker:"))
+    let has_docker = info.is_some_and(|info| info.container_runtime_version.starts_with("docker:"));
+    (has_docker || (runs_processes(node) && PRIVATE_RANGE.contains(&address)))
         && !offered_pod_cidr(node).is_some_and(|pod_cidr| pod_cidr.contains(&address))
         && internal_ip(node) != Some(&address.to_string())
 }

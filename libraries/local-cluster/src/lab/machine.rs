@@ -79,6 +79,7 @@ impl Machine {
             .args(["sh", "-e"])
             .env_clear()
             .env("PATH", path)
+            .env("BOSUN_REGISTRY_MIRROR", "none")
             .env("HOME", "/run");
         let mut shell = command
             .stdin(Stdio::piped())

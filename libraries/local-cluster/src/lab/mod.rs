@@ -78,8 +78,8 @@ impl Lab {
         self.hub.until("bosun get service kubernetes");
     }
 
-    /// Adds a node, which runs `script` before its agent.
-    pub fn add_node(&mut self, runtime: &str, script: &str) {
+    /// Adds a machine without an agent to the nodes, and runs `script` there.
+    pub fn add_machine(&mut self, script: &str) -> &Machine {
         let (node, number) = (
             Machine::start(&self.program).expect("the hub has started"),
             self.nodes.len(),
@@ -100,6 +100,13 @@ impl Lab {
             "ip link set eth0 up; ip address add 192.0.2.1{number}/24 dev eth0; ip route add default via 192.0.2.1
              echo 0 >/proc/sys/net/ipv4/ip_forward; {script}"
         ));
+        self.nodes.push(node);
+        &self.nodes[number]
+    }
+
+    /// Adds a node, which runs `script` before its agent.
+    pub fn add_node(&mut self, runtime: &str, script: &str) {
+        let node = self.add_machine(script);
         if runtime == "docker" {
             node.run(MAKE_IMAGE);
             node.spawn(
@@ -114,12 +121,14 @@ impl Lab {
             node.spawn("engine", "containerd --config /run/containerd.toml");
             node.until("ctr -n k8s.io images import --snapshotter native /run/image.tar");
         }
-        self.nodes.push(node);
+        self.join(&format!("--runtime {runtime}"));
+    }
+
+    /// Starts the first agent of the newest machine, and waits until its node is ready.
+    pub fn join(&self, options: &str) {
+        let number = self.nodes.len() - 1;
         let invitation = self.hub.run("bosun invite node --quiet");
-        self.start_agent(
-            number,
-            &format!("--runtime {runtime} --invitation '{invitation}'"),
-        );
+        self.start_agent(number, &format!("{options} --invitation '{invitation}'"));
         self.hub
             .until(&format!("bosun wait --for condition=Ready node/node-{number}"));
     }

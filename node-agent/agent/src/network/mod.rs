@@ -1,6 +1,7 @@
 //! The agent's side of the network (docs/design/network.md). It passes what the servers send on to the [`daemon`], or runs
 //! [`relays`] instead; it holds pods back until their rules are in place; and it writes their [`NameFiles`].
 
+mod builtin;
 mod daemon;
 mod name_files;
 mod relays;
@@ -9,21 +10,25 @@ mod reports;
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::{replace, take};
 use std::net::{IpAddr, Ipv4Addr};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_host::Host;
 use bosun_network::relays::{Addresses, Plan};
+use bosun_network::{pod_namespace, private};
 use bosun_proto::Resource;
 use bosun_proto::core_v1::Node;
 use bosun_proto::network::gateway;
-use bosun_proto::node::{NetworkChanges, NetworkPod};
+use bosun_proto::node::{JoinRequest, NetworkChanges, NetworkPod};
+use bosun_proto::pod_runtime::IMAGE_ADDRESSES;
 use bosun_runtime::PodBridge;
 use bosun_runtime::{ContainerSpec, address_for_pod};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
+use self::builtin::{AddressRequest, PrivateGateway};
 use self::daemon::Daemon;
 use self::name_files::NameFiles;
 use self::relays::Relays;
@@ -31,13 +36,23 @@ use self::reports::Reports;
 use crate::api_forwarder::ApiForwarder;
 use crate::config::{Config, NetworkMode};
 use crate::pod::names::{NameFile, name_files};
-use crate::pod::network::{Reach, choose_host_address, host_ports, process_ports};
+use crate::pod::network::{
+    Reach, choose_host_address, has_builtin_network, host_ports, port_mappings, private_address,
+    process_ports,
+};
 use crate::pod::{ContainerRecord, NodeFacts, PodRecord};
 use crate::reports::outbox::Outbox;
+use crate::session::Sessions;
 use crate::sync::Pods;
 
 /// How often the agent asks the daemon how it is, tries ports again, and looks for changes of the node's own name files.
 const TICK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Whether the built-in runtime can give pods networks of their own. Only a node in the network of pods can do without TUN.
+pub(crate) fn can_have_pod_networks(config: &Config) -> bool {
+    pod_namespace::is_possible()
+        && (matches!(config.network, NetworkMode::Routed { .. }) || private::has_tun())
+}
 
 pub(crate) struct Network {
     /// The host for connections on behalf of pods.
@@ -45,7 +60,12 @@ pub(crate) struct Network {
     api: Arc<ApiForwarder>,
     /// The error says why the node leaves the routes alone.
     daemon: Result<Daemon, String>,
+    /// For a node with a daemon and the built-in runtime.
+    address_request: Option<AddressRequest>,
+    private_gateway: PrivateGateway,
     relays: Relays,
+    /// Some pod may need relays to reach Services. Without such a pod, they would take ports of the machine in vain.
+    has_relay_clients: bool,
     files: NameFiles,
     reports: Reports,
     bridge: watch::Sender<Option<PodBridge>>,
@@ -88,6 +108,12 @@ impl Network {
         if daemon.is_err() {
             daemon::stop_earlier(host, &config.data_directory);
         }
+        if facts.has_pod_networks {
+            node.status
+                .get_or_insert_default()
+                .declared_features
+                .push(IMAGE_ADDRESSES.to_owned());
+        }
         let mut previous_daemon = JoinSet::new();
         facts.reach = match &daemon {
             Ok(daemon) => {
@@ -102,6 +128,9 @@ impl Network {
             host: host.clone(),
             api,
             daemon,
+            address_request: None,
+            private_gateway: PrivateGateway::default(),
+            has_relay_clients: !facts.has_pod_networks,
             relays: Relays::new(host, &facts.volumes),
             files: NameFiles::new(host, facts.volumes.with_file_name("names")),
             reports: Reports::new(runtime_warning),
@@ -114,6 +143,18 @@ impl Network {
             has_changes: false,
             next_tick: host.clock.instant(),
         }
+    }
+
+    /// Lets the first pod of the built-in runtime start the network of pods. Must be called before the first join.
+    pub(crate) fn request_addresses_later(
+        &mut self,
+        node: &NodeFacts,
+        directory: &Path,
+        join: &watch::Sender<JoinRequest>,
+        sessions: &Sessions,
+    ) {
+        self.address_request = (node.has_pod_networks && self.daemon.is_ok())
+            .then(|| AddressRequest::new(&self.host, directory, join.clone(), sessions.clone()));
     }
 
     /// The node's bridge, while it is in the network.
@@ -137,6 +178,7 @@ impl Network {
         if !part.more {
             let changed = node.network.apply(take(&mut self.incoming));
             self.has_changes = true;
+            self.private_gateway.follow(node);
             if let Ok(daemon) = &mut self.daemon {
                 daemon.note(changed);
                 node.reach = daemon.reach(&node.network);
@@ -150,15 +192,22 @@ impl Network {
             return false;
         }
         choose_host_address(record, node);
-        let is_recovered =
-            !self.pods.contains_key(&record.uid) && record.containers.iter().any(ContainerRecord::is_alive);
-        if is_recovered && let Some(address) = self.files.saved_address(&record.uid) {
-            record.pod.status.get_or_insert_default().pod_ip = address.to_string();
+        if !self.pods.contains_key(&record.uid) && record.containers.iter().any(ContainerRecord::is_alive) {
+            self.recover(node, record);
+        }
+        let needs_bridge = has_builtin_network(&record.pod, node);
+        if needs_bridge && let Some(request) = &mut self.address_request {
+            request.send();
+        }
+        if !(needs_bridge || self.has_relay_clients || record.is_undecided(node)) {
+            self.has_relay_clients = true;
+            self.has_changes |= node.network.settings().is_some();
         }
         let (address, paused) = (record.own_address(), record.is_paused());
         let local = (address.is_some() || paused).then(|| NetworkPod {
             paused,
             host_ports: host_ports(&record.pod),
+            port_mappings: port_mappings(&record.pod, node),
             ..NetworkPod::new(&record.pod, address)
         });
         let is_new = self.set_record(node, &record.uid, local) || !self.pods.contains_key(&record.uid);
@@ -189,12 +238,25 @@ impl Network {
                     || (has_policies && !daemon.status().is_applied)
             }
             (Reach::Relayed, _) => self.has_changes,
-            (Reach::Off | Reach::Unused | Reach::Routed(_), _) => false,
+            (Reach::Unused, _) => needs_bridge,
+            (Reach::Off | Reach::Routed(_), _) => false,
         };
         if waits {
             self.held.insert(Arc::clone(&record.uid));
         }
         waits
+    }
+
+    /// Takes over a running pod from the previous agent.
+    fn recover(&mut self, node: &NodeFacts, record: &mut PodRecord) {
+        if let Some(address) = self.files.saved_address(&record.uid) {
+            record.pod.status.get_or_insert_default().pod_ip = address.to_string();
+        }
+        if let Some(address) = private_address(&record.pod, node)
+            && let Err(problem) = self.private_gateway.serve(address, node)
+        {
+            tracing::warn!(pod = %record.uid, problem, "a running pod reaches only its neighbours");
+        }
     }
 
     /// Forgets a pod that has stopped. Another pod may get its address.
@@ -203,14 +265,21 @@ impl Network {
         self.set_record(node, uid, None);
     }
 
-    /// Writes the name files of a container that is about to start, and adds their mounts.
+    /// Writes the name files of a container that is about to start, and adds their mounts. Also starts their name server, if
+    /// that is the gateway.
     pub(crate) fn mount_name_files(
         &mut self,
         node: &NodeFacts,
         record: &PodRecord,
         spec: &mut ContainerSpec,
     ) -> Result<(), String> {
-        if let Some(address) = record.own_address().filter(|_| node.reach.bridge().is_some()) {
+        if let Some(address) = private_address(&record.pod, node) {
+            self.private_gateway.serve(address, node)?;
+        }
+        if let Some(address) = record
+            .own_address()
+            .filter(|_| node.reach.bridge().is_some() || node.has_pod_networks)
+        {
             let saved = self.files.save_address(&record.uid, address);
             saved.map_err(|error| format!("the address of the pod cannot be saved: {error}"))?;
         }
@@ -258,18 +327,7 @@ impl Network {
             }
         }
         let gateway = self.find_gateways().await;
-        let mut plan = match (node.reach, node.address.parse()) {
-            (Reach::Relayed, Ok(address)) => Plan::new(
-                &node.network,
-                &node.name,
-                Addresses {
-                    node: address,
-                    gateway,
-                    offset: self.relays.offset,
-                },
-            ),
-            _ => Plan::default(),
-        };
+        let mut plan = self.plan(node, gateway.filter(|_| node.has_images));
         let running = || pods.records.values().filter(|record| !record.stopped);
         plan.leave_to_pods(
             &running()
@@ -287,7 +345,32 @@ impl Network {
         self.files.refresh(files, &owners, node, self.relays.plan());
         self.reports
             .update(outbox, node, self.daemon.as_ref(), self.relays.plan(), running());
+        self.reports
+            .update_pods(outbox, self.relays.plan(), running(), self.host.clock.wall());
         take(&mut self.held)
+    }
+
+    /// `gateway` is where the pods of an engine reach the node.
+    fn plan(&self, node: &NodeFacts, gateway: Option<IpAddr>) -> Plan {
+        let Ok(address) = node.address.parse() else {
+            return Plan::default();
+        };
+        let addresses = Addresses {
+            node: address,
+            gateway,
+            offset: self.relays.offset,
+        };
+        let mut plan = match node.reach {
+            Reach::Relayed if self.has_relay_clients => Plan::new(&node.network, &node.name, addresses),
+            Reach::Relayed => Plan::for_visitors(&node.network, &node.name, address),
+            Reach::Off | Reach::Unused | Reach::Starting | Reach::Routed(_) => Plan::default(),
+        };
+        plan.add_host_ports(
+            &node.network,
+            address,
+            node.reach.bridge().map(|bridge| bridge.pod_cidr),
+        );
+        plan
     }
 
     /// Takes the node out of the network, after its pods have stopped.

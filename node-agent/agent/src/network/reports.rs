@@ -1,11 +1,12 @@
-//! Tells the servers how the network is on this node: by conditions of the Node, and Events of Services and NetworkPolicies.
+//! Tells the servers how the network is on this node: by conditions of the Node, and Events of Services, NetworkPolicies and pods.
 
+use bosun_host::WallTime;
 use bosun_network::relays::Plan;
 use bosun_network::selects;
 use bosun_proto::Resource;
 use bosun_proto::core_v1::NodeCondition;
 use bosun_proto::network::{CHECK_CONDITION, NETWORK_CONDITION};
-use bosun_proto::node::NetworkWarning;
+use bosun_proto::node::{EventReport, NetworkWarning};
 
 use super::daemon::Daemon;
 use crate::pod::network::Reach;
@@ -22,6 +23,7 @@ pub(super) struct Reports {
     /// The conditions may have changed with the join.
     is_session_new: bool,
     warnings: Vec<NetworkWarning>,
+    pod_warnings: Vec<NetworkWarning>,
     /// [`bosun_runtime::PodIsolation::warning`]
     runtime_warning: Option<String>,
 }
@@ -36,6 +38,34 @@ impl Reports {
 
     pub(super) fn session_opened(&mut self) {
         self.is_session_new = true;
+    }
+
+    /// Gives an Event to each pod with a `hostPort` that has failed since the last call.
+    pub(super) fn update_pods<'a>(
+        &mut self,
+        outbox: &Outbox,
+        plan: &Plan,
+        pods: impl Iterator<Item = &'a PodRecord>,
+        now: WallTime,
+    ) {
+        for pod in pods.map(|record| record.pod.metadata()) {
+            let own = plan
+                .pod_warnings
+                .iter()
+                .filter(|warning| warning.name == pod.name && warning.namespace == pod.namespace);
+            for warning in own.filter(|warning| !self.pod_warnings.contains(warning)) {
+                outbox.put_event(EventReport {
+                    namespace: pod.namespace.clone(),
+                    pod: pod.name.clone(),
+                    pod_uid: pod.uid.clone(),
+                    warning: true,
+                    reason: "NotServed".to_owned(),
+                    message: warning.message.clone(),
+                    time: Some(now.into()),
+                });
+            }
+        }
+        self.pod_warnings.clone_from(&plan.pod_warnings);
     }
 
     pub(super) fn update<'a>(
@@ -137,7 +167,7 @@ fn unenforced<'a>(node: &'a NodeFacts, record: &'a PodRecord) -> impl Iterator<I
         _ if !record.has_begun() => None,
         (Some(bridge), Some(address)) if bridge.pod_cidr.contains(&address) => None,
         (_, None) => {
-            Some("they use the network of the node; run them with Docker or containerd, without hostNetwork")
+            Some("they use the network of the node; run them from images, with root and without hostNetwork")
         }
         (None, Some(_)) => Some("the node is not in the network of pods; `bosun network check` says why"),
         (Some(_), Some(_)) => {

@@ -3,6 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr};
 
 use bosun_network::ResolverConfig;
+use bosun_network::private::{self, AGENT_ADDRESS};
 use bosun_network::relays::Plan;
 use bosun_proto::Resource;
 use bosun_proto::core_v1::{PodDnsConfig, PodSpec};
@@ -10,7 +11,7 @@ use bosun_proto::network::CLUSTER_DOMAIN;
 use bosun_runtime::{API_HOST, HOSTS, NSSWITCH, alias_lines, own_hosts};
 
 use super::container_spec::{host_aliases, hostname};
-use super::network::Reach;
+use super::network::{Reach, private_address};
 use super::{NodeFacts, PodRecord, enforcement, images};
 
 /// Resolvers ignore further servers. Source: resolv.conf(5).
@@ -27,6 +28,9 @@ pub(crate) struct NameFile {
     pub(crate) is_wanted: bool,
     namespace: String,
     has_own_network: bool,
+    has_image: bool,
+    /// The name server of a pod in the private network.
+    private_server: Option<Ipv4Addr>,
     recipe: Recipe,
 }
 
@@ -53,16 +57,18 @@ pub(crate) fn name_files(record: &PodRecord, node: &NodeFacts, gateway: Option<I
     }) else {
         return Vec::new();
     };
-    let policy = match spec.dns_policy.as_str() {
-        "None" => Policy::Nothing,
-        "ClusterFirstWithHostNet" => Policy::Cluster,
-        "" | "ClusterFirst" if !spec.host_network => Policy::Cluster,
-        _ => Policy::Node,
-    };
+    let policy = policy_of(spec);
+    let has_image = node.runs_image(&record.pod);
+    let private_server = private_address(&record.pod, node).map(private::name_server);
+    let gateway = private_server.map_or(gateway, |_| Some(AGENT_ADDRESS.into()));
     let (namespace, address) = (&record.pod.metadata().namespace, record.own_address());
-    let (by_dns, by_hosts) = ways_to_services(spec, policy, node);
+    let (by_dns, by_hosts) = match address {
+        // The built-in runtime leaves both files to the agent.
+        Some(_) if node.has_pod_networks => (true, true),
+        Some(_) | None => ways_to_services(spec, policy, node),
+    };
     let file = |extension: &str, is_plain: bool, is_wanted, recipe| {
-        let is_shared = is_plain && !node.has_images;
+        let is_shared = is_plain && !has_image;
         let name = if is_shared {
             format!("{namespace}.shared-{extension}")
         } else {
@@ -74,49 +80,49 @@ pub(crate) fn name_files(record: &PodRecord, node: &NodeFacts, gateway: Option<I
             is_wanted,
             namespace: namespace.clone(),
             has_own_network: address.is_some(),
+            has_image,
+            private_server,
             recipe,
         }
     };
     let own_name = name_of_process(record, &spec.subdomain, node);
     let has_own_name = own_name.is_some();
-    let own = match (address, &own_name) {
-        (Some(address), _) => own_lines(record, &spec.subdomain, address, gateway),
-        (None, Some((_, address))) => format!("{address}\t{}\n", hostname(&record.pod)),
-        (None, None) => String::new(),
+    // The built-in runtime sets the hostname also where the pod has to share the node's network.
+    let has_own_hostname = has_image && !node.has_images && !spec.host_network;
+    let own = match address {
+        Some(address) => own_lines(record, &spec.subdomain, address, gateway),
+        None if has_own_name || has_own_hostname => {
+            format!("{}\t{}\n", record.address(node), hostname(&record.pod))
+        }
+        None => String::new(),
     };
     let lines = own + &alias_lines(&host_aliases(&record.pod));
-    let wants_hosts =
-        by_hosts || (has_own_name && by_dns) || (address.is_some() && node.reach.bridge().is_some());
+    let is_routed = address.is_some() && node.reach.bridge().is_some();
+    let wants_hosts = by_hosts || has_own_hostname || (has_own_name && by_dns) || is_routed;
     let config = spec.dns_config.as_deref().cloned();
-    let (is_plain, wants_resolver) = (
-        config.is_none() && policy == Policy::Cluster,
-        by_dns || config.is_some(),
-    );
+    let is_plain = config.is_none() && policy == Policy::Cluster;
+    let wants_resolver = by_dns || config.is_some();
+    let resolver = Recipe::Resolver(policy, config);
+    let (is_hosts_plain, hosts) = (lines.is_empty(), Recipe::Hosts(lines, own_name));
     let mut files = vec![
-        file(
-            "hosts",
-            lines.is_empty(),
-            wants_hosts,
-            Recipe::Hosts(lines, own_name),
-        ),
-        file(
-            "resolv",
-            is_plain,
-            wants_resolver,
-            Recipe::Resolver(policy, config),
-        ),
-        file(
-            "nsswitch",
-            true,
-            wants_resolver && !node.has_images,
-            Recipe::NameSwitch,
-        ),
+        file("hosts", is_hosts_plain, wants_hosts, hosts),
+        file("resolv", is_plain, wants_resolver, resolver),
+        file("nsswitch", true, wants_resolver && !has_image, Recipe::NameSwitch),
     ];
     if has_own_name {
         // An agent of d392794e gave such a pod the shared file.
         files.push(file("hosts", true, false, Recipe::Hosts(String::new(), None)));
     }
     files
+}
+
+fn policy_of(spec: &PodSpec) -> Policy {
+    match spec.dns_policy.as_str() {
+        "None" => Policy::Nothing,
+        "ClusterFirstWithHostNet" => Policy::Cluster,
+        "" | "ClusterFirst" if !spec.host_network => Policy::Cluster,
+        _ => Policy::Node,
+    }
 }
 
 /// Whether a pod that starts now finds Services by DNS, and by its hosts file.
@@ -139,7 +145,7 @@ fn ways_to_services(spec: &PodSpec, policy: Policy, node: &NodeFacts) -> (bool, 
 
 /// The name and address of a host process with a subdomain. Its Service has that name only after the pod has started.
 fn name_of_process(record: &PodRecord, subdomain: &str, node: &NodeFacts) -> Option<(String, IpAddr)> {
-    if node.has_images || subdomain.is_empty() {
+    if node.has_images || subdomain.is_empty() || record.own_address().is_some() {
         return None;
     }
     let address = images::address(&record.pod, node).parse().ok()?;
@@ -178,13 +184,15 @@ impl NameFile {
         read: &dyn Fn(&str) -> Option<String>,
     ) -> Option<String> {
         // The mount of a host process would create a missing file on the node.
-        let of_node = read(self.target()).or(node.has_images.then(String::new))?;
+        let of_node = read(self.target()).or(self.has_image.then(String::new))?;
         let server = node
             .network
             .ranges()
             .filter(|_| node.reach.bridge().is_some())
             .map(|ranges| ranges.dns_address());
+        let server = self.private_server.or(server);
         match &self.recipe {
+            Recipe::Hosts(lines, _) if self.private_server.is_some() => Some(lines.clone()),
             Recipe::Hosts(lines, _) if self.has_own_network => {
                 Some(format!("{lines}{}", plan.hosts(&self.namespace, None)))
             }
@@ -203,6 +211,10 @@ impl NameFile {
                             .map(|labels| format!("{labels}{CLUSTER_DOMAIN}"));
                         base.searches.splice(..0, own);
                         (base.servers, base.options) = (vec![server.to_string()], vec!["ndots:5".to_owned()]);
+                    }
+                    // The node's own servers may be on loopback, or have IPv6 addresses.
+                    (Policy::Node, Some(server)) if self.private_server.is_some() => {
+                        base.servers = vec![server.to_string()]
                     }
                     _ if self.has_own_network && !base.serves_pods() => {
                         base = read(ResolverConfig::OF_RESOLVED)
@@ -309,6 +321,38 @@ mod tests {
             ),
         ] {
             assert_eq!(check(&node, spec), expected, "{spec}");
+        }
+    }
+
+    #[test]
+    fn an_image_resolves_its_hostname_with_and_without_a_private_network() {
+        let builtin_images = Some(bosun_runtime::BuiltinImages::ByDefault);
+        for (address, expected) in [
+            ("", "127.0.0.1\tp\n"),
+            (
+                "10.191.7.2",
+                "10.191.7.2\tp\n10.191.254.1\tbosun.internal\nnameserver 10.191.7.1\n",
+            ),
+        ] {
+            let node = NodeFacts {
+                builtin_images,
+                has_pod_networks: !address.is_empty(),
+                address: "127.0.0.1".to_owned(),
+                ..node()
+            };
+            let pod = pod(
+                r#"{"metadata": {"name": "p"}, "spec": {"dnsPolicy": "Default", "containers": [{"image": "i"}]}}"#,
+            );
+            let mut record = new_record(pod, &[], at(0));
+            record.choose_image(&node, false, at(0));
+            record.pod.status.get_or_insert_default().pod_ip = address.to_owned();
+            let files = name_files(&record, &node, None)
+                .into_iter()
+                .filter(|file| file.is_wanted);
+            let content: String = files
+                .filter_map(|file| file.content(&node, &Plan::default(), &|_| None))
+                .collect();
+            assert!(content.ends_with(expected), "{content}");
         }
     }
 

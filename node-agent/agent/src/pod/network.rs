@@ -6,8 +6,8 @@ use std::net::Ipv4Addr;
 use bosun_host::WallTime;
 use bosun_proto::Resource;
 use bosun_proto::core_v1::Pod;
-use bosun_proto::network::{API_SERVICE, TCP, gateway, protocol_name, protocol_number};
-use bosun_proto::node::NetworkPort;
+use bosun_proto::network::{API_SERVICE, PRIVATE_RANGE, TCP, gateway, protocol_name, protocol_number};
+use bosun_proto::node::{NetworkPort, NetworkPortMapping};
 use bosun_runtime::PodBridge;
 use chrono::TimeDelta;
 
@@ -46,10 +46,35 @@ impl Reach {
     }
 }
 
+/// Whether the built-in runtime gives the pod a network of its own.
+pub(crate) fn has_builtin_network(pod: &Pod, node: &NodeFacts) -> bool {
+    node.has_pod_networks && node.runs_image(pod) && !uses_host_network(pod)
+}
+
+/// Where the pod gets its address. `None` leaves that to an engine; the built-in runtime uses the node's network then.
+pub(super) fn bridge_for(pod: &Pod, node: &NodeFacts) -> Option<PodBridge> {
+    if has_builtin_network(pod, node) {
+        return Some(node.reach.bridge().unwrap_or(PodBridge::PRIVATE));
+    }
+    node.reach
+        .bridge()
+        .filter(|_| node.has_images && !uses_host_network(pod))
+}
+
+/// The pod's address, if it is in the node's [private network](bosun_network::private).
+pub(crate) fn private_address(pod: &Pod, node: &NodeFacts) -> Option<Ipv4Addr> {
+    let address: Ipv4Addr = pod.status.as_ref()?.pod_ip.parse().ok()?;
+    let is_routed = node
+        .reach
+        .bridge()
+        .is_some_and(|bridge| bridge.pod_cidr.contains(&address));
+    (node.has_pod_networks && PRIVATE_RANGE.contains(&address) && !is_routed).then_some(address)
+}
+
 /// Notes in `hostIP` of the record which address of its node a host process has, if that is the one in the network of pods. The
 /// address does not change once a container has started.
 pub(crate) fn choose_host_address(record: &mut PodRecord, node: &NodeFacts) {
-    if node.has_images || uses_host_network(&record.pod) {
+    if node.has_images || uses_host_network(&record.pod) || has_builtin_network(&record.pod, node) {
         return;
     }
     if let Some(bridge) = node.reach.bridge().filter(|_| !record.has_begun()) {
@@ -78,12 +103,26 @@ pub(crate) fn host_ports(pod: &Pod) -> Vec<NetworkPort> {
     ports.collect()
 }
 
+/// The `hostPort`s that the agent and its daemon forward to a pod. Pods have no IPv6.
+pub(crate) fn port_mappings(pod: &Pod, node: &NodeFacts) -> Vec<NetworkPortMapping> {
+    let spec = pod.spec.iter().filter(|_| has_builtin_network(pod, node));
+    let ports = spec.flat_map(|spec| spec.running_ports());
+    let ports = ports.filter(|port| port.host_port != 0 && !port.host_ip.contains(':'));
+    let mappings = ports.map(|port| NetworkPortMapping {
+        protocol: protocol_number(&port.protocol),
+        host_address: port.host_ip.parse().ok().map(Ipv4Addr::to_bits),
+        host_port: port.host_port.unsigned_abs(),
+        port: port.container_port.unsigned_abs(),
+    });
+    mappings.collect()
+}
+
 /// The TCP ports that a pod declares, if it shares the network of its node.
 pub(crate) fn process_ports<'a>(pod: &'a Pod, node: &NodeFacts) -> impl Iterator<Item = u16> + use<'a> {
     let spec = pod
         .spec
         .as_ref()
-        .filter(|_| !node.has_images || uses_host_network(pod));
+        .filter(|_| !(node.has_images || has_builtin_network(pod, node)) || uses_host_network(pod));
     let ports = spec.into_iter().flat_map(|spec| spec.running_ports());
     ports
         .filter(|port| protocol_number(&port.protocol) == TCP)
@@ -129,7 +168,7 @@ pub(super) fn drains_for_shutdown(record: &PodRecord) -> bool {
 /// The variables for the Services in the pod's namespace, as the kubelet sets them.
 pub(super) fn service_variables(pod: &Pod, node: &NodeFacts) -> Vec<(String, OsString)> {
     let mut variables = Vec::new();
-    if node.reach.bridge().is_none()
+    if (node.reach.bridge().is_none() && !has_builtin_network(pod, node))
         || pod
             .spec
             .as_ref()

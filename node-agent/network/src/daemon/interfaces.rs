@@ -20,7 +20,7 @@ use netlink_packet_route::route::{
 };
 use netlink_packet_route::{AddressFamily, RouteNetlinkMessage as Message};
 use rustix::io::Errno;
-use rustix::net::netdevice::index_to_name;
+use rustix::net::netdevice::{index_to_name, name_to_index};
 
 use super::Setup;
 use super::upstream::upstream_servers;
@@ -102,13 +102,11 @@ pub(super) fn uplinks(address: IpAddr) -> Result<Uplinks> {
 }
 
 /// Creates the bridge with the node's address, and lets the machine forward packets.
-pub(super) fn set_up_bridge(pod_cidr: Ipv4Net, mtu: u32) -> Result<()> {
+pub(crate) fn set_up_bridge(pod_cidr: Ipv4Net, mtu: u32) -> Result<()> {
     if find(BRIDGE)?.is_none() {
         let mut link = named(BRIDGE, [LinkInfo::Kind(InfoKind::Bridge)]);
         // Otherwise the bridge takes the MAC address of a pod, and changes it when that pod ends.
-        link.attributes.push(LinkAttribute::Address(
-            [&[0x02, 0xb0][..], &gateway(pod_cidr).octets()].concat(),
-        ));
+        link.attributes.push(mac_address(gateway(pod_cidr)));
         send(Message::NewLink(link), NLM_F_CREATE)
             .context("cannot create a bridge; load the kernel module bridge")?;
     }
@@ -142,7 +140,7 @@ pub(super) fn set_up_bridge(pod_cidr: Ipv4Net, mtu: u32) -> Result<()> {
 
 /// Sends packets between pods of this node through nftables. Other bridges stay as they are.
 pub(super) fn filter_bridge() -> Result<()> {
-    if !Path::new(BRIDGE_SYSCTLS).exists() {
+    if !has_bridge_filter() {
         load_bridge_filter()?;
     }
     let options = vec![
@@ -163,8 +161,13 @@ pub(super) fn filter_bridge() -> Result<()> {
             ],
         );
         send(Message::NewLink(link), 0).context("cannot turn on the filters of the bridge")?;
+        set_up_ports()?;
     }
     Ok(())
+}
+
+pub(super) fn has_bridge_filter() -> bool {
+    Path::new(BRIDGE_SYSCTLS).exists()
 }
 
 /// The module begins by filtering all bridges. A FORWARD chain that drops would then cut bridged virtual machines off.
@@ -181,12 +184,20 @@ fn load_bridge_filter() -> Result<()> {
     Ok(())
 }
 
-/// Lets the bridge send a packet back to the pod from which it came, so that a pod reaches itself through its Service. Returns
-/// the indexes of the bridge's ports.
-pub(super) fn allow_hairpins() -> Result<Vec<u32>> {
+/// Lets the bridge send a packet back to the pod from which it came, so that a pod reaches itself through its Service. Without
+/// br_netfilter, isolates the ports, so that no packet gets around the policies. Returns the indexes of the bridge's ports.
+pub(super) fn set_up_ports() -> Result<Vec<u32>> {
     let bridge = LinkAttribute::Controller(find(BRIDGE)?.context("the bridge is missing")?.header.index);
-    let hairpin = InfoBridgePort::HairpinMode(true);
-    let has_hairpin = |info: &LinkInfo| matches!(info, LinkInfo::PortData(InfoPortData::BridgePort(found)) if found.contains(&hairpin));
+    let options = [
+        InfoBridgePort::HairpinMode(true),
+        InfoBridgePort::Isolated(!has_bridge_filter()),
+    ];
+    let has_options = |info: &LinkInfo| match info {
+        LinkInfo::PortData(InfoPortData::BridgePort(found)) => {
+            options.iter().all(|option| found.contains(option))
+        }
+        _ => false,
+    };
     let mut ports = LinkMessage::default();
     ports.attributes.push(bridge.clone());
     let mut indexes = Vec::new();
@@ -198,10 +209,10 @@ pub(super) fn allow_hairpins() -> Result<Vec<u32>> {
             continue;
         }
         indexes.push(port.header.index);
-        if !info_of(&port).any(has_hairpin) {
+        if !info_of(&port).any(has_options) {
             let mut change = LinkMessage::default();
             change.header.index = port.header.index;
-            let option = LinkInfo::PortData(InfoPortData::BridgePort(vec![hairpin.clone()]));
+            let option = LinkInfo::PortData(InfoPortData::BridgePort(options.to_vec()));
             change.attributes.push(LinkAttribute::LinkInfo(vec![
                 LinkInfo::PortKind(InfoPortKind::Bridge),
                 option,
@@ -223,7 +234,7 @@ pub(super) fn attach_to_bridge(ports: &[u32]) -> Result<()> {
         // An error means that the pod has ended.
         drop(send(Message::SetLink(change), 0));
     }
-    allow_hairpins().map(drop)
+    set_up_ports().map(drop)
 }
 
 /// Creates the tunnel with the kernel's WireGuard, unless a tunnel exists. Returns whether the tunnel is the kernel's.
@@ -251,25 +262,33 @@ pub(super) fn route_into_tunnel(ranges: Ranges, pod_cidr: Ipv4Net, mtu: u32) -> 
         }
     }
     for range in missing {
-        let mut route = RouteMessage::default();
-        route.header = RouteHeader {
-            address_family: AddressFamily::Inet,
-            destination_prefix_length: range.prefix_len(),
-            table: RouteHeader::RT_TABLE_MAIN,
-            protocol: RouteProtocol::Static,
-            scope: RouteScope::Link,
-            kind: RouteType::Unicast,
-            ..RouteHeader::default()
-        };
-        route.attributes = vec![
-            RouteAttribute::Destination(RouteAddress::Inet(range.network())),
-            RouteAttribute::PrefSource(RouteAddress::Inet(gateway(pod_cidr))),
-            RouteAttribute::Oif(index),
-        ];
+        let mut route = route_to(range, index);
+        route
+            .attributes
+            .push(RouteAttribute::PrefSource(RouteAddress::Inet(gateway(pod_cidr))));
         send(Message::NewRoute(route), NLM_F_CREATE)
             .with_context(|| format!("cannot add the route to {range}"))?;
     }
     Ok(())
+}
+
+/// A route through the interface with this index.
+pub(crate) fn route_to(range: Ipv4Net, index: u32) -> RouteMessage {
+    let mut route = RouteMessage::default();
+    route.header = RouteHeader {
+        address_family: AddressFamily::Inet,
+        destination_prefix_length: range.prefix_len(),
+        table: RouteHeader::RT_TABLE_MAIN,
+        protocol: RouteProtocol::Static,
+        scope: RouteScope::Link,
+        kind: RouteType::Unicast,
+        ..RouteHeader::default()
+    };
+    route.attributes = vec![
+        RouteAttribute::Destination(RouteAddress::Inet(range.network())),
+        RouteAttribute::Oif(index),
+    ];
+    route
 }
 
 /// Removes an interface with its addresses and routes, if it exists.
@@ -291,8 +310,25 @@ pub(super) fn find(name: &str) -> Result<Option<LinkMessage>> {
     }
 }
 
+pub(crate) fn index_of(name: &str) -> io::Result<u32> {
+    Ok(name_to_index(UnixDatagram::unbound()?, name)?)
+}
+
+/// Brings a new interface up, and returns its index.
+pub(crate) fn set_up(name: &str) -> io::Result<u32> {
+    let mut link = named(name, []);
+    (link.header.flags, link.header.change_mask) = (LinkFlags::Up, LinkFlags::Up);
+    send(Message::SetLink(link), 0)?;
+    index_of(name)
+}
+
+/// The MAC address of the interface with this address.
+pub(crate) fn mac_address(address: Ipv4Addr) -> LinkAttribute {
+    LinkAttribute::Address([&[0x02, 0xb0][..], &address.octets()].concat())
+}
+
 /// Returns the index of the interface.
-fn bring_up(name: &str, mtu: u32) -> Result<u32> {
+pub(crate) fn bring_up(name: &str, mtu: u32) -> Result<u32> {
     let found = find(name)?.with_context(|| format!("another program has removed the interface {name}"))?;
     if !found.header.flags.contains(LinkFlags::Up) || mtu_of(&found) != Some(mtu) {
         let mut link = named(name, []);
@@ -330,7 +366,7 @@ fn routes() -> Result<Vec<(Ipv4Net, Option<u32>, RouteMessage)>> {
     Ok(routes)
 }
 
-fn named<const N: usize>(name: &str, info: [LinkInfo; N]) -> LinkMessage {
+pub(crate) fn named<const N: usize>(name: &str, info: [LinkInfo; N]) -> LinkMessage {
     let mut link = LinkMessage::default();
     link.attributes.push(LinkAttribute::IfName(name.to_owned()));
     link.attributes
@@ -352,6 +388,6 @@ pub(super) fn mtu_of(link: &LinkMessage) -> Option<u32> {
     })
 }
 
-fn send(message: Message, flags: u16) -> io::Result<Vec<Message>> {
+pub(crate) fn send(message: Message, flags: u16) -> io::Result<Vec<Message>> {
     super::netlink::request(None, message, flags)
 }

@@ -1,6 +1,9 @@
-//! Keeps a network namespace to one agent and one daemon, whichever data directories they have.
+//! Keeps a network namespace to one agent and one daemon, whichever data directories they have. Also keeps the ranges of its
+//! private networks apart.
 
 use std::fs::{self, File};
+use std::io::{Write, read_to_string};
+use std::os::fd::RawFd;
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::PathBuf;
 
@@ -47,6 +50,27 @@ pub fn claim_network() -> Result<Lock> {
     Ok(lock)
 }
 
+/// Takes the lock of this name, and notes a descriptor of this process in it. `None` if another process has the lock.
+pub(crate) fn publish(name: &str, descriptor: RawFd) -> Result<Option<Lock>> {
+    let mut lock = Lock::open(name)?;
+    if fcntl_lock(&lock.file, FlockOperation::NonBlockingLockExclusive).is_err() {
+        return Ok(None);
+    }
+    lock.file.set_len(0)?;
+    write!(lock.file, "{descriptor}")?;
+    Ok(Some(lock))
+}
+
+/// The path of the descriptor that the holder of a lock has [published](publish).
+pub(crate) fn published(name: &str) -> Option<String> {
+    let file = File::open(path(name).ok()?).ok()?;
+    let holder = fcntl_getlk(&file, &Flock::from(FlockType::WriteLock))
+        .ok()??
+        .pid?;
+    let descriptor: RawFd = read_to_string(file).ok()?.parse().ok()?;
+    Some(format!("/proc/{}/fd/{descriptor}", holder.as_raw_pid()))
+}
+
 /// Kills the daemon that has the lock, with its `nft`, and takes the lock. The kernel names the holder, so no other process can be hit.
 pub(super) fn replace_daemon() -> Result<Lock> {
     let lock = Lock::open("daemon")?;
@@ -74,8 +98,8 @@ pub(super) fn is_daemon_running() -> Result<bool> {
 
 /// The file of this network namespace with this extension.
 pub(super) fn path(extension: &str) -> Result<PathBuf> {
-    let namespace = fs::metadata("/proc/self/ns/net")
-        .context("cannot read /proc/self/ns/net")?
+    let namespace = fs::metadata("/proc/thread-self/ns/net")
+        .context("cannot read /proc/thread-self/ns/net")?
         .ino();
     Ok(format!("{DIRECTORY}/{namespace}.{extension}").into())
 }

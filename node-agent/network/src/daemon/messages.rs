@@ -33,7 +33,7 @@ pub struct Setup {
     /// The port on which the agent forwards to the API; 0 if it cannot.
     #[prost(uint32, tag = "5")]
     pub api_port: u32,
-    /// Pods are attached to the bridge.
+    /// An engine attaches pods to the bridge.
     #[prost(bool, tag = "6")]
     pub has_engine: bool,
     /// The servers, as `HOST:PORT`. No range may hide them.

@@ -11,11 +11,11 @@
 mod closed_ports;
 mod conntrack;
 mod firewall;
-mod interfaces;
+pub(crate) mod interfaces;
 mod kernel_tunnel;
-mod locks;
+pub(crate) mod locks;
 mod messages;
-mod name_server;
+pub(crate) mod name_server;
 mod netlink;
 mod probes;
 mod response_cache;
@@ -27,7 +27,7 @@ mod user_tunnel;
 
 use std::collections::BTreeSet;
 use std::io::{self, Read, Write};
-use std::net::{SocketAddr, ToSocketAddrs};
+use std::net::{SocketAddr, SocketAddrV4, ToSocketAddrs};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
@@ -47,7 +47,7 @@ use self::tunnel::Tunnel;
 pub use self::tunnel::public_key;
 use crate::table::Layout;
 use crate::view::LOCAL;
-use crate::{BRIDGE, TUNNEL, View};
+use crate::{BRIDGE, DNS_PORT, TUNNEL, View};
 
 /// How often the daemon looks for what another program has removed, and repeats what has failed.
 const REPAIR_INTERVAL: Duration = Duration::from_secs(3);
@@ -188,7 +188,7 @@ impl Daemon {
             .context("there is no tunnel")?
             .set_peers(view, &self.setup.node)?;
         if changed.iter().any(|key| key.starts_with(LOCAL)) {
-            self.bridge_ports = interfaces::allow_hairpins()?;
+            self.bridge_ports = interfaces::set_up_ports()?;
         }
         rules
     }
@@ -217,7 +217,8 @@ impl Daemon {
         if !had_bridge {
             interfaces::attach_to_bridge(&self.bridge_ports)?;
         }
-        if self.setup.has_engine {
+        // Another program may load br_netfilter at any time.
+        if self.setup.has_engine || interfaces::has_bridge_filter() {
             interfaces::filter_bridge()?;
         }
         if self
@@ -225,7 +226,8 @@ impl Daemon {
             .as_ref()
             .is_none_or(|server| server.address != gateway(pod_cidr))
         {
-            self.name_server = Some(NameServer::start(gateway(pod_cidr), Arc::clone(&self.view))?);
+            let address = SocketAddrV4::new(gateway(pod_cidr), DNS_PORT);
+            self.name_server = Some(NameServer::start(address, Arc::clone(&self.view))?);
         }
         // Only now, so that names resolve without a gap.
         if self.lock.is_none() {

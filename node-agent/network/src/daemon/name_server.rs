@@ -18,8 +18,8 @@ use tokio::time::{sleep, timeout};
 
 use super::probes;
 use super::upstream::{MESSAGE_BYTES_MAX, Transport, Upstream, read_framed, write_framed};
+use crate::View;
 use crate::zone::{Lookup, TTL_SECONDS, lookup, start_of_authority};
-use crate::{DNS_PORT, View};
 
 /// The pause after an error of the listener, such as too many open files.
 const ACCEPT_PAUSE: Duration = Duration::from_secs(2);
@@ -36,7 +36,7 @@ const RECORD_BYTES_MIN: usize = 11;
 const ALIASES_MAX: usize = 8;
 
 /// Serves until it is dropped.
-pub(super) struct NameServer {
+pub(crate) struct NameServer {
     pub(super) address: Ipv4Addr,
     _tasks: JoinSet<()>,
 }
@@ -73,11 +73,9 @@ impl ConcurrencyLimit {
 }
 
 impl NameServer {
-    pub(super) fn start(address: Ipv4Addr, view: Arc<RwLock<View>>) -> Result<Self> {
-        let bind = |kind| {
-            bind(address, kind)
-                .with_context(|| format!("the name server cannot listen on {address}:{DNS_PORT}"))
-        };
+    pub(crate) fn start(address: SocketAddrV4, view: Arc<RwLock<View>>) -> Result<Self> {
+        let bind =
+            |kind| bind(address, kind).with_context(|| format!("the name server cannot listen on {address}"));
         let (udp, tcp) = (bind(SocketType::DGRAM)?, bind(SocketType::STREAM)?);
         net::listen(&tcp, 128)?;
         let resolver = Arc::new(Resolver {
@@ -90,14 +88,14 @@ impl NameServer {
         tasks.spawn(Arc::clone(&resolver).serve_udp(UdpSocket::from_std(udp.into())?));
         tasks.spawn(resolver.serve_tcp(TcpListener::from_std(tcp.into())?));
         Ok(Self {
-            address,
+            address: *address.ip(),
             _tasks: tasks,
         })
     }
 }
 
 /// Shares the port with the previous daemon.
-fn bind(address: Ipv4Addr, kind: SocketType) -> io::Result<OwnedFd> {
+fn bind(address: SocketAddrV4, kind: SocketType) -> io::Result<OwnedFd> {
     let socket = net::socket_with(
         AddressFamily::INET,
         kind,
@@ -105,7 +103,7 @@ fn bind(address: Ipv4Addr, kind: SocketType) -> io::Result<OwnedFd> {
         None,
     )?;
     sockopt::set_socket_reuseport(&socket, true)?;
-    net::bind(&socket, &SocketAddrV4::new(address, DNS_PORT))?;
+    net::bind(&socket, &address)?;
     Ok(socket)
 }
 

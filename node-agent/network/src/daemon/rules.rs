@@ -16,7 +16,7 @@ use super::{Setup, conntrack, firewall};
 use crate::endpoints::port_number;
 use crate::table::loader::{Loader, Refusal, Wanted};
 use crate::table::services::{self, Frontend, LocalFacts};
-use crate::table::{Layout, REMOVAL, policies};
+use crate::table::{Layout, REMOVAL, host_ports, policies};
 use crate::view::prefix_of;
 use crate::{View, listeners};
 
@@ -58,10 +58,10 @@ impl Rules {
         let prefix = prefix_of(Kind::Service);
         let (of_services, others): (Vec<_>, Vec<_>) =
             keys.into_iter().partition(|key| key.starts_with(&prefix));
-        let (mut parts, mut removed, mut current) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut parts, mut changed_frontends) = (Vec::new(), Vec::new());
         for key in of_services {
             let service = view.service(&key);
-            let (mut frontends, warnings) = service
+            let (frontends, warnings) = service
                 .map(|service| services::frontends(service, &facts))
                 .unwrap_or_default();
             parts.push(services::wanted(
@@ -69,6 +69,18 @@ impl Rules {
                 service,
                 services::part(&frontends, &facts),
             ));
+            replace(&mut self.warnings, &key, warnings);
+            changed_frontends.push((key, frontends));
+        }
+        if !others.is_empty() {
+            // First, because a transaction may have to be split.
+            parts.splice(..0, self.policy_parts(view, layout));
+            let frontends = host_ports::frontends(view, layout.pod_cidr);
+            parts.push(host_ports::wanted(&frontends));
+            changed_frontends.push((host_ports::NAME.to_owned(), frontends));
+        }
+        let (mut removed, mut current) = (Vec::new(), Vec::new());
+        for (key, mut frontends) in changed_frontends {
             let tcp: Vec<_> = frontends
                 .extract_if(.., |frontend| frontend.protocol == TCP)
                 .collect();
@@ -80,11 +92,6 @@ impl Rules {
                 removed.extend(old);
                 current.extend(frontends);
             }
-            replace(&mut self.warnings, &key, warnings);
-        }
-        if !others.is_empty() {
-            // First, because a transaction may have to be split.
-            parts.splice(..0, self.policy_parts(view, layout));
         }
         let base = self.facts.replace(facts).is_none().then(|| layout.script());
         let loaded = self.loader.load(base.as_deref(), parts, now, &mut run_nft);

@@ -57,10 +57,12 @@ impl Layout {
         let (Ranges { pods, services }, own) = (self.ranges, self.pod_cidr);
         let (dns, node) = (self.ranges.dns_address(), gateway(own));
         format!(
-            r#"chain services {{
+            r#"chain host-ports {{ }}
+            chain services {{
                 ip daddr {dns} meta l4proto {{ tcp, udp }} th dport 53 dnat ip to {node}:{DNS_PORT}
                 ip daddr {services} ct mark set ct mark | {SERVICE_MARK} ip daddr . meta l4proto . th dport vmap @cluster-ips
                 ip daddr != 127.0.0.0/8 ip daddr != {own} fib daddr type local meta l4proto . th dport vmap @node-ports
+                ip daddr != 127.0.0.0/8 fib daddr type local jump host-ports
             }}
             chain nat-prerouting {{ type nat hook prerouting priority -101; jump services; }}
             chain nat-output {{ type nat hook output priority -101; jump services; }}

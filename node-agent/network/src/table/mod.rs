@@ -4,6 +4,7 @@
 //! names and rules are made of numbers and addresses only, so no text of a user reaches a script.
 
 mod base;
+pub(crate) mod host_ports;
 pub(crate) mod loader;
 pub(crate) mod policies;
 pub(crate) mod services;

@@ -43,7 +43,7 @@ pub(crate) struct Frontend {
     /// The clients that may connect; `None` for all.
     pub(crate) sources: Option<Arc<[Ipv4Net]>>,
     /// 0 without session affinity.
-    affinity_seconds: u32,
+    pub(super) affinity_seconds: u32,
 }
 
 /// The frontends of a Service, and a warning for each one that the node cannot have.

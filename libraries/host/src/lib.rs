@@ -25,6 +25,8 @@ pub use key_digest::{KeyDigest, MalformedDigest};
 pub use network::{
     ByteStream, Connection, Encryption, Listener, LocalListener, Network, POD_SOURCE, Peer, PeerIdentity,
 };
+#[cfg(target_os = "linux")]
+pub use system::{ContainersOnLoopback, mark_as_container};
 pub use tasks::{spawn, spawn_in};
 pub use traffic::Traffic;
 pub use workers::Workers;

@@ -21,6 +21,8 @@ use tokio::time::Instant;
 
 pub(crate) use disk::SystemDisk;
 pub(crate) use network::{SystemNetwork, reset_on_close};
+#[cfg(target_os = "linux")]
+pub use socket_owner::containers::{ContainersOnLoopback, mark_as_container};
 pub(crate) use workers::SystemWorkers;
 
 use crate::clock::BOOT_CLOCK;

@@ -66,8 +66,8 @@ pub(super) enum BlockReason {
     OtherUser(u32),
     /// The connection is on loopback, but its user is not known, for this reason.
     #[error(
-        "refused a connection, because it is not known which user of this machine made it ({0}); to answer all users, start the server with \
-         --local-users all"
+        "refused a connection, because it is not known which user of this machine made it ({0}); use an invitation (`bosun invite`) or, \
+         if all users and pods of this machine may control the cluster, start the server with --local-users all"
     )]
     UnidentifiedUser(String),
     /// Another machine has connected in plain text, or this one by an address that is not loopback.

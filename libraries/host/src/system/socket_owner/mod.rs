@@ -2,6 +2,8 @@
 //! it about one socket, and [`socket_table`] reads the list of all of them where that is not allowed.
 
 #[cfg(target_os = "linux")]
+pub(super) mod containers;
+#[cfg(target_os = "linux")]
 mod sock_diag;
 mod socket_table;
 
@@ -43,6 +45,8 @@ struct Socket {
     uid: u32,
     /// 0 if no process has the socket any more. The kernel then names root as its user.
     inode: u64,
+    /// The ID of the control group (version 2) in which it was created, if the kernel says it.
+    control_group: Option<u64>,
 }
 
 impl Socket {
@@ -86,10 +90,24 @@ impl OwnUser {
             return PeerIdentity::Unknown;
         }
         let is_connected = || stream.peer_addr().is_ok();
-        let mut socket = sock_diag::find(client, server);
-        // The list takes milliseconds to read, so a client that has gone is not looked up in it.
-        if socket.is_err() && is_connected() {
-            socket = socket_table::find(client, server);
+        let find = || match sock_diag::find(client, server) {
+            // The list takes milliseconds to read, so a client that has gone is not looked up in it.
+            Err(_) if is_connected() => socket_table::find(client, server),
+            found => found,
+        };
+        let mut socket = find();
+        #[cfg(target_os = "linux")]
+        if let Ok(first) = socket
+            && first.is_open()
+        {
+            socket = if containers::may_have(&first) {
+                Err(io::Error::other(
+                    "it may be a pod from an image, which needs a token",
+                ))
+            } else {
+                // A container that has ended meanwhile is no longer announced. But then its socket is closed.
+                find()
+            };
         }
         // If our end is still connected, the socket is its other end. Otherwise it may be a later one on the same port.
         if !is_connected() {
@@ -182,6 +200,7 @@ mod tests {
         state: 1,
         uid: 1000,
         inode: 7,
+        control_group: None,
     };
 
     fn identify(own_user: OwnUser, socket: io::Result<Socket>) -> String {

@@ -14,8 +14,12 @@ use super::Socket;
 const HEADER_BYTES: usize = 16;
 /// A header and a `struct inet_diag_req_v2`.
 const QUESTION_BYTES: u32 = 16 + 56;
-/// A header and a `struct inet_diag_msg`. The kernel cuts off what follows, which nobody needs here.
+/// A header and a `struct inet_diag_msg`. Attributes follow.
 const ANSWER_BYTES: usize = HEADER_BYTES + 72;
+/// The kernel cuts off further attributes.
+const ATTRIBUTES_BYTES_MAX: usize = 128;
+/// The attribute `INET_DIAG_CGROUP_ID`.
+const CONTROL_GROUP: u16 = 21;
 
 /// Types of messages: `SOCK_DIAG_BY_FAMILY` and `NLMSG_ERROR`.
 const SOCKET: u16 = 20;
@@ -36,7 +40,7 @@ pub(super) fn find(local: SocketAddr, remote: SocketAddr) -> io::Result<Socket> 
     let protocol = Some(netlink::SOCK_DIAG);
     let kernel = socket_with(AddressFamily::NETLINK, SocketType::DGRAM, flags, protocol)?;
     send(&kernel, &question(local, remote), SendFlags::empty())?;
-    let mut answer = [0_u8; ANSWER_BYTES];
+    let mut answer = [0_u8; ANSWER_BYTES + ATTRIBUTES_BYTES_MAX];
     // The kernel answers before `send` returns, so there is nothing to wait for.
     let (length, _) = recv(&kernel, &mut answer, RecvFlags::empty())?;
     parse(&answer[..length])
@@ -81,6 +85,7 @@ fn parse(answer: &[u8]) -> io::Result<Socket> {
             state: u8::from_ne_bytes(field(answer, HEADER_BYTES + 1)?),
             uid: u32::from_ne_bytes(field(answer, HEADER_BYTES + 64)?),
             inode: u32::from_ne_bytes(field(answer, HEADER_BYTES + 68)?).into(),
+            control_group: control_group(answer),
         }),
         ERROR => {
             let negative = i32::from_ne_bytes(field(answer, HEADER_BYTES)?);
@@ -88,6 +93,16 @@ fn parse(answer: &[u8]) -> io::Result<Socket> {
         }
         other => Err(io::Error::other(format!("netlink message of type {other}"))),
     }
+}
+
+/// Each attribute begins with its length and its type, and is padded to a multiple of four bytes.
+fn control_group(answer: &[u8]) -> Option<u64> {
+    let mut offset = ANSWER_BYTES;
+    while u16::from_ne_bytes(field(answer, offset + 2).ok()?) != CONTROL_GROUP {
+        let length = u16::from_ne_bytes(field(answer, offset).ok()?);
+        offset += usize::from(length).max(4).next_multiple_of(4);
+    }
+    field(answer, offset + 4).ok().map(u64::from_ne_bytes)
 }
 
 /// The bytes of a field that begins at `offset`.
@@ -135,7 +150,10 @@ mod tests {
             state: 1,
             uid: 61_234,
             inode: 42_771,
+            control_group: None,
         };
+        let attributes = bytes("050008000000000008000f00000000000c00150001000000000000000600160052000000");
+        assert_eq!(control_group(&[answer.clone(), attributes].concat()), Some(1));
         assert_eq!(parse(&answer).unwrap(), expected);
         for length in 0..answer.len() {
             let error = parse(&answer[..length]).unwrap_err();

@@ -50,6 +50,7 @@ fn find_in(table: &str, local: SocketAddr, remote: SocketAddr) -> Option<Socket>
             state: u8::from_str_radix(columns.next()?, 16).ok()?,
             uid: columns.nth(3)?.parse().ok()?,
             inode: columns.nth(1)?.parse().ok()?,
+            control_group: None,
         })
     })
 }

@@ -65,6 +65,11 @@ impl TestDirectory {
             .env("TMPDIR", self.path("tmp"))
             .env_remove("XDG_DATA_HOME")
             .env_remove("XDG_CONFIG_HOME")
+            .env_remove("XDG_CACHE_HOME")
+            // No test gets an image from a public registry or from the machine's Docker, even by a mistyped command.
+            .env("BOSUN_REGISTRY_MIRROR", "none")
+            .env("DOCKER_HOST", "unix:///nonexistent")
+            .env_remove("DOCKER_CONFIG")
             .env_remove("BOSUN_INVITATION")
             .env_remove("BOSUN_SERVER")
             .env_remove("BOSUN_LOG")

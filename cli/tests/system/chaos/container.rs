@@ -63,7 +63,9 @@ impl Compose {
                 concat!(env!("CARGO_MANIFEST_DIR"), "/../docker-compose.yml"),
                 "-f",
             ])
-            .arg(&self.changes);
+            .arg(&self.changes)
+            .env("BOSUN_REGISTRY_MIRROR", "none")
+            .env_remove("BOSUN_RUNTIME");
         command
     }
 

@@ -2,8 +2,11 @@
 //! and judges.
 
 use super::apply::{self, Conflicts};
+use super::chaos_images;
 use super::kubeconfig::kubeconfig;
 use crate::command_context::CommandContext;
+use crate::daemons::images::RegistryOptions;
+use crate::daemons::local_nodes;
 use crate::duration;
 use crate::failure::{AlreadyReported, ExitWith, UsageError};
 use crate::manifest::{ManifestObject, Manifests, Purpose};
@@ -13,6 +16,8 @@ use crate::verbs::shared_options::ManifestFiles;
 use anyhow::{Context as _, Result, anyhow};
 use bosun_chaos::trial::{CHOICES, Choice, Finding, Moment, Plan, Report, Status, Trial};
 use bosun_local_cluster::{Cluster, Layout, Needs, Network, remove_directory};
+use bosun_runtime::RuntimeKind;
+use bosun_runtime::images::Store;
 use clap::Args as ClapArgs;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use std::os::unix::fs::DirBuilderExt;
@@ -29,7 +34,7 @@ const APPLY_MAX: Duration = Duration::from_secs(30);
 /// The arguments of `chaos`.
 #[derive(Debug, ClapArgs)]
 #[command(
-    after_help = "Three servers and three nodes run as processes, and so do the containers, without their images. The exit code is 0 if \
+    after_help = "Three servers and three nodes run as processes. Images are pulled before the first fault. The exit code is 0 if \
                   everything held, 1 if not, and 2 if there was no trial.\n\nExamples:\n  bosun chaos app.yaml\n  bosun chaos app.yaml --faults \
                   kill-node,kill-both --duration 5m\n  bosun chaos app.yaml --check './verify.sh' --html report.html"
 )]
@@ -66,6 +71,17 @@ pub(crate) struct Args {
     /// Write the report as a web page, with the timeline drawn
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
+    /// What runs containers: builtin (images), mixed (programs of this machine, and images for pods that could not run otherwise), or
+    /// process (no images)
+    #[arg(long, value_name = "RUNTIME", default_value = "mixed", hide_possible_values = true, value_parser = runtime_parser())]
+    runtime: RuntimeKind,
+    #[command(flatten)]
+    registries: RegistryOptions,
+}
+
+/// The containers of an engine would survive the death of their node.
+fn runtime_parser() -> impl TypedValueParser<Value = RuntimeKind> {
+    PossibleValuesParser::new(["builtin", "mixed", "process"]).try_map(|name| name.parse::<RuntimeKind>())
 }
 
 fn fault_parser() -> impl TypedValueParser<Value = Choice> {
@@ -79,7 +95,7 @@ fn fault_parser() -> impl TypedValueParser<Value = Choice> {
 }
 
 /// Carries out a trial.
-pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
+pub(crate) async fn run(context: &CommandContext, mut args: Args) -> Result<()> {
     let files = ManifestFiles {
         files: [args.files.clone(), args.filename.clone()].concat(),
         recursive: false,
@@ -96,9 +112,29 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
         listed.with_context(|| format!("cannot write a report to {}", file.display()))?;
     }
     let (context, stop) = (context.clone(), Stop::listen());
+    let registries = args
+        .registries
+        .clone()
+        .for_temporary_cluster(&context.environment);
+    let settings = registries.settings(&context.environment, &*context.host.disk, Path::new("."))?;
+    let store = registries
+        .image_dir
+        .is_some()
+        .then(|| Store::new(context.host.clone(), settings));
+    let images = tokio::select! {
+        images = chaos_images::pull(&context, store.as_ref(), &objects, &args.runtime) => images?,
+        () = stop.requested() => return Err(ExitWith(INTERRUPTED).into()),
+    };
+    args.registries = RegistryOptions {
+        registry_mirror: vec!["none".parse().expect("it is a mirror")],
+        image_dir: store.map(|store| store.directory().to_owned()),
+        local_images: registries.local_images,
+        ..RegistryOptions::default()
+    };
+    let has_images = !images.is_empty();
     // The thread may go into the network of the cluster, and takes the threads of its runtime with it.
     let (sender, result) = tokio::sync::oneshot::channel();
-    let trial = move || drop(sender.send(in_own_thread(&context, &args, &objects, &stop)));
+    let trial = move || drop(sender.send(in_own_thread(&context, &args, &objects, has_images, &stop)));
     #[expect(
         clippy::disallowed_methods,
         reason = "no worker may change its network namespace"
@@ -109,14 +145,11 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
         .map_err(|_| anyhow!("the trial has ended by a defect"))?
 }
 
-#[expect(
-    clippy::disallowed_methods,
-    reason = "the cluster is made of real files and processes"
-)]
 fn in_own_thread(
     context: &CommandContext,
     args: &Args,
     objects: &[ManifestObject],
+    has_images: bool,
     stop: &Stop,
 ) -> Result<()> {
     let (faults, network) = choose_faults(&args.faults, context.terminal)?;
@@ -141,7 +174,13 @@ fn in_own_thread(
     made.with_context(|| format!("cannot create {}", directory.display()))?;
     let report = runtime.block_on(async {
         let trial = async {
-            let mut cluster = Layout::new(std::env::current_exe()?, &directory).start(network)?;
+            let mut layout = Layout::new(std::env::current_exe()?, &directory);
+            local_nodes::configure(&mut layout, &args.runtime, &args.registries, &context.environment);
+            if has_images && network.is_some() {
+                // Relays do not reach the addresses of pods in the network namespace of another node.
+                layout.pod_network = "auto";
+            }
+            let mut cluster = layout.start(network)?;
             let mut report = try_out(context, &mut cluster, objects, &plan).await?;
             for command in &args.check {
                 report.add(check(context, &cluster, &directory, command).await?);
@@ -155,20 +194,31 @@ fn in_own_thread(
             report = trial => report,
         }
     });
-    if let Err(error) = remove_directory(&directory) {
+    if let Err(error) = remove(&directory) {
         context
             .terminal
             .warning(&format!("cannot remove {}: {error:#}", directory.display()));
     }
-    let report = report?;
-    let json = serde_json::to_string_pretty(&report)? + "\n";
+    conclude(&report?, args, context.terminal)
+}
+
+/// Removes the cluster's directory, also the files that containers have written as other users.
+fn remove(directory: &std::path::Path) -> anyhow::Result<()> {
+    let retry = |error| bosun_runtime::images::retry_removal(directory, error);
+    remove_directory(directory).or_else(|error| Ok(retry(error.downcast()?)?))
+}
+
+/// Writes the reports and prints the verdict. Fails unless everything has held.
+#[expect(clippy::disallowed_methods, reason = "the user has named these files")]
+fn conclude(report: &Report, args: &Args, terminal: Terminal) -> Result<()> {
+    let json = serde_json::to_string_pretty(report)? + "\n";
     let written = [(&args.json, json), (&args.html, report.html())].map(|(file, text)| {
         let write = |file: &PathBuf| {
             std::fs::write(file, text).with_context(|| format!("cannot write {}", file.display()))
         };
         file.as_ref().map_or(Ok(()), write)
     });
-    print_verdict(&report, context.terminal)?;
+    print_verdict(report, terminal)?;
     written.into_iter().collect::<Result<()>>()?;
     if report.held {
         Ok(())

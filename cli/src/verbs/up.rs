@@ -4,23 +4,27 @@
 use crate::command_context::{CommandContext, DEFAULT_SERVER};
 use crate::daemons::agent_shutdown::ShutdownLimit;
 use crate::daemons::embedded::{self, Embedded, Settings};
+use crate::daemons::images::RegistryOptions;
+use crate::daemons::local_nodes;
 use crate::daemons::local_users::LocalUsersOption;
 use crate::daemons::runtime::{self, RuntimeOption};
 use crate::daemons::traces;
 use crate::daemons::webhooks::WebhooksOption;
+use crate::failure::UsageError;
 use crate::host_names::{self, parse_host_name};
 use crate::output::terminal::print_line;
 use crate::signals::Stop;
 use anyhow::Result;
 use bosun_local_cluster::Layout;
 use bosun_node_agent::ResourceOption;
+use bosun_runtime::RuntimeKind;
 use bosun_runtime::supervisor::Lifetime;
 use clap::Args as ClapArgs;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// The options that a cluster of several processes does not have. It is for trying things out on one machine.
-const ONLY_EMBEDDED: [&str; 4] = ["runtime", "allow_hosts", "insecure_plaintext", "local_users"];
+const ONLY_EMBEDDED: [&str; 3] = ["allow_hosts", "insecure_plaintext", "local_users"];
 
 /// The arguments of `up`.
 #[derive(Debug, ClapArgs)]
@@ -37,10 +41,13 @@ pub(crate) struct Args {
     /// Run this many nodes, likewise
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(1..=99), conflicts_with_all = ONLY_EMBEDDED)]
     nodes: Option<u8>,
-    /// What runs containers: process (programs of this machine, without images), containerd, docker, or auto, which takes an engine if
-    /// there is one. An engine may be followed by =SOCKET
-    #[arg(long, value_name = "RUNTIME", default_value = "process", value_parser = runtime::parse)]
-    runtime: RuntimeOption,
+    /// What runs containers: builtin (images), mixed (programs of this machine, and images for pods that could not run otherwise),
+    /// process (no images), containerd, docker, or auto, which takes an engine if there is one, else mixed. An engine may be followed by
+    /// =SOCKET [default: mixed, unless the data directory has used builtin or process]
+    #[arg(long, value_name = "RUNTIME", value_parser = runtime::parse)]
+    runtime: Option<RuntimeOption>,
+    #[command(flatten)]
+    registries: RegistryOptions,
     /// Devices for containers, as a count or as a list of names or paths, such as nvidia.com/gpu=2; may be given several times
     /// [default: NVIDIA's GPUs and the devices of CDI specifications]
     #[arg(long, value_name = "NAME=DEVICES")]
@@ -71,6 +78,19 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     let mut layout = Layout::new(program, &data_directory.join("machines"));
     (layout.servers, layout.nodes, layout.listen) =
         (args.servers.unwrap_or(1), args.nodes.unwrap_or(1), args.listen);
+    let first_node = layout.directory.join("node-1/data");
+    let RuntimeOption::Kind(kind @ (RuntimeKind::Process | RuntimeKind::Mixed | RuntimeKind::Builtin)) = args
+        .runtime
+        .unwrap_or_else(|| default_runtime(context, &first_node))
+    else {
+        let message = "--runtime: a cluster of --servers or --nodes cannot use an engine; choose builtin, mixed or process";
+        return Err(UsageError::new(message).into());
+    };
+    // The nodes share one store, so each image is pulled once.
+    let mut registries = args.registries.for_local_cluster();
+    let images = registries.settings(&context.environment, &*context.host.disk, &layout.directory)?;
+    registries.image_dir = Some(images.directory);
+    local_nodes::configure(&mut layout, &kind, &registries, &context.environment);
     layout.server_options = args.webhooks.words();
     let limit = args.limit.shutdown_timeout;
     layout
@@ -83,6 +103,8 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
 
 async fn run_embedded(context: &CommandContext, args: Args, data_directory: PathBuf) -> Result<()> {
     let own_names = host_names::names(&*context.host.disk, args.insecure_plaintext);
+    let agent_directory = data_directory.join(embedded::AGENT_DIRECTORY);
+    let registries = args.registries.for_local_cluster();
     let settings = Settings {
         data_directory: data_directory.clone(),
         listen: args.listen,
@@ -92,7 +114,10 @@ async fn run_embedded(context: &CommandContext, args: Args, data_directory: Path
         webhooks: Some(args.webhooks.client(&context.environment)),
         traces: traces::settings(&context.environment, &*context.host.disk),
         containers: Lifetime::TheirOwn,
-        runtime: args.runtime,
+        runtime: args
+            .runtime
+            .unwrap_or_else(|| default_runtime(context, &agent_directory)),
+        images: registries.settings(&context.environment, &*context.host.disk, &agent_directory)?,
         resources: args.resource,
     };
     let stop = Stop::listen();
@@ -141,4 +166,14 @@ async fn run_embedded(context: &CommandContext, args: Args, data_directory: Path
             cluster.stop(args.limit, &stop, context.terminal).await
         }
     }
+}
+
+fn default_runtime(context: &CommandContext, agent_directory: &Path) -> RuntimeOption {
+    let kind = runtime::without_engine(&context.host, agent_directory);
+    if kind == RuntimeKind::Process {
+        context
+            .terminal
+            .note("This cluster ignores images, as it did before; --runtime mixed or builtin runs them.");
+    }
+    RuntimeOption::Kind(kind)
 }

@@ -39,6 +39,8 @@ pub struct Layout {
     pub server_options: Vec<String>,
     /// More options of `bosun agent`.
     pub agent_options: Vec<String>,
+    /// More environment variables of the programs. Those of [`Layout::new`] keep them from asking any registry.
+    pub variables: Vec<(&'static str, OsString)>,
     /// The value of `bosun agent --network`.
     pub pod_network: &'static str,
     /// A command that runs each server, such as `nice`. It may be empty.
@@ -75,6 +77,7 @@ impl Layout {
             listen: (Ipv4Addr::LOCALHOST, 0).into(),
             server_options: Vec::new(),
             agent_options: ["--runtime", "process"].map(str::to_owned).into(),
+            variables: vec![("BOSUN_REGISTRY_MIRROR", "none".into())],
             pod_network: "relay",
             server_wrapper: Vec::new(),
             agent_wrapper: Vec::new(),
@@ -116,6 +119,13 @@ impl Layout {
         self.write_command_lines(&mut servers, &mut nodes, &addresses, network.as_ref());
         if self.has_breakable_servers && network.is_some() {
             make_breakable(&mut servers)?;
+        }
+        if network.is_some() && self.pod_network != "relay" {
+            // The lock files of network daemons end with the namespace.
+            let own_locks = "mkdir -p /run/bosun-network; mount -t tmpfs chaos /run/bosun-network";
+            nodes
+                .iter()
+                .try_for_each(|node| node.in_data_directory(own_locks))?;
         }
         let boxed = |machines: Vec<Processes>| {
             machines
@@ -180,6 +190,7 @@ impl Layout {
             wall_clock: None,
             program: self.program.clone(),
             arguments: Vec::new(),
+            variables: self.variables.clone(),
             wrapper: Vec::new(),
             supervision: self.supervision,
             process: None,

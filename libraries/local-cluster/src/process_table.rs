@@ -14,7 +14,7 @@ const CGROUPS: &str = "/sys/fs/cgroup";
 #[derive(Clone, Debug)]
 pub struct Entry {
     pub(crate) pid: i32,
-    /// It is the server, the agent or the supervisor.
+    /// It is the server, the agent, the supervisor or the network daemon.
     pub(crate) is_bosun: bool,
     /// The output of its container, if it belongs to one.
     pub output: Option<PathBuf>,
@@ -39,15 +39,21 @@ pub fn below(program: &Path, directory: &Path) -> Vec<Entry> {
         };
         let is_inside = |path: &&[u8]| Path::new(OsStr::from_bytes(path)).starts_with(directory);
         let environment = read(pid, "environ");
-        let mut variables = environment.split(|byte| *byte == 0);
-        let output = variables.find_map(|variable| variable.strip_prefix(OUTPUT_VARIABLE).filter(is_inside));
+        let inside = |name: &[u8]| {
+            let mut variables = environment.split(|byte| *byte == 0);
+            variables.find_map(|variable| variable.strip_prefix(name).filter(is_inside))
+        };
+        let output = inside(OUTPUT_VARIABLE);
+        // The network daemon outlives its agent, and has no path among its arguments.
+        let is_daemon = output.is_none() && inside(b"HOME=").is_some();
         let is_program = executable(pid).trim_end_matches(" (deleted)") == program.as_os_str();
         let process = Entry {
             pid,
             is_bosun: is_program
-                && read(pid, "cmdline")
-                    .split(|byte| *byte == 0)
-                    .any(|word| is_inside(&word)),
+                && (is_daemon
+                    || read(pid, "cmdline")
+                        .split(|byte| *byte == 0)
+                        .any(|word| is_inside(&word))),
             output: output.map(|path| OsStr::from_bytes(path).into()),
             is_stopped: matches!(state, "T" | "t"),
         };
@@ -66,7 +72,36 @@ pub fn below(program: &Path, directory: &Path) -> Vec<Entry> {
         }
         next += 1;
     }
+    assign_to_images(&mut found);
     found
+}
+
+/// In a container from an image, only init has the variable. The other processes are children of the supervisor, and init's /proc
+/// shows their PID namespace.
+fn assign_to_images(processes: &mut [Entry]) {
+    let is_unassigned = |process: &Entry| !process.is_bosun && process.output.is_none();
+    if !processes.iter().any(is_unassigned) {
+        return;
+    }
+    let namespace = |process: PathBuf| std::fs::read_link(process.join("ns/pid")).ok();
+    let mut outputs = BTreeMap::new();
+    for init in processes
+        .iter()
+        .filter(|process| process.output.is_some() && process.is_init())
+    {
+        let seen = std::fs::read_dir(format!("/proc/{}/root/proc", init.pid))
+            .into_iter()
+            .flatten();
+        let seen: Vec<_> = seen.filter_map(|entry| namespace(entry.ok()?.path())).collect();
+        // An init that has not mounted its own /proc yet sees all processes.
+        if namespace("/proc/self".into()).is_some_and(|own| !seen.contains(&own)) {
+            outputs.extend(seen.into_iter().map(|namespace| (namespace, init.output.clone())));
+        }
+    }
+    for process in processes.iter_mut().filter(|process| is_unassigned(process)) {
+        process.output =
+            namespace(format!("/proc/{}", process.pid).into()).and_then(|own| outputs.get(&own)?.clone());
+    }
 }
 
 impl Entry {
@@ -80,8 +115,11 @@ impl Entry {
             says("freezer.state", "FROZEN") || says("cgroup.freeze", "1")
         };
         // The init process of a container is Bosun's, and is not paused with it.
-        let is_init = executable(self.pid).starts_with("/memfd:");
-        (!self.is_stopped && !is_init && !self.control_groups().iter().any(is_frozen)).then_some(uid)
+        (!self.is_stopped && !self.is_init() && !self.control_groups().iter().any(is_frozen)).then_some(uid)
+    }
+
+    fn is_init(&self) -> bool {
+        executable(self.pid).starts_with("/memfd:")
     }
 
     /// The folders of the control groups that a supervisor has created for its container.

@@ -40,6 +40,7 @@ pub struct Processes {
     /// The words before the program in its command line.
     pub(crate) wrapper: Vec<String>,
     pub(crate) arguments: Vec<OsString>,
+    pub(crate) variables: Vec<(&'static str, OsString)>,
     pub(crate) supervision: Supervision,
     pub(crate) process: Option<Process>,
     /// How its program has last ended by itself, once [`Machine::pid`] has noticed that.
@@ -133,6 +134,7 @@ impl Machine for Processes {
             .args(&self.arguments)
             .env_remove("BOSUN_SERVER")
             .env_remove("BOSUN_INVITATION")
+            .envs(self.variables.iter().cloned())
             .env("HOME", &self.directory)
             .stdin(Stdio::null())
             .stdout(Stdio::null());

@@ -1,0 +1,143 @@
+//! Pulls the images of `bosun chaos` before its cluster starts. A pull would distort the verdict, and nodes whose links can be cut
+//! reach no registry.
+
+use crate::command_context::CommandContext;
+use crate::manifest::ManifestObject;
+use anyhow::{Context as _, Result, bail};
+use bosun_core::kinds::{self, pod_security};
+use bosun_node_agent::pod::pull_secrets;
+use bosun_node_agent::pod::settings::KnownSettings;
+use bosun_proto::Object;
+use bosun_proto::core_v1::{Container, Pod};
+use bosun_proto::pod_runtime::{ImageNeed, NodeRuntime, program};
+use bosun_runtime::images::{ImageError, Progress, PullPolicy, Request, Store};
+use bosun_runtime::{DEFAULT_PATH, RuntimeKind};
+use std::fs::File;
+use std::path::Path;
+
+/// An image that a pod of the manifests may get.
+struct Wanted {
+    request: Request,
+    /// Without the image, the pod is a host process.
+    is_optional: bool,
+}
+
+/// Returns a lock for each image, which keeps the nodes from collecting it.
+#[expect(clippy::disallowed_methods, reason = "the image store is on the real disk")]
+pub(super) async fn pull(
+    context: &CommandContext,
+    store: Option<&Store>,
+    manifests: &[ManifestObject],
+    runtime: &RuntimeKind,
+) -> Result<Vec<File>> {
+    let runtime = match runtime {
+        RuntimeKind::Mixed => NodeRuntime::Mixed,
+        RuntimeKind::Builtin => NodeRuntime::Builtin,
+        RuntimeKind::Process | RuntimeKind::Containerd(_) | RuntimeKind::Docker(_) => return Ok(Vec::new()),
+    };
+    let mut objects: Vec<Object> = manifests.iter().map(|manifest| manifest.object.clone()).collect();
+    objects.iter_mut().for_each(kinds::fill_defaults);
+    let mut locks = Vec::new();
+    for Wanted {
+        mut request,
+        is_optional,
+    } in wanted(&objects, runtime, Path::is_file)
+    {
+        let store = store.context("there is no place for images: set HOME or --image-dir")?;
+        let (name, progress) = (request.name.clone(), Progress::default());
+        context.terminal.note(&format!("getting image {name:?}"));
+        let mut image = store.get(request.clone(), &progress).await;
+        if let Err(ImageError::Pull {
+            problem,
+            is_on_node: true,
+        }) = &image
+        {
+            context
+                .terminal
+                .warning(&format!("image {name:?} may be outdated: {problem}"));
+            request.policy = PullPolicy::IfMissing;
+            image = store.get(request, &progress).await;
+        }
+        match image {
+            Ok(image) => {
+                let lock = File::open(image.lock)?;
+                lock.lock_shared()?;
+                locks.push(lock);
+            }
+            Err(error) if is_optional => context.terminal.warning(&format!(
+                "cannot pull image {name:?}, so its pods are host processes: {error}"
+            )),
+            Err(error) => bail!("cannot pull image {name:?}: {error}"),
+        }
+    }
+    Ok(locks)
+}
+
+fn wanted(objects: &[Object], runtime: NodeRuntime, is_file: impl Fn(&Path) -> bool) -> Vec<Wanted> {
+    let (mut secrets, mut isolated) = (bosun_proto::node::Settings::default(), Vec::new());
+    for object in objects {
+        match object {
+            Object::Secret(secret) => secrets.secrets.push(bosun_proto::core_v1::Secret::clone(secret)),
+            Object::Namespace(namespace) if pod_security::needs_isolation(namespace) => {
+                isolated.push(&object.metadata().name);
+            }
+            _ => {}
+        }
+    }
+    let mut settings = KnownSettings::default();
+    settings.update(secrets);
+    let mut all: Vec<Wanted> = Vec::new();
+    for object in objects {
+        let Some((spec, _)) = kinds::pod_spec_and_path(object) else {
+            continue;
+        };
+        let namespace = &object.metadata().namespace;
+        let containers = || spec.init_containers.iter().chain(&spec.containers);
+        let gets_image = ImageNeed::of(spec, isolated.contains(&namespace)).gets_image(runtime);
+        if !gets_image.unwrap_or_else(|| containers().any(|container| lacks_program(container, &is_file))) {
+            continue;
+        }
+        let pod = Pod {
+            metadata: Some(object.metadata().clone()),
+            spec: Some(spec.clone().into()),
+            ..Pod::default()
+        };
+        for container in containers() {
+            let request = Request {
+                name: container.image.clone(),
+                namespace: namespace.clone(),
+                policy: bosun_node_agent::pod::images::pull_policy(container),
+                credentials: pull_secrets::find(&pod, &container.image, &settings).credentials,
+            };
+            let is_optional = gets_image.is_none();
+            match all.iter_mut().find(|earlier| earlier.request == request) {
+                Some(earlier) => earlier.is_optional &= is_optional,
+                None => all.push(Wanted { request, is_optional }),
+            }
+        }
+    }
+    all
+}
+
+/// Whether neither this machine nor a volume has the program. The agent decides later, and also expands variables.
+fn lacks_program(container: &Container, is_file: impl Fn(&Path) -> bool) -> bool {
+    let Some(name) = program(container) else {
+        return true;
+    };
+    let search = match container.env.iter().rfind(|variable| variable.name == "PATH") {
+        _ if name.contains('/') => "",
+        Some(path) => &path.value,
+        None => DEFAULT_PATH,
+    };
+    !search.split(':').any(|directory| {
+        let path = Path::new("/")
+            .join(&container.working_dir)
+            .join(directory)
+            .join(name);
+        is_file(&path)
+            || container
+                .volume_mounts
+                .iter()
+                .any(|mount| path.starts_with(&mount.mount_path))
+    })
+}

@@ -1,0 +1,90 @@
+//! Images in `bosun up` with several nodes, and in `bosun chaos`.
+
+use bosun_images_testing::{Registry, TestImage};
+use rustix::process::Signal;
+use serde_json::json;
+
+use crate::manifests::{job, replica_set};
+use crate::needs;
+use crate::ordinary_user::start_without_root;
+use crate::program::{Program, TestDirectory};
+
+/// Asks a server for its Secrets over loopback: from a host process, while a pod from an image has the same uid, and from that pod.
+fn only_host_processes_are_the_owner(start: fn(&TestDirectory, &str) -> Program) {
+    needs::root();
+    let (place, registry) = (TestDirectory::new(), Registry::start());
+    registry.push("library/app:latest", &TestImage::busybox());
+    let line = format!(
+        "up --nodes 1 --listen 127.0.0.1:0 --runtime builtin --registry-mirror {}",
+        registry.url()
+    );
+    let mut cluster = start(&place, &line);
+    let line = cluster.until("BOSUN_SERVER=");
+    let server = line.trim().rsplit_once('=').expect("an address").1;
+    let ask = format!("busybox wget -Y off -S -O /dev/null http://{server}/api/v1/secrets 2>&1; true");
+    let run = |line: &str| place.bosun(&format!("--server {server} {line}")).succeeded();
+    let mut stays = crate::manifests::pod("stays", &format!("{ask}; touch /tmp/asked; exec sleep 600"));
+    stays["spec"]["hostNetwork"] = json!(true);
+    stays["spec"]["terminationGracePeriodSeconds"] = json!(0);
+    stays["spec"]["containers"][0]["image"] = json!("app");
+    stays["spec"]["containers"][0]["readinessProbe"] =
+        json!({"exec": {"command": ["ls", "/tmp/asked"]}, "periodSeconds": 1});
+    run(&format!("apply -f {}", place.file("pod.yaml", stays.to_string())));
+    run("wait --for=condition=Ready pod/stays");
+    let in_exec = place
+        .start_with("exec -i stays -- sh", Some(server), &ask)
+        .end()
+        .succeeded();
+    for said in [run("logs stays"), in_exec] {
+        assert!(said.contains("403 Forbidden"), "{said}");
+    }
+    let mut on_host = job("host", &ask);
+    on_host["spec"]["template"]["spec"]["runtimeClassName"] = json!("bosun-host");
+    let said = run(&format!("run {}", place.file("job.yaml", on_host.to_string())));
+    assert!(said.contains("200 OK"), "{said}");
+    cluster.signal(Signal::INT);
+    cluster.end().succeeded();
+}
+
+#[test]
+fn a_pod_from_an_image_is_not_the_owner_with_or_without_root() {
+    needs::root();
+    needs::user_namespaces();
+    // Beside root's pod, the servers of other tests' ordinary users could not recognise root.
+    let _own_loopback = bosun_local_cluster::Network::make().expect("a network namespace");
+    only_host_processes_are_the_owner(TestDirectory::start);
+    only_host_processes_are_the_owner(start_without_root);
+}
+
+#[test]
+fn chaos_pulls_a_private_image_for_nodes_that_reach_no_registry() {
+    needs::root();
+    let (place, registry) = (TestDirectory::new(), Registry::start());
+    registry.push("team/app:latest", &TestImage::busybox());
+    registry.require_login("team/app", "alice", "secret");
+    let logins =
+        json!({"auths": {registry.address().to_string(): {"username": "alice", "password": "secret"}}});
+    let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "login"},
+        "type": "kubernetes.io/dockerconfigjson", "stringData": {".dockerconfigjson": logins.to_string()}});
+    let mut web = replica_set("web", 2);
+    let service = json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "web"},
+        "spec": {"selector": web["spec"]["selector"]["matchLabels"], "ports": [{"port": 80}]}});
+    web["spec"]["template"]["spec"] = json!({"imagePullSecrets": [{"name": "login"}],
+        "containers": [{"name": "main", "image": format!("{}/team/app", registry.address())}]});
+    let chaos = |manifests: String| {
+        let file = place.file("all.yaml", manifests);
+        place.bosun(&format!(
+            "chaos {file} --faults cut-leader --seed 1 --settle 20s --registry-mirror {}",
+            registry.url()
+        ))
+    };
+    let refused = chaos(web.to_string());
+    assert!(
+        refused.code == Some(2) && refused.stderr.contains("cannot pull image"),
+        "{refused:#?}"
+    );
+    // The Service holds only if the trial finds the processes of its pods.
+    let said = chaos(format!("{secret}\n---\n{web}\n---\n{service}")).succeeded();
+    assert!(said.contains("service/web"), "{said}");
+    assert_eq!(place.left_in_tmp(), [""; 0]);
+}

@@ -37,16 +37,19 @@ x-server: &server
 x-node: &node
   <<: *machine
   depends_on: *after-keys
-  # NET_ADMIN is for the network of pods, and the rest for their mounts, such as resolv.conf. Pods inherit these rights, with which
-  # they could leave the container: run only what you trust.
-  cap_add: [NET_ADMIN, SYS_ADMIN, SYS_NICE]
+  # NET_ADMIN is for the network of pods, SYS_PTRACE for `exec` in pods of other users, and the rest for images and mounts.
+  # Host processes inherit these rights, with which they could leave the container: run only what you trust.
+  cap_add: [NET_ADMIN, SYS_ADMIN, SYS_NICE, SYS_PTRACE]
   security_opt: ["apparmor:unconfined"]
   devices: [/dev/net/tun]
   sysctls: {net.ipv4.ip_forward: 1}
+  environment:
+    BOSUN_REGISTRY_MIRROR: ${BOSUN_REGISTRY_MIRROR:-}
+  # With BOSUN_RUNTIME=builtin, every pod runs from its image. By default, a pod does so only if the node lacks its program.
   command:
     - >-
       export BOSUN_INVITATION="$$(cat /invitation/nodes)";
-      exec bosun agent --node-name "$$(hostname)" --data-dir /var/lib/bosun
+      exec bosun agent --runtime ${BOSUN_RUNTIME:-mixed} --node-name "$$(hostname)" --data-dir /var/lib/bosun
 
 services:
   # At the first start, makes the keys that the servers share, and the invitation for the nodes, which do not get the keys.
@@ -94,7 +97,8 @@ services:
   node:
     <<: *node
     deploy: {replicas: 0}
-    volumes: ["invitation:/invitation:ro"]
+    # The overlay of a pod cannot be stored on the overlay of this container, so each gets a volume.
+    volumes: ["/var/lib/bosun", "invitation:/invitation:ro"]
 
   # At the first start, invites the client. A server takes programs on its own loopback address for its owner.
   invitation:
@@ -118,8 +122,7 @@ services:
     working_dir: /files
     command:
       - |
-        # Each l lengthens the queue of connections by one.
-        nc -llllllllllllllllllllllllllllllll -p ${BOSUN_PORT:-7604} -e nc -w 1 servers 7600 &
+        bosun gateway --listen 0.0.0.0:${BOSUN_PORT:-7604} --to servers:7600 &
         bosun login </root/invitation >/dev/null
         link='bosun ui --link --context admin@'$$GATEWAY' --server server-3:7600 --address 127.0.0.1:${BOSUN_PORT_3:-7603}'
         cat <<END

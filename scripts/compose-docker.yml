@@ -1,4 +1,4 @@
-# The nodes of docker-compose.yml with containers in place of processes: they use the machine's own Docker, and pods have images.
+# The nodes of docker-compose.yml with the machine's own Docker as their runtime.
 #     docker compose -f docker-compose.yml -f scripts/compose-docker.yml up -d
 # Data directories have the same path inside and outside, since Docker mounts the pods' volumes from there; and each node sees the
 # machine's processes, by which it notices ends without asking Docker. The containers of a node that is killed go on until it is back,

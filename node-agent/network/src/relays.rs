@@ -61,7 +61,7 @@ impl Plan {
     /// Names, and all relays for Services.
     pub fn new(view: &View, node: &str, addresses: Addresses) -> Self {
         Self::with_each_service(view, node, addresses.node, |plan, service| {
-            plan.add(view, service, addresses)
+            plan.add(view, service, addresses);
         })
     }
 

@@ -214,7 +214,7 @@ impl NameFile {
                     }
                     // The node's own servers may be on loopback, or have IPv6 addresses.
                     (Policy::Node, Some(server)) if self.private_server.is_some() => {
-                        base.servers = vec![server.to_string()]
+                        base.servers = vec![server.to_string()];
                     }
                     _ if self.has_own_network && !base.serves_pods() => {
                         base = read(ResolverConfig::OF_RESOLVED)

@@ -27,7 +27,7 @@ pub struct Routes {
     pub(super) names: View,
     service_range: Option<Ipv4Net>,
     /// By protocol and the address that a pod uses.
-    routes: BTreeMap<(u32, SocketAddrV4), Route>,
+    by_address: BTreeMap<(u32, SocketAddrV4), Route>,
 }
 
 #[derive(Debug)]
@@ -77,7 +77,7 @@ impl Routes {
 
     /// The addresses to try for a new connection, in this order. `turn` differs with each connection.
     pub(super) fn targets(&self, protocol: u32, ends: Ends, turn: u32) -> Vec<SocketAddrV4> {
-        if let Some(route) = self.routes.get(&(protocol, ends.destination)) {
+        if let Some(route) = self.by_address.get(&(protocol, ends.destination)) {
             let mut backends = route.backends.clone();
             // With a plain rotation, a client that uses two Services in turn would miss half of their backends.
             let scattered = turn.wrapping_mul(0x9e37_79b9) >> 16;
@@ -116,7 +116,7 @@ impl Routes {
                         .collect(),
                     has_affinity: service.affinity_seconds > 0,
                 };
-                self.routes
+                self.by_address
                     .insert((port.protocol, SocketAddrV4::new(address.into(), number)), route);
             }
         }
@@ -127,7 +127,7 @@ impl Routes {
             backends: vec![target],
             has_affinity: false,
         };
-        self.routes.insert((protocol, address), route);
+        self.by_address.insert((protocol, address), route);
     }
 }
 

@@ -48,6 +48,11 @@ impl Cluster {
         &self.servers.machines.addresses[0]
     }
 
+    /// The process ID of the agent.
+    pub(crate) fn agent_id(&self) -> anyhow::Result<u32> {
+        Ok(process_of(&*self.servers.machines.nodes[0])?.id())
+    }
+
     /// Resident memory of server and agent, in bytes.
     pub(crate) fn resident_bytes(&self) -> anyhow::Result<(u64, u64)> {
         let agent = process_of(&*self.servers.machines.nodes[0])?;

@@ -1,5 +1,5 @@
 //! Containers of an engine: how many Bosun runs per second, beside what the engine does without Bosun, and `runc run` without either,
-//! at the same concurrency.
+//! at the same concurrency. The built-in runtime is measured in the same run.
 
 use std::path::Path;
 use std::process::Command;
@@ -10,6 +10,7 @@ use anyhow::anyhow;
 use clap::Args;
 use serde_json::{Value, json};
 
+use crate::builtin_images::Builtin;
 use crate::cluster::Cluster;
 use crate::engine_alone;
 use crate::latency::true_spec;
@@ -38,6 +39,9 @@ pub(crate) struct Settings {
     /// How many at once.
     #[arg(long, default_value_t = 4)]
     at_once: i32,
+    /// The size of the image that the built-in runtime and containerd pull, made of files in /usr. 0 leaves that out.
+    #[arg(long, default_value_t = 500)]
+    pull_megabytes: u64,
 }
 
 pub(crate) async fn measure(settings: &Settings) -> anyhow::Result<()> {
@@ -46,6 +50,7 @@ pub(crate) async fn measure(settings: &Settings) -> anyhow::Result<()> {
         image,
         containers: count,
         at_once,
+        pull_megabytes,
     } = settings;
     let load = (*count, *at_once);
     let before = tokio::task::spawn_blocking(move || runc(load)).await??;
@@ -58,16 +63,22 @@ pub(crate) async fn measure(settings: &Settings) -> anyhow::Result<()> {
     pod.containers[0].image_pull_policy = "Never".into();
     pod.host_network = true;
     run_job(&cluster, "first", pod.clone(), (1, 1)).await?;
-    // In turn, so that whatever else the machine does is the same for both.
-    let (mut alone, mut engines_alone) = (Vec::new(), Vec::new());
+    let builtin = Builtin::start().await?;
+    // In turn, so that whatever else the machine does is the same for all.
+    let (mut alone, mut engines_alone, mut builtins_alone) = (Vec::new(), Vec::new(), Vec::new());
     for number in 0..SINGLES {
-        alone.push(run_job(&cluster, &format!("alone-{number}"), pod.clone(), (1, 1)).await?);
+        let name = format!("alone-{number}");
+        builtins_alone.push(run_job(&builtin.cluster, &name, builtin.short_pod(), (1, 1)).await?);
+        tokio::time::sleep(PAUSE).await;
+        alone.push(run_job(&cluster, &name, pod.clone(), (1, 1)).await?);
         tokio::time::sleep(PAUSE).await;
         engines_alone.push(engine_alone::run(runtime, image, (1, 1)).await?);
         tokio::time::sleep(PAUSE).await;
     }
     let elapsed = run_job(&cluster, "load", pod, load).await?;
     cluster.remove_jobs().await?;
+    let builtin_elapsed = run_job(&builtin.cluster, "load", builtin.short_pod(), load).await?;
+    builtin.cluster.remove_jobs().await?;
     let engine_after = engine_alone::run(runtime, image, load).await?;
     let after = tokio::task::spawn_blocking(move || runc(load)).await??;
     let count = usize::try_from(*count)?;
@@ -83,6 +94,19 @@ pub(crate) async fn measure(settings: &Settings) -> anyhow::Result<()> {
         Sorted::new(alone),
         Sorted::new(engines_alone)
     );
+    let rate = per_second(count, builtin_elapsed);
+    println!(
+        "by builtin: {rate:.1}/s, {:.1} times the rate by {runtime} and {:.1} times that of `runc run`; one container: {}",
+        rate / ours,
+        rate / runc,
+        Sorted::new(builtins_alone)
+    );
+    if let Some(socket) = engine_alone::containerd_socket(runtime)?.filter(|_| *pull_megabytes > 0) {
+        println!(
+            "{}",
+            builtin.compare_pulls(&cluster, socket, *pull_megabytes).await?
+        );
+    }
     Ok(())
 }
 

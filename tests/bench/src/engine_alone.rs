@@ -34,19 +34,23 @@ struct Worked {
     left: Vec<String>,
 }
 
+/// The socket of the containerd that `runtime` names. `None` for Docker.
+pub(crate) fn containerd_socket(runtime: &str) -> anyhow::Result<Option<&str>> {
+    match runtime.split_once('=').unwrap_or((runtime, "")) {
+        ("docker", _) => Ok(None),
+        ("containerd", "") => Ok(Some("/run/containerd/containerd.sock")),
+        ("containerd", socket) => Ok(Some(socket)),
+        _ => bail!("there is no engine in {runtime}"),
+    }
+}
+
 /// How long `count` containers of `true` take, so many at once, by the engine that `runtime` names as an agent's argument does.
 pub(crate) async fn run(
     runtime: &str,
     image: &str,
     (count, at_once): (i32, i32),
 ) -> anyhow::Result<Duration> {
-    let (engine, socket) = runtime.split_once('=').unwrap_or((runtime, ""));
-    let containerd = match (engine, socket) {
-        ("docker", _) => None,
-        ("containerd", "") => Some(connect("/run/containerd/containerd.sock".as_ref())),
-        ("containerd", socket) => Some(connect(socket.as_ref())),
-        _ => bail!("there is no engine in {runtime}"),
-    };
+    let containerd = containerd_socket(runtime)?.map(|socket| connect(socket.as_ref()));
     let next = Arc::new(AtomicI32::new(0));
     let start = Instant::now();
     let mut workers = JoinSet::new();

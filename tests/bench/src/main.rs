@@ -7,6 +7,7 @@
     reason = "a measurement reads the real clock and the real machine"
 )]
 
+mod builtin_images;
 mod catch_up;
 mod cluster;
 mod containers;

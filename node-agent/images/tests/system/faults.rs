@@ -156,7 +156,7 @@ async fn a_registry_that_hangs_does_not_hold_up_another() {
         settings
             .registries
             .mirrors
-            .push(format!("slow.invalid={}", slow.url()).parse().unwrap())
+            .push(format!("slow.invalid={}", slow.url()).parse().unwrap());
     });
     rig.registry.push("t/app", &image(&["popular"]));
     slow.push("app", &image(&["popular"]));

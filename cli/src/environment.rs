@@ -26,6 +26,14 @@ pub(crate) struct Environment {
     pub(crate) data_home: Option<PathBuf>,
     /// XDG_CONFIG_HOME/bosun, else HOME/.config/bosun: where the contexts of `bosun login` are.
     pub(crate) config_home: Option<PathBuf>,
+    /// XDG_CACHE_HOME/bosun, else HOME/.cache/bosun: where temporary clusters keep images.
+    pub(crate) cache_home: Option<PathBuf>,
+    /// BOSUN_REGISTRY_MIRROR: where images are pulled from.
+    pub(crate) registry_mirror: Option<String>,
+    /// DOCKER_HOST: where the user's Docker listens.
+    pub(crate) docker_host: Option<String>,
+    /// config.json in DOCKER_CONFIG, else in HOME/.docker: the logins for registries.
+    pub(crate) docker_config: Option<PathBuf>,
     /// BOSUN_INVITATION: lets a person or an agent into a cluster.
     pub(crate) invitation: Option<ParsedInvitation>,
     /// KUBE_EDITOR, VISUAL or EDITOR: the command that edits a file.
@@ -84,6 +92,16 @@ impl Environment {
             config_home: config_home
                 .or_else(|| in_home(".config"))
                 .map(|path| path.join("bosun")),
+            cache_home: filled("XDG_CACHE_HOME")
+                .map(PathBuf::from)
+                .or_else(|| in_home(".cache"))
+                .map(|path| path.join("bosun")),
+            registry_mirror: filled("BOSUN_REGISTRY_MIRROR"),
+            docker_host: filled("DOCKER_HOST"),
+            docker_config: filled("DOCKER_CONFIG")
+                .map(PathBuf::from)
+                .or_else(|| in_home(".docker"))
+                .map(|path| path.join("config.json")),
             invitation: filled("BOSUN_INVITATION").map(|text| text.parse()),
             editor: ["KUBE_EDITOR", "VISUAL", "EDITOR"].into_iter().find_map(filled),
             home,

@@ -76,6 +76,9 @@ fn for_part(directive: &str, whole: &str, module: &str, part: &str) -> Option<St
 fn level(args: &Args) -> &'static str {
     let serves = matches!(args.verb, Verb::Server(_) | Verb::Agent(_) | Verb::Supervisor(_));
     match (serves, args.global.verbose) {
+        // That module warns if containers get no namespaces. A temporary cluster runs only the user's own pods, and a pod that needs
+        // namespaces says so itself.
+        (false, 0) if matches!(args.verb, Verb::Run(_)) => "warn,bosun_runtime::supervisor::process=error",
         (false, 0) => "warn",
         (true, 0) | (false, 1) => "info",
         (true, 1) | (false, 2) => {

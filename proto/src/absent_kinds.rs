@@ -44,7 +44,7 @@ const TEMPLATE: &str = "put the template into a Deployment or a Job";
 const ADMISSION: &str =
     "leave it out; roles and the Pod Security labels of namespaces restrict what is created";
 const LOGINS: &str = "use `bosun invite` for people and programs";
-const RUNTIME: &str = "leave it out, because each node has one runtime";
+const RUNTIME: &str = "leave it out; the classes bosun-image and bosun-host are built in";
 const DEVICES: &str = "choose nodes with the device by a nodeSelector";
 const STORAGE: &str = "use local volumes or NFS";
 

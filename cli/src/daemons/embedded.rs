@@ -15,13 +15,15 @@ use bosun_node_agent::{AgentError, NetworkMode, ResourceOption, Shutdown};
 use bosun_proto::Kind;
 use bosun_proto::Resource as _;
 use bosun_proto::core_v1::Node;
-use bosun_runtime::supervisor::{Lifetime, SupervisedRuntime, own_program};
+use bosun_runtime::supervisor::Lifetime;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 
+/// The agent's part of the data directory.
+pub(crate) const AGENT_DIRECTORY: &str = "agent";
 /// The name of the one node.
 const NODE_NAME: &str = "node-1";
 /// After how long to say what the start is still waiting for.
@@ -53,6 +55,8 @@ pub(crate) struct Settings {
     pub(crate) containers: Lifetime,
     /// What runs them.
     pub(crate) runtime: RuntimeOption,
+    /// Where their images come from.
+    pub(crate) images: bosun_runtime::images::Settings,
     /// Selects among the devices of the machine, or defines others.
     pub(crate) resources: Vec<ResourceOption>,
 }
@@ -89,7 +93,7 @@ impl Embedded {
         let server = Server::start(config, host.clone()).await?;
         wait_for_leader(host, &server).await?;
         let shutdown = Shutdown::default();
-        let agent_directory = directory.join("agent");
+        let agent_directory = directory.join(AGENT_DIRECTORY);
         let servers = vec![reachable(server.address()).to_string()];
         let agent = bosun_node_agent::Config {
             // Without a server on loopback, the agent uses the address for other machines.
@@ -101,9 +105,13 @@ impl Embedded {
             ..bosun_node_agent::Config::new(NODE_NAME, servers, agent_directory.clone())
         };
         let kind = runtime::resolve(host, &agent_directory, settings.runtime).await?;
-        let supervisor = own_program(host.clone(), &agent_directory, &kind);
-        let lifetime = settings.containers;
-        let runtime = SupervisedRuntime::new(host.clone(), &agent_directory, &kind, supervisor, lifetime);
+        let runtime = runtime::supervised(
+            host,
+            &agent_directory,
+            &kind,
+            settings.containers,
+            settings.images,
+        );
         let agent = bosun_host::spawn(bosun_node_agent::run_supervised(agent, host.clone(), runtime));
         Ok(Self {
             server,

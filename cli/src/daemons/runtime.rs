@@ -2,13 +2,15 @@
 
 use anyhow::{Context as _, Result};
 use bosun_host::Host;
-use bosun_runtime::{RuntimeChoice, RuntimeKind, choose_runtime, remember_runtime};
+use bosun_runtime::images::Settings;
+use bosun_runtime::supervisor::{Lifetime, SupervisedRuntime, own_program};
+use bosun_runtime::{RuntimeChoice, RuntimeKind, choose_runtime, recorded_runtime, remember_runtime};
 use std::path::Path;
 
 /// The value of `--runtime`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum RuntimeOption {
-    /// The runtime that the data directory used before, else an engine that answers, else processes.
+    /// The runtime that the data directory used before, else an engine that answers, else `mixed`.
     Auto,
     /// This runtime.
     Kind(RuntimeKind),
@@ -25,6 +27,14 @@ pub(crate) fn parse(text: &str) -> Result<RuntimeOption, String> {
     }
 }
 
+/// The runtime of `bosun up` without `--runtime`: the one that the agent's data directory used before, unless that is an engine.
+pub(crate) fn without_engine(host: &Host, directory: &Path) -> RuntimeKind {
+    match recorded_runtime(host, directory) {
+        Some(kind @ (RuntimeKind::Process | RuntimeKind::Mixed | RuntimeKind::Builtin)) => kind,
+        Some(RuntimeKind::Containerd(_) | RuntimeKind::Docker(_)) | None => RuntimeKind::Mixed,
+    }
+}
+
 /// The runtime for a data directory. Says which it is, and notes it there.
 pub(crate) async fn resolve(host: &Host, directory: &Path, option: RuntimeOption) -> Result<RuntimeKind> {
     let RuntimeChoice { kind, reason } = match option {
@@ -38,6 +48,18 @@ pub(crate) async fn resolve(host: &Host, directory: &Path, option: RuntimeOption
     remember_runtime(host, directory, &kind)
         .with_context(|| format!("cannot write to the data directory {}", directory.display()))?;
     Ok(kind)
+}
+
+/// The runtime of an agent, whose supervisor is this program.
+pub(crate) fn supervised(
+    host: &Host,
+    directory: &Path,
+    kind: &RuntimeKind,
+    lifetime: Lifetime,
+    images: Settings,
+) -> SupervisedRuntime {
+    let supervisor = own_program(host.clone(), directory, kind);
+    SupervisedRuntime::new(host.clone(), directory, kind, supervisor, lifetime).with_images(images)
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use crate::command_context::CommandContext;
 use crate::contexts::with_tls;
 use crate::daemons::agent_shutdown::{ShutdownLimit, stop_pods};
 use crate::daemons::embedded::check_directory;
+use crate::daemons::images::RegistryOptions;
 use crate::daemons::node_key;
 use crate::daemons::runtime::{self, RuntimeOption};
 use crate::failure::UsageError;
@@ -14,7 +15,7 @@ use anyhow::{Context as _, Result};
 use bosun_node_agent::{Config, NetworkMode, PODS_DEFAULT, ResourceOption, ShutdownMode};
 use bosun_proto::core_v1::Taint;
 use bosun_proto::network::TUNNEL_PORT;
-use bosun_runtime::supervisor::{Lifetime, SupervisedRuntime, own_program};
+use bosun_runtime::supervisor::Lifetime;
 use clap::{Args as ClapArgs, ValueEnum};
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -37,10 +38,13 @@ pub(crate) struct Args {
     /// Where records and output are kept [default: $XDG_DATA_HOME/bosun/agent or ~/.local/share/bosun/agent]
     #[arg(long, value_name = "DIRECTORY")]
     data_dir: Option<PathBuf>,
-    /// What runs containers: process (programs of this machine, without images), containerd, docker, or auto, which takes an engine if
-    /// there is one. An engine may be followed by =SOCKET
+    /// What runs containers: builtin (images), mixed (programs of this machine, and images for pods that could not run otherwise),
+    /// process (no images), containerd, docker, or auto, which takes an engine if there is one, else mixed. An engine may be followed by
+    /// =SOCKET
     #[arg(long, value_name = "RUNTIME", default_value = "auto", value_parser = runtime::parse)]
     runtime: RuntimeOption,
+    #[command(flatten)]
+    registries: RegistryOptions,
     /// The node's address as others see it [default: that from which the agent reaches the servers]
     #[arg(long, value_name = "IP")]
     address: Option<IpAddr>,
@@ -72,7 +76,7 @@ pub(crate) struct Args {
     /// How many pods the node takes
     #[arg(long, value_name = "PODS", default_value_t = PODS_DEFAULT, value_parser = clap::value_parser!(u32).range(1..))]
     max_pods: u32,
-    /// How many processes and threads each container may have at once [default: with an engine half of what the machine can have, else no
+    /// How many processes and threads each container may have at once [default: with an image half of what the machine can have, else no
     /// limit]
     #[arg(long, value_name = "PROCESSES", value_parser = clap::value_parser!(u64).range(1..=PIDS_LIMIT_MAX))]
     pids_limit: Option<u64>,
@@ -137,15 +141,11 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     config.pods_max = args.max_pods;
     config.pids_limit = args.pids_limit;
     let shutdown = config.shutdown.clone();
+    let images = args
+        .registries
+        .settings(&context.environment, &*context.host.disk, &data_directory)?;
     let kind = runtime::resolve(&context.host, &data_directory, args.runtime).await?;
-    let supervisor = own_program(context.host.clone(), &data_directory, &kind);
-    let runtime = SupervisedRuntime::new(
-        context.host.clone(),
-        &data_directory,
-        &kind,
-        supervisor,
-        Lifetime::TheirOwn,
-    );
+    let runtime = runtime::supervised(&context.host, &data_directory, &kind, Lifetime::TheirOwn, images);
     let stop = Stop::listen();
     let agent = bosun_node_agent::run_supervised(config, host, runtime);
     let stopping = async {

@@ -15,6 +15,7 @@ use anyhow::Result;
 use bosun_client::{ApiError, Client, Query};
 use bosun_core::kinds::{self, pod};
 use bosun_proto::core_v1::{Event, ResourceQuota};
+use bosun_proto::pod_runtime::from_image;
 use bosun_proto::{Key, Kind, Object, Time};
 use clap::Args as ClapArgs;
 use serde_json::{Value, json};
@@ -221,6 +222,17 @@ fn heading(object: &Object, now: Time, time_zones: &str) -> Vec<String> {
     );
     if object.kind() == Kind::CronJob && !time_zones.is_empty() {
         pairs.push(("Time zone data".into(), time_zones.to_owned()));
+    }
+    if let Object::Pod(found) = object {
+        let how = from_image(found).map(|has_image| {
+            if has_image {
+                "from its image"
+            } else {
+                "as a host process, without its image"
+            }
+        });
+        pairs.extend(how.map(|how| ("Runs".into(), how.into())));
+        pairs.extend(pod::pull_progress(found).map(|pull| ("Progress".into(), pull.into())));
     }
     let width = pairs
         .iter()

@@ -12,6 +12,18 @@ pub(super) fn has_begun(container: &ContainerStatus) -> bool {
 
 /// What keeps a pod from running, when something does: it fits no node, its container cannot be started, it crashes.
 pub(super) fn trouble(pod: &Pod) -> Option<String> {
+    let advice = image_advice(pod).map_or_else(String::new, |advice| format!("; {advice}"));
+    Some(cause(pod)? + &advice)
+}
+
+/// What the agent says about a host process that has failed without its image, unless the container's message has it.
+pub(super) fn image_advice(pod: &Pod) -> Option<&str> {
+    let advice = &bosun_proto::pod_runtime::condition(pod)?.message;
+    let (_, end) = bad_container(pod)?;
+    (!advice.is_empty() && !end.message.contains(advice)).then_some(advice)
+}
+
+fn cause(pod: &Pod) -> Option<String> {
     if kinds::pod::is_finished(pod) {
         return failure(pod);
     }

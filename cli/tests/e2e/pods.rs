@@ -185,12 +185,12 @@ fn what_cannot_start_says_why() {
         let message = ended["message"].as_str().unwrap_or_default();
         assert!(message.contains(part), "{name}: {ended}");
     }
-    // Refused by the server or by the node: either way it says that a command is missing.
+    // Without a command it needs its image, and this cluster has no registry.
     let answer = cluster.pipe("apply -f -", &silent);
     assert_eq!(answer.code, Some(0), "{answer:#?}");
     cluster.wait_field("pod/silent", ".status.containerStatuses[0].started", "false");
     let described = cluster.ok("describe pod silent");
-    assert!(described.contains("command"), "{described}");
+    assert!(described.contains("NoCommand"), "{described}");
 }
 
 #[test]

@@ -33,10 +33,42 @@ fn a_job_is_run_to_its_end_and_accounted_for() {
     assert!(lines.iter().all(|line| line.starts_with("hello-")), "{output:#?}");
     let row = table_row(&output.stdout, "hello");
     assert_eq!(row[..5], ["Job", "hello", "Completed", "1", "0"]);
+    assert!(!output.stderr.to_lowercase().contains("warn"), "{output:#?}");
     // Nothing for a terminal where there is none.
     assert!(!output.stdout.contains('\u{1b}') && !output.stderr.contains('\u{1b}'));
     output.succeeded();
     assert_eq!(place.left_in_tmp(), [""; 0]);
+}
+
+#[test]
+fn a_failed_host_process_says_why_it_had_no_image() {
+    let place = TestDirectory::new();
+    for (program, parts) in [
+        ("false", ["exit code 1", "--runtime builtin"]),
+        ("no-such-program", ["not found on this node", "cannot be pulled"]),
+    ] {
+        let mut manifest = job("j", "");
+        manifest["spec"]["backoffLimit"] = json!(0);
+        manifest["spec"]["template"]["spec"]["containers"] =
+            json!([{"name": "main", "image": "app", "command": [program]}]);
+        let said = place
+            .bosun(&format!("run {}", place.file("job.json", manifest.to_string())))
+            .failed();
+        assert!(parts.iter().all(|part| said.contains(part)), "{said}");
+    }
+}
+
+#[test]
+fn up_is_mixed_unless_its_directory_has_used_processes() {
+    let mut cluster = Cluster::not_started();
+    for (options, is_mixed) in [("", true), ("--runtime process", false), ("", false)] {
+        cluster.start_with(options);
+        // The Node may still be that of the run before.
+        crate::program::spin("the runtime", || {
+            cluster.ok("get nodes -o json").contains("mixed-runtime") == is_mixed
+        });
+        cluster.stop();
+    }
 }
 
 #[test]

@@ -61,7 +61,12 @@ impl Cluster {
 
     /// Starts it (again) on its directory.
     pub(crate) fn start(&mut self) {
-        let mut server = self.place.start(&self.up_line());
+        self.start_with("");
+    }
+
+    /// The same with more options.
+    pub(crate) fn start_with(&mut self, options: &str) {
+        let mut server = self.place.start(&format!("{} {options}", self.up_line()));
         self.address = address_in(&server.until("is running at "));
         self.server = Some(server);
     }

@@ -16,6 +16,7 @@ mod summary;
 use crate::command_context::CommandContext;
 use crate::daemons::agent_shutdown::ShutdownLimit;
 use crate::daemons::embedded::{Embedded, Settings};
+use crate::daemons::images::RegistryOptions;
 use crate::daemons::local_users::LocalUsersOption;
 use crate::daemons::runtime::{self, RuntimeOption};
 use crate::daemons::traces;
@@ -62,10 +63,13 @@ pub(crate) struct Args {
     /// Also the folders inside folders
     #[arg(short = 'R', long)]
     recursive: bool,
-    /// What runs containers: process (programs of this machine, without images), containerd, docker, or auto, which
-    /// takes an engine if there is one. An engine may be followed by =SOCKET [default: process]
+    /// What runs containers: builtin (images), mixed (programs of this machine, and images for pods that could not run otherwise),
+    /// process (no images), containerd, docker, or auto, which takes an engine if there is one, else mixed. An engine may be followed by
+    /// =SOCKET [default: mixed; with --image, builtin]
     #[arg(long, value_name = "RUNTIME", value_parser = runtime::parse)]
     runtime: Option<RuntimeOption>,
+    #[command(flatten)]
+    registries: RegistryOptions,
     #[command(flatten)]
     local_users: LocalUsersOption,
     /// Keep the cluster's data when the run fails, and say where it is
@@ -109,11 +113,6 @@ async fn with_command(mut context: CommandContext, mut args: Args) -> Result<()>
         if context.has_cluster().await {
             return run_command::run(&context, &context.client()?, &args.command, &Stop::listen()).await;
         }
-        if args.command.pod.image.is_some() {
-            // A host process would ignore the image, and work on the user's own files.
-            let message = "no cluster was found; to run the image in a temporary one, add --runtime docker or --runtime containerd";
-            return Err(UsageError::new(message).into());
-        }
         context
             .terminal
             .note("no cluster was found; using a temporary one on this machine");
@@ -122,6 +121,10 @@ async fn with_command(mut context: CommandContext, mut args: Args) -> Result<()>
     context.global.namespace = None;
     if args.command.pod.image.is_none() {
         args.command.pod.workdir.get_or_insert_with(|| ".".into());
+    } else {
+        // A host process would ignore the image, and work on the user's own files.
+        args.runtime
+            .get_or_insert(RuntimeOption::Kind(RuntimeKind::Builtin));
     }
     in_new(&context, &args, Work::Command).await
 }
@@ -193,6 +196,10 @@ async fn in_directory(
     directory: &Path,
     stop: &Stop,
 ) -> Result<()> {
+    let registries = args
+        .registries
+        .clone()
+        .for_temporary_cluster(&context.environment);
     let settings = Settings {
         host_names: Vec::new(),
         resources: Vec::new(),
@@ -206,7 +213,8 @@ async fn in_directory(
         runtime: args
             .runtime
             .clone()
-            .unwrap_or(RuntimeOption::Kind(RuntimeKind::Process)),
+            .unwrap_or(RuntimeOption::Kind(RuntimeKind::Mixed)),
+        images: registries.settings(&context.environment, &*context.host.disk, directory)?,
     };
     let mut cluster = tokio::select! {
         cluster = Embedded::start(&context.host, settings) => cluster?,
@@ -240,6 +248,7 @@ async fn in_cluster(
     };
     runner::make_namespaces(context, &client, &manifests.objects).await?;
     let mut runner = Runner::new(context, client.clone(), stop.clone(), args.until_interrupted);
+    runner.has_own_cluster = true;
     let finish = runner.run(manifests, cluster.failed()).await?;
     // Summarized before the cleanup, which ends the remaining work.
     let summary = runner.summary();
@@ -292,7 +301,10 @@ async fn remove(host: &Host, directory: &Path) -> std::io::Result<()> {
         let (disk, directory) = (std::sync::Arc::clone(&host.disk), directory.to_owned());
         let removed = host
             .workers
-            .run("remove", move || disk.remove_directory(&directory))
+            .run("remove", move || {
+                disk.remove_directory(&directory)
+                    .or_else(|error| bosun_runtime::images::retry_removal(&directory, error))
+            })
             .await?;
         if removed.is_ok() || attempts == 0 {
             return removed;

@@ -140,6 +140,14 @@ impl Progress {
         pods
     }
 
+    /// How far a pull for one of a root's pods is.
+    pub(super) fn pull_of(&self, root: &Object) -> Option<&str> {
+        self.objects.iter().find_map(|(uid, object)| {
+            let pull = kinds::pod::pull_progress(Pod::from_object(object)?)?;
+            (!self.is_gone(object) && self.root_of(uid)? == root.metadata().uid).then_some(pull)
+        })
+    }
+
     /// Why there are no pods of a root: the latest Event about it, or about something that it owns.
     pub(super) fn why_without_pods(&self, root: &Object) -> Option<&str> {
         if !self.pods_of(root).is_empty() {

@@ -12,6 +12,7 @@ use crate::signals::Stop;
 use crate::verbs::apply::{self, Conflicts, Outcome, ToldWarnings};
 use anyhow::{Result, bail};
 use bosun_client::{ApiError, Change, ChangeKind, Client, Query, Step};
+use bosun_core::admission::node_loss_policy::CANNOT_BE_PAUSED;
 use bosun_proto::core_v1;
 use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::{Key, Kind, Object};
@@ -45,6 +46,8 @@ pub(super) struct Runner<'a> {
     client: Client,
     stop: Stop,
     until_interrupted: bool,
+    /// Server and agent are in this process, so no network can come between them.
+    pub(super) has_own_cluster: bool,
     was_cut_off: bool,
     /// There are changes that the status does not show yet.
     has_news: bool,
@@ -121,6 +124,7 @@ impl<'a> Runner<'a> {
             client,
             stop,
             until_interrupted,
+            has_own_cluster: false,
             was_cut_off: false,
             has_news: true,
             progress: Progress::default(),
@@ -189,7 +193,7 @@ impl<'a> Runner<'a> {
             .iter()
             .partition(|manifest| matches!(manifest.object.kind(), Kind::Namespace | Kind::Service));
         for manifest in first.into_iter().chain(rest) {
-            let applied = match apply::apply(&self.client, manifest, Conflicts::Overwrite, false).await {
+            let mut applied = match apply::apply(&self.client, manifest, Conflicts::Overwrite, false).await {
                 Ok(applied) => applied,
                 Err(error) => {
                     self.context.tell_failure(manifest, error)?;
@@ -197,6 +201,11 @@ impl<'a> Runner<'a> {
                     continue;
                 }
             };
+            if self.has_own_cluster {
+                applied
+                    .warnings
+                    .retain(|warning| !warning.contains(CANNOT_BE_PAUSED));
+            }
             self.context
                 .warn_all(&manifest.reference(), &told.news(applied.warnings));
             self.show

@@ -27,7 +27,10 @@ pub(super) fn line(progress: &Progress, object: &Object) -> String {
         (None, Object::Pod(pod)) => kinds::pod::status(pod).phase.to_lowercase(),
         (None, object) => ready_pods(object).unwrap_or_else(|| "there".to_owned()),
     };
-    format!("{name}: {}", one_line(&text))
+    let pull = progress
+        .pull_of(object)
+        .map_or_else(String::new, |pull| format!("; {pull}"));
+    format!("{name}: {}", one_line(&(text + &pull)))
 }
 
 /// The line with how long it has taken and, for a Job of several pods, how long it probably still takes.
@@ -129,6 +132,7 @@ pub(super) fn summarize(progress: &Progress, last_lines: &LastLines, now: Time) 
 /// The pods because of which a root object failed, each with the reason and its last lines.
 fn told_culprits(progress: &Progress, root: &Object, last_lines: &LastLines) -> String {
     let (pods, more) = culprits(progress, root);
+    let advice = pods.first().and_then(|pod| pod_problems::image_advice(pod));
     let mut lines = Vec::new();
     for pod in pods {
         lines.push(format!("  {}", why(pod)));
@@ -139,6 +143,7 @@ fn told_culprits(progress: &Progress, root: &Object, last_lines: &LastLines) -> 
         );
     }
     lines.extend((more > 0).then(|| format!("  ... and {more} more pods")));
+    lines.extend(advice.map(|advice| format!("  {}", one_line(advice))));
     lines
         .iter()
         .map(|line| format!("\n{line}"))

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 
 use bosun_core::admission::pod_security;
-use bosun_core::kinds::{node, pod};
+use bosun_core::kinds::{loaded_image, node, pod};
 use bosun_core::resource_amounts::ResourceAmounts;
 use bosun_core::state::Snapshot;
 use bosun_core::volumes::{PodVolumes, TakenBytes};
-use bosun_proto::Resource;
 use bosun_proto::apps_v1::DaemonSet;
 use bosun_proto::core_v1::{Node, NodeAffinity, Pod, Toleration};
+use bosun_proto::pod_runtime::{ImageNeed, from_image};
+use bosun_proto::{Kind, Resource};
 
 use super::priority::Priority;
 use super::topology_rules::TopologyRules;
@@ -25,10 +26,14 @@ pub(crate) struct PodRequirements<'a> {
     pub(crate) node_selector: &'a BTreeMap<String, String>,
     /// Rules for the node's labels and name, required and preferred.
     pub(crate) node_affinity: Option<&'a NodeAffinity>,
-    /// Its namespace has a Pod Security level, so it needs a node that isolates pods.
-    pub(crate) needs_isolation: bool,
+    /// Whether it needs a node that isolates pods, runs images, or runs host processes.
+    pub(crate) image_need: ImageNeed,
+    /// The format of the log's entries, on which it depends whether a node counts as isolating.
+    pub(crate) entry_format: u32,
     /// A container has no image, so it needs a node that runs pods as processes.
     pub(crate) lacks_image: bool,
+    /// A container names a LoadedImage, which only the built-in image runtime can use.
+    pub(crate) has_loaded_image: bool,
     /// It belongs to a DaemonSet, so it may run on cordoned nodes.
     pub(crate) is_daemon: bool,
     /// Taints that it tolerates.
@@ -56,16 +61,25 @@ impl<'a> PodRequirements<'a> {
     ) -> Self {
         let spec = pod::spec(pod);
         let priority = Priority::of(snapshot, spec);
+        let image_need = ImageNeed::of(
+            spec,
+            pod_security::needs_isolation(snapshot, &pod.metadata().namespace),
+        );
         Self {
             requests: ResourceAmounts::of_pod(spec),
-            host_ports: host_ports(pod).collect(),
+            host_ports: host_ports(pod)
+                .map(|port| HostPort { image_need, ..port })
+                .collect(),
             node_selector: &spec.node_selector,
             node_affinity: spec
                 .affinity
                 .as_ref()
                 .and_then(|affinity| affinity.node_affinity.as_ref()),
-            needs_isolation: pod_security::needs_isolation(snapshot, &pod.metadata().namespace),
+            image_need,
+            entry_format: snapshot.entry_format(),
             lacks_image: pod::lacks_image(spec),
+            has_loaded_image: snapshot.count(Kind::LoadedImage) > 0
+                && loaded_image::keys_named_by(pod).any(|key| snapshot.get(&key).is_some()),
             is_daemon: snapshot.controller::<DaemonSet>(pod.metadata()).is_some(),
             tolerations: &spec.tolerations,
             priority,
@@ -83,8 +97,8 @@ impl<'a> PodRequirements<'a> {
     pub(crate) fn fit_open_nodes(&self) -> bool {
         self.node_selector.is_empty()
             && self.node_affinity.is_none()
-            && !self.needs_isolation
-            && !self.lacks_image
+            && matches!(self.image_need, ImageNeed::Entrypoint | ImageNeed::Optional)
+            && !self.has_loaded_image
             && self.volumes.is_empty()
     }
 }
@@ -96,14 +110,16 @@ pub(crate) struct HostPort<'a> {
     protocol: &'a str,
     /// The address; empty for all addresses of the node.
     address: &'a str,
-    /// It is a containerPort. On nodes that run pods as processes, it is a port of the node.
+    /// It is a containerPort. It is a port of the node if the pod gets no address of its own.
     is_of_process: bool,
+    /// The need of its pod, or what the pod has got.
+    image_need: ImageNeed,
 }
 
 impl HostPort<'_> {
     /// Whether the port is taken on this node while the pod is there.
     pub(crate) fn is_on(&self, node: &Node) -> bool {
-        !self.is_of_process || node::runs_processes(node)
+        !self.is_of_process || node::shares_ports(node, self.image_need)
     }
 
     /// Whether a pod needs the port only because the node runs pods as processes.
@@ -138,6 +154,11 @@ pub(crate) fn host_ports(pod: &Pod) -> impl Iterator<Item = HostPort<'_>> {
                 &port.host_ip
             },
             is_of_process: false,
+            image_need: match from_image(pod) {
+                Some(true) => ImageNeed::ImageClass,
+                Some(false) => ImageNeed::HostClass,
+                None => ImageNeed::of_spec(pod::spec(pod)),
+            },
         };
         let container_port = HostPort {
             port: port.container_port,

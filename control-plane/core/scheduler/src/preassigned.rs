@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bosun_core::admission::{node_loss_policy, pod_security, pod_status};
 use bosun_core::event;
-use bosun_core::kinds::pod;
+use bosun_core::kinds::{node, pod};
 use bosun_core::plan::Plan;
 use bosun_core::state::{Snapshot, Write};
 use bosun_core::volumes::TakenBytes;
@@ -62,6 +62,10 @@ fn objection(
     }
     if !filters::meets_isolation(requirements, node_info.node) {
         return Some(("PodSecurity".into(), pod_security::NEEDS_ISOLATION.into()));
+    }
+    if node::lacks_runtime_class(node_info.node, requirements.image_need) {
+        let message = "it does not have the runtime of spec.runtimeClassName";
+        return Some(("RuntimeClass".into(), message.into()));
     }
     if let Some(reason) = requirements.volumes.objection(node_info.node) {
         let message = format!("the volumes of its claims are not there: {reason}");

@@ -8,6 +8,7 @@ use bosun_core::kinds::{node, persistent_volume, pod, pod_security};
 use bosun_core::state::{Change, Snapshot};
 use bosun_proto::batch_v1::Job;
 use bosun_proto::core_v1::{Namespace, Node, PersistentVolume, Pod};
+use bosun_proto::pod_runtime::from_image;
 use bosun_proto::{Key, Kind, Object, Resource};
 
 /// Every pod that needs a node: what a new leader starts with.
@@ -49,6 +50,11 @@ pub fn touched_by(change: &Change, snapshot: &Snapshot) -> Vec<Key> {
     let labels = |object: Option<&Object>| object.map(|object| object.metadata().labels.clone());
     let is_relabelled = change.key.kind == Kind::Namespace && labels(old) != labels(new);
     let mut keys = Vec::new();
+    if change.key.kind == Kind::LoadedImage && new.is_none() {
+        let waiting = snapshot.unassigned_pods().filter(|pod| needs_node(pod));
+        let of_namespace = waiting.filter(|pod| *change.key.namespace == *pod.metadata().namespace);
+        keys.extend(of_namespace.map(|pod| pod.key()));
+    }
     if is_relabelled && needs_isolation(old) != needs_isolation(new) {
         let waiting = snapshot.unassigned_pods().filter(|pod| needs_node(pod));
         let of_namespace = waiting.filter(|pod| *change.key.name == *pod.metadata().namespace);
@@ -118,8 +124,14 @@ fn of_pod(old: Option<&Pod>, new: Option<&Pod>, either: &Pod, snapshot: &Snapsho
         return vec![Key::new(Kind::Node, "", node)];
     }
     let holds = |pod: &&Pod| !pod::spec(pod).node_name.is_empty() && !pod::is_finished(pod);
+    // A pod that gets its image may leave its containerPorts to others.
+    let frees_ports = |old: &Pod| {
+        pod::spec(old).running_ports().next().is_some()
+            && new.and_then(from_image) == Some(true)
+            && from_image(old) != Some(true)
+    };
     match old.filter(holds) {
-        Some(old) if !new.as_ref().is_some_and(holds) && anything_waits(snapshot) => {
+        Some(old) if (!new.as_ref().is_some_and(holds) || frees_ports(old)) && anything_waits(snapshot) => {
             vec![Key::new(Kind::Node, "", &pod::spec(old).node_name)]
         }
         _ if any_depends_on_other_pods(snapshot) && is_other_neighbour(old, new) => {

@@ -1,6 +1,7 @@
 //! The request Binding, by which another scheduler assigns a waiting pod to a node.
 
 use bosun_proto::core_v1::{Node, Pod};
+use bosun_proto::pod_runtime::ImageNeed;
 use bosun_proto::{Key, Resource};
 
 use super::Admitted;
@@ -47,8 +48,9 @@ pub fn bind(
         return refuse("it waits until all of spec.schedulingGates are taken away".into());
     }
     let stored_node = snapshot.find::<Node>("", node);
-    let is_isolating = stored_node.is_some_and(|node| node::isolates_pods(node));
-    if !is_isolating && needs_isolation(snapshot, &key.namespace) {
+    let is_isolating = stored_node.is_some_and(|node| node::isolates_pods(node, snapshot.entry_format()));
+    let need = ImageNeed::of(spec, needs_isolation(snapshot, &key.namespace));
+    if !is_isolating && need == ImageNeed::Isolation {
         return Err(Refusal::Forbidden(key.clone(), NEEDS_ISOLATION.into()));
     }
     let volumes = PodVolumes::of(snapshot, stored, &TakenBytes::default());
@@ -61,6 +63,9 @@ pub fn bind(
         on_node_loss: on_node_loss.clone(),
     }];
     if let Some(node) = stored_node {
+        if node::lacks_runtime_class(node, need) {
+            return refuse("the node does not have the runtime of spec.runtimeClassName".into());
+        }
         if let Some(problem) = volumes.problem() {
             return refuse(problem.to_owned());
         }

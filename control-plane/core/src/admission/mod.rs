@@ -25,6 +25,7 @@ pub mod node_pressure;
 mod patch;
 mod pipeline;
 mod pipeline_retry;
+mod pod_runtime;
 pub mod pod_security;
 pub mod pod_status;
 pub mod pod_template;
@@ -73,16 +74,9 @@ pub struct Admitted {
 /// How many nodes are checked for their runtime: the nodes of a cluster are mostly alike.
 const NODES_MAX: usize = 100;
 
-/// Warnings about fields that will not have the effect that the author may expect. Warnings that only concern nodes
-/// with the process runtime are left out if the pods cannot get such a node.
+/// Warnings about fields that will not have the effect that the author may expect.
 pub fn warnings(snapshot: &Snapshot, object: &Object) -> Vec<String> {
-    let mut warnings = kinds::process_warnings(object);
-    if !warnings.is_empty()
-        && (pod_security::needs_isolation(snapshot, &object.metadata().namespace)
-            || !may_run_processes(snapshot))
-    {
-        warnings.clear();
-    }
+    let mut warnings = pod_runtime::warnings(snapshot, object);
     warnings.extend(kinds::warnings(object));
     warnings.extend(default_role_warning(object));
     warnings.extend(missing_account::warning(snapshot, object));

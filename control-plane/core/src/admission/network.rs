@@ -6,6 +6,7 @@ use std::net::Ipv4Addr;
 
 use bosun_proto::core_v1::{Node, Service, ServiceSpec};
 use bosun_proto::networking_v1::{Ingress, IngressClass, NetworkPolicy};
+use bosun_proto::pod_runtime::{IMAGE_CLASS, NodeRuntime};
 use bosun_proto::{Key, Object, Resource};
 
 use crate::field_error::FieldError;
@@ -161,13 +162,21 @@ pub(super) fn policy_warning(snapshot: &Snapshot, object: &Object) -> Option<Str
     let mut unable = snapshot
         .all::<Node>(None)
         .filter(|node| !node::enforces_network_policies(node));
-    let first = &unable.next()?.metadata().name;
+    let Some(first) = unable.next().map(|node| &node.metadata().name) else {
+        let mixed = snapshot
+            .all::<Node>(None)
+            .find(|node| node::runtime(node) == NodeRuntime::Mixed)?;
+        return Some(format!(
+            "spec is not enforced for host processes, as on node {}: give the pods runtimeClassName: {IMAGE_CLASS}",
+            mixed.metadata().name
+        ));
+    };
     let others = match unable.count() {
         0 => String::new(),
         count => format!(" and {count} more"),
     };
     Some(format!(
-        "spec is not enforced on node {first}{others}: pods there have no addresses of their own in the network of pods, which needs a \
-         container engine and an agent that may change routes"
+        "spec is not enforced on node {first}{others}: pods there have no addresses of their own in the network of pods, which needs \
+         images and an agent that may change routes"
     ))
 }

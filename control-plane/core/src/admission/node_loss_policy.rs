@@ -16,6 +16,10 @@ use crate::volumes::{ClaimOnNode, PodVolumes};
 /// The first format of entries whose readers all know the record.
 const RECORDING_FORMAT: u32 = 6;
 
+/// Part of the warning about pods that a node would have to kill instead.
+pub const CANNOT_BE_PAUSED: &str =
+    "cannot be paused, so its node kills it when the servers are out of reach for some seconds";
+
 /// The record for a pod that gets this node. `None` while a server or the node's agent would not follow it.
 pub fn choose(snapshot: &Snapshot, pod: &Pod, volumes: &PodVolumes, node: &Node) -> Option<NodeLossPolicy> {
     if snapshot.entry_format() < RECORDING_FORMAT || !node::follows_node_loss_policies(node) {
@@ -106,7 +110,7 @@ pub(super) fn warning(snapshot: &Snapshot, object: &Object) -> Option<String> {
         )
     };
     Some(format!(
-        "{subject} cannot be paused, so its node kills it when the servers are out of reach for some seconds: to let it run on, give \
+        "{subject} {CANNOT_BE_PAUSED}: to let it run on, give \
          the pod the annotation {ON_NODE_LOSS_ANNOTATION}: {WAIT}"
     ))
 }

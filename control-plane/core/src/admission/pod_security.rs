@@ -17,7 +17,7 @@ const EXISTING_PODS_MAX: usize = 3_000;
 
 /// Why a pod cannot run on a node that does not isolate pods.
 pub const NEEDS_ISOLATION: &str = "the namespace's label pod-security.kubernetes.io/enforce needs a node that isolates \
-                                          pods: one with Docker, or with containerd and CNI";
+                                          pods: one with Docker, with containerd and CNI, or with --runtime builtin or mixed as root";
 
 static NO_ANNOTATIONS: BTreeMap<String, String> = BTreeMap::new();
 
@@ -131,7 +131,7 @@ fn namespace_warnings(snapshot: &Snapshot, old: Option<&Namespace>, new: &Namesp
         return warnings;
     }
     let mut nodes = snapshot.all::<Node>(None).peekable();
-    if nodes.peek().is_some() && !nodes.any(|node| node::isolates_pods(node)) {
+    if nodes.peek().is_some() && !nodes.any(|node| node::isolates_pods(node, snapshot.entry_format())) {
         warnings.push(format!(
             "no node can run new pods of this namespace: {NEEDS_ISOLATION}"
         ));

@@ -19,6 +19,7 @@ mod check;
 mod difference;
 #[cfg(test)]
 mod fixtures;
+pub mod image_copies;
 pub mod metadata;
 pub mod named_node;
 mod names;
@@ -46,12 +47,14 @@ pub mod deployment;
 pub mod endpoint_slice;
 pub mod endpoints;
 pub mod event;
+pub mod image_prefetch;
 pub mod ingress;
 pub mod ingress_class;
 pub mod invitation;
 pub mod job;
 pub mod lease;
 pub mod limit_range;
+pub mod loaded_image;
 pub mod namespace;
 pub mod network_policy;
 pub mod node;
@@ -72,7 +75,7 @@ pub mod stateful_set;
 pub mod storage_class;
 pub mod user;
 
-pub use unenforced::processes::process_warnings;
+pub use unenforced::processes::{mixed_warnings, pod_spec_and_path, process_warnings};
 
 /// The rules of one kind. A kind without any of its own has `impl Rules for Lease {}` in its file.
 pub trait Rules: Resource {

@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bosun_controllers::node_lifecycle::fail_pods_of_dead_nodes::awaits_report;
-use bosun_core::admission::priority;
+use bosun_core::admission::{pod_security, priority};
 use bosun_core::kinds::node::unknown_pods;
 use bosun_core::kinds::pod;
 use bosun_core::state::{Change, Snapshot};
-use bosun_proto::core_v1::{ContainerStatus, Node, Pod};
+use bosun_proto::core_v1::{ContainerStatus, Node, Pod, PodCondition};
 use bosun_proto::node::{Assignments, FullSet};
 use bosun_proto::node_loss::NODE_LOST;
+use bosun_proto::pod_runtime::NEEDS_ISOLATION;
 use bosun_proto::{Object, Resource};
 
 use super::node_changes::Changes;
@@ -36,7 +37,7 @@ pub(super) fn full_set(snapshot: &Snapshot, node: &str) -> Vec<FullSet> {
     let mut parts: Vec<FullSet> = others
         .chunks(PODS_PER_MESSAGE_MAX)
         .map(|pods| FullSet {
-            pods: pods.iter().map(|pod| pod.as_ref().clone()).collect(),
+            pods: pods.iter().map(|pod| for_agent(snapshot, pod)).collect(),
             ..empty_part.clone()
         })
         .collect();
@@ -60,7 +61,7 @@ pub(super) fn increments(snapshot: &Snapshot, node: &str, changes: Changes) -> V
     let mut messages: Vec<Assignments> = pods
         .chunks(PODS_PER_MESSAGE_MAX)
         .map(|pods| Assignments {
-            pods: pods.iter().map(|pod| pod.as_ref().clone()).collect(),
+            pods: pods.iter().map(|pod| for_agent(snapshot, pod)).collect(),
             priority_without_class,
             ..Assignments::default()
         })
@@ -74,6 +75,19 @@ pub(super) fn increments(snapshot: &Snapshot, node: &str, changes: Changes) -> V
         });
     }
     messages
+}
+
+/// A pod as its agent gets it. Agents do not see namespaces, so the pod says whether its namespace needs isolation.
+fn for_agent(snapshot: &Snapshot, pod: &Pod) -> Pod {
+    let mut pod = pod.clone();
+    if pod_security::needs_isolation(snapshot, &pod.metadata().namespace) {
+        pod.status.get_or_insert_default().conditions.push(PodCondition {
+            r#type: NEEDS_ISOLATION.to_owned(),
+            status: "True".to_owned(),
+            ..PodCondition::default()
+        });
+    }
+    pod
 }
 
 /// Which of an agent's paused pods will never go on. Each uid comes with a version of the state that has the pod, because a server

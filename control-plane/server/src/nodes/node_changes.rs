@@ -7,11 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::sync::Arc;
 
-use bosun_core::kinds::{persistent_volume, pod};
+use bosun_core::kinds::{persistent_volume, pod, pod_security};
 use bosun_core::state::{Change, Snapshot};
-use bosun_proto::core_v1::PersistentVolume;
+use bosun_proto::core_v1::{Namespace, PersistentVolume, Pod};
+use bosun_proto::images::copies;
+use bosun_proto::images_v1::LoadedImage;
 use bosun_proto::node::NetworkChanges;
-use bosun_proto::{Key, Kind, Resource};
+use bosun_proto::{Key, Kind, Object, Resource};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
 
@@ -84,6 +86,8 @@ pub(super) struct Changes {
     pub(super) has_followed: bool,
     /// Whether a directory of a volume has to be removed on the node.
     pub(super) has_removals: bool,
+    /// LoadedImages and ImagePrefetches that may concern the node.
+    pub(super) images: BTreeSet<Key>,
     /// The keys of records about the network.
     network: BTreeSet<String>,
 }
@@ -236,7 +240,7 @@ impl Subscriptions {
             self.inboxes.values_mut().for_each(Inbox::start_again);
         }
         match snapshot.history().since(reached) {
-            Ok(changes) => changes.for_each(|change| self.distribute(change)),
+            Ok(changes) => changes.for_each(|change| self.distribute(change, &snapshot)),
             Err(_too_old) => {
                 tracing::warn!(
                     reached,
@@ -255,7 +259,22 @@ impl Subscriptions {
         snapshot
     }
 
-    fn distribute(&mut self, change: &Change) {
+    fn distribute_image(&mut self, change: &Change) {
+        let add = |changes: &mut Changes| {
+            changes.images.insert(change.key.clone());
+        };
+        let versions = [change.old.as_ref(), change.new.as_ref()];
+        let [old, new] = versions.map(|object| LoadedImage::from_object(object?)?.spec.as_ref());
+        if old != new {
+            // Any node may have a pod with this image, or its old archive.
+            self.inboxes.values_mut().for_each(|inbox| inbox.add(add));
+        }
+        for copy in versions.into_iter().flatten().flat_map(copies) {
+            put(&mut self.inboxes, self.by_node.get(&copy.node), add);
+        }
+    }
+
+    fn distribute(&mut self, change: &Change, snapshot: &Snapshot) {
         self.network.note(change);
         match change.key.kind {
             Kind::Pod => {
@@ -276,6 +295,18 @@ impl Subscriptions {
                     }
                 });
             }
+            Kind::Namespace
+                if needs_isolation(change.old.as_ref()) != needs_isolation(change.new.as_ref()) =>
+            {
+                let pods = snapshot.all::<Pod>(Some(&*change.key.name));
+                for pod in pods.filter(|pod| !pod::is_finished(pod)) {
+                    let concerned = self.by_node.get(&pod::spec(pod).node_name);
+                    put(&mut self.inboxes, concerned, |changes| {
+                        changes.pods.insert(pod.key());
+                    });
+                }
+            }
+            Kind::LoadedImage | Kind::ImagePrefetch => self.distribute_image(change),
             Kind::ConfigMap
             | Kind::Secret
             | Kind::ServiceAccount
@@ -295,6 +326,11 @@ impl Subscriptions {
             _ => {}
         }
     }
+}
+
+fn needs_isolation(namespace: Option<&Object>) -> bool {
+    let namespace = namespace.and_then(Namespace::from_object);
+    namespace.is_some_and(|namespace| pod_security::needs_isolation(namespace))
 }
 
 /// The node that has to remove the directory of a volume because of this change.
@@ -317,7 +353,9 @@ impl Inbox {
         // Otherwise the change will be in the full set.
         if let Unsent::Changes(changes) = &mut self.unsent {
             add(changes);
-            if changes.pods.len() + changes.removed_uids.len() + changes.network.len() > CHANGES_WAITING_MAX {
+            if changes.pods.len() + changes.removed_uids.len() + changes.network.len() + changes.images.len()
+                > CHANGES_WAITING_MAX
+            {
                 self.unsent = Unsent::FullSet;
             }
             self.wake.notify_one();

@@ -402,3 +402,24 @@ async fn agents_hear_about_the_network_only_while_it_is_used_and_only_what_they_
             .starts_with("+services/default/kubernetes +services/default/web +settings")
     );
 }
+
+#[tokio::test]
+async fn the_agent_hears_of_a_security_level_that_comes_after_the_binding() {
+    let mut world = World::new();
+    world.store(pod("a", "1", "n"));
+    let mut session = world.session("n");
+    world.news(&mut session);
+    let labels = json!({"pod-security.kubernetes.io/enforce": "baseline"});
+    world.store(
+        json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "default", "labels": labels}}),
+    );
+    world.publish();
+    lock(&world.changes.0).catch_up();
+    for mut session in [session, world.session("n")] {
+        let events = format!("{:?}", session.next().now_or_never());
+        assert!(
+            events.contains(bosun_proto::pod_runtime::NEEDS_ISOLATION),
+            "{events}"
+        );
+    }
+}

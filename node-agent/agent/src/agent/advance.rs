@@ -6,10 +6,11 @@ use bosun_host::WallTime;
 use bosun_proto::Resource as _;
 use bosun_proto::node::PodReport;
 use bosun_runtime::{Cleanup, Runtime};
+use tokio::time::Instant;
 
 use super::{Agent, report_event};
 use crate::pod::claimed_volumes::exports_for;
-use crate::pod::lifecycle::{self, Step};
+use crate::pod::lifecycle::{self, Advance, Step};
 use crate::pod::pause::AfterPause;
 use crate::pod::status::status;
 use crate::pod::{NodeFacts, PodRecord};
@@ -30,6 +31,7 @@ impl<R: Runtime> Agent<R> {
             return;
         };
         self.log_uploads.take(record, &self.node.name);
+        record.choose_image(&self.node, self.image_marks.contains(uid), now);
         record.held = self.network.holds(&mut self.node, record) || is_held;
         record.after_pause = match resume_until {
             _ if self.after_restore.kills_paused => AfterPause::Kill,
@@ -37,6 +39,7 @@ impl<R: Runtime> Agent<R> {
             None => AfterPause::Wait,
         };
         let mut advance = lifecycle::advance(record, &self.node, now);
+        advance.notes.extend(record.advise_image(&self.node, now));
         if let Some(time) = devices_retry_at.filter(|_| !record.stopped) {
             advance.requeue_no_later_than(time);
         }
@@ -44,9 +47,24 @@ impl<R: Runtime> Agent<R> {
             let exports = exports_for(&record.pod, &self.node.settings);
             self.claimed_volumes.mount(exports, &mut self.request_tasks);
         }
+        self.carry_out(uid, advance, resume_until, now);
+    }
+
+    /// Carries out the steps for a pod, and reports its Events and its status.
+    fn carry_out(
+        &mut self,
+        uid: &Arc<str>,
+        mut advance: Advance,
+        resume_until: Option<Instant>,
+        now: WallTime,
+    ) {
+        let Some(record) = self.pods.records.get_mut(uid) else {
+            return;
+        };
         let mut written = Ok(());
         for step in std::mem::take(&mut advance.steps) {
             match step {
+                Step::SearchPrograms(id, programs) => self.container_tasks.search_programs(id, programs),
                 Step::Prepare(preparation) => self.container_tasks.prepare(*preparation),
                 Step::Files(volumes) => written = self.volumes.write(uid, &volumes),
                 Step::CheckPaths(id, mounts) => match &written {
@@ -55,6 +73,7 @@ impl<R: Runtime> Agent<R> {
                 },
                 Step::Start(mut spec) => match written
                     .clone()
+                    .and_then(|()| self.image_marks.note(record))
                     .and_then(|()| self.network.mount_name_files(&self.node, record, &mut spec))
                 {
                     Ok(()) => self.runtime.start(*spec),
@@ -90,10 +109,11 @@ impl<R: Runtime> Agent<R> {
     fn drop_removed(&mut self, uid: &Arc<str>) {
         self.outbox.forget(uid);
         match self.pods.drop_if_removed(uid) {
-            ToCleanUp::Nothing => {}
+            ToCleanUp::Nothing => return,
             ToCleanUp::AllButOutput => self.runtime.clean_up(Cleanup::AllButOutput(Arc::clone(uid))),
             ToCleanUp::Everything => self.log_uploads.remove(uid),
         }
+        self.image_marks.remove(uid);
     }
 
     fn report_status(&mut self, uid: &Arc<str>, now: WallTime) {

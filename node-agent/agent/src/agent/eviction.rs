@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bosun_host::WallTime;
+use bosun_proto::pod_runtime::NodeRuntime;
 use bosun_runtime::{Cleanup, Runtime};
 use chrono::TimeDelta;
 
@@ -65,14 +66,15 @@ impl<R: Runtime> Agent<R> {
                 "removed the output of finished pods, because disk space is short"
             );
         }
-        if self.node.has_images {
+        let has_images = self.node.runtime() != NodeRuntime::Process;
+        if has_images {
             self.runtime.clean_up(Cleanup::UnusedImages);
         }
         if pods > 0 {
             // The measurement is outdated now.
             return true;
         }
-        if !self.node.has_images {
+        if !has_images {
             return false;
         }
         // Removing takes a while. An earlier shortage does not count.

@@ -7,6 +7,7 @@ mod claimed_volumes;
 mod devices;
 mod disk_checks;
 mod eviction;
+mod image_marks;
 mod lease_check;
 mod requeue;
 mod start;
@@ -20,7 +21,7 @@ use std::time::Duration;
 
 use bosun_host::{Host, WallTime};
 use bosun_proto::Resource as _;
-use bosun_proto::node::{EventReport, OpenDialogue, OpenLogs};
+use bosun_proto::node::{EventReport, OpenArchive, OpenDialogue, OpenLogs, WantedImages};
 use bosun_proto::node_loss::STOPPING_PODS;
 use bosun_runtime::{Cleanup, Runtime, RuntimeEvent, StopSignal};
 use tokio::sync::{Semaphore, mpsc, watch};
@@ -30,6 +31,7 @@ use tokio::time::sleep;
 use self::after_restore::AfterRestore;
 use self::claimed_volumes::{ClaimedVolumes, DirectoryResult};
 use self::disk_checks::{DiskCheck, DiskChecks};
+use self::image_marks::ImageMarks;
 pub use self::start::{run, run_supervised};
 use self::stopping::Stopping;
 use crate::agent::requeue::RequeueTimes;
@@ -65,6 +67,7 @@ struct Agent<R> {
     volumes: VolumeWriter,
     claimed_volumes: ClaimedVolumes,
     disk_checks: DiskChecks,
+    image_marks: ImageMarks,
     network: Network,
     pods: Pods,
     /// Since when images and output are being removed to free disk space.
@@ -219,6 +222,8 @@ impl<R: Runtime> Agent<R> {
                 self.open_stream(open);
                 return BTreeSet::new();
             }
+            Input::Server(ServerMessage::Images(wanted)) => return self.handle_images(wanted),
+            Input::Server(ServerMessage::OpenArchive(open)) => return self.open_archive(open),
             Input::Server(ServerMessage::Settings(settings)) => return self.handle_settings(settings),
             Input::Server(ServerMessage::Network(changes)) => {
                 self.network.receive(&mut self.node, changes);
@@ -249,6 +254,7 @@ impl<R: Runtime> Agent<R> {
                 for uid in &stopped {
                     if self.pods.end_acknowledged(uid, now) {
                         self.outbox.forget(uid);
+                        self.image_marks.remove(uid);
                         self.requeue.set(uid, None);
                         self.runtime.clean_up(Cleanup::AllButOutput(Arc::clone(uid)));
                     }
@@ -284,6 +290,7 @@ impl<R: Runtime> Agent<R> {
             self.log_uploads.remove(&uid);
         }
         if let Some(known) = all_known {
+            self.image_marks.retain(|uid| self.pods.records.contains_key(uid));
             self.log_uploads.retain(known);
         }
         to_advance
@@ -328,6 +335,14 @@ impl<R: Runtime> Agent<R> {
         let note = match result {
             TaskResult::Prepared { id, result } => record.prepared(&id, result, now),
             TaskResult::Pulling { id } => record.pulling(&id),
+            TaskResult::PullProgressed { id, bytes } => {
+                record.pull_progressed(&id, bytes);
+                None
+            }
+            TaskResult::ProgramsSearched { lacking, .. } => {
+                record.programs_searched(lacking.as_ref(), now);
+                None
+            }
             TaskResult::PathsChecked { id, result } => record.paths_checked(&id, result, now),
             TaskResult::PathsUnanswered { id, problem } => record.paths_unanswered(&id, &problem),
             TaskResult::Probed(result) => record.probed(&result, now),
@@ -350,6 +365,21 @@ impl<R: Runtime> Agent<R> {
             }
         }
         to_advance
+    }
+
+    /// No pod has to advance: one that lacks its image tries again by itself.
+    fn handle_images(&self, wanted: WantedImages) -> BTreeSet<Arc<str>> {
+        if let Some(images) = &self.container_tasks.images {
+            images.receive(wanted);
+        }
+        BTreeSet::new()
+    }
+
+    fn open_archive(&mut self, open: OpenArchive) -> BTreeSet<Arc<str>> {
+        if let Some(images) = self.container_tasks.images.clone() {
+            bosun_host::spawn_in(&mut self.request_tasks, images.serve(open));
+        }
+        BTreeSet::new()
     }
 
     fn open_logs(&mut self, open: OpenLogs, now: WallTime) {

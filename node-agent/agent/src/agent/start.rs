@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bosun_host::{DataDirectory, Host};
 use bosun_proto::node::JoinRequest;
 use bosun_runtime::supervisor::SupervisedRuntime;
-use bosun_runtime::{EVENTS_MAX, Runtime};
+use bosun_runtime::{EVENTS_MAX, PodBridge, Runtime};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::sync::{Semaphore, mpsc, watch};
@@ -15,6 +15,7 @@ use tokio::task::JoinSet;
 use super::after_restore::AfterRestore;
 use super::claimed_volumes::ClaimedVolumes;
 use super::disk_checks::DiskChecks;
+use super::image_marks::ImageMarks;
 use super::lease_check::shared_lease;
 use super::stopping::{Stopping, mark_stopped};
 use super::{Agent, Inputs};
@@ -24,9 +25,10 @@ use crate::config::{Config, NetworkMode};
 use crate::container_tasks::{ContainerTasks, TaskResult};
 use crate::devices::discover;
 use crate::error::AgentError;
+use crate::images::Images;
 use crate::logs::requests::LOG_READERS_MAX;
 use crate::logs::uploads::LogUploads;
-use crate::network::Network;
+use crate::network::{Network, can_have_pod_networks};
 use crate::node::isolation::declare_later;
 use crate::node::meter::meter;
 use crate::node::object::{MachineInfo, facts, node_object};
@@ -73,7 +75,9 @@ pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(
     let (sessions_sender, sessions) = watch::channel(None);
     let (inbox_sender, inbox) = mpsc::channel(INBOX_MAX);
     let (acknowledged_sender, acknowledged) = mpsc::channel(ACKNOWLEDGED_MAX);
-    let (isolation, runtime) = (runtime.pod_isolation(None).await, Arc::new(runtime));
+    let has_pod_networks = recovery.builtin_images.is_some() && can_have_pod_networks(&config);
+    let bridge = has_pod_networks.then_some(PodBridge::PRIVATE);
+    let (isolation, runtime) = (runtime.pod_isolation(bridge).await, Arc::new(runtime));
     // The tasks are aborted when this function returns.
     let mut tasks = JoinSet::new();
     let lease = shared_lease(&mut tasks, &host, &runtime);
@@ -84,15 +88,26 @@ pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(
         boot_id: host.entropy.uuid().to_string(),
         proof: config.invitation.clone(),
     };
-    let (container_tasks, task_results) =
+    let (mut container_tasks, task_results) =
         container_tasks(&host, directory.path(), &servers, &sessions, &runtime).await;
+    container_tasks.images = runtime.image_store().map(|store| {
+        Images::start(
+            &mut tasks,
+            &host,
+            &config.node_name,
+            directory.path(),
+            store,
+            &sessions,
+        )
+    });
     let (log_uploads, uploading) = LogUploads::new(&host, directory.path(), &runtime, &sessions);
     let measured = meter(&mut tasks, host.clone(), Arc::clone(&runtime));
     let (shortages, watching) = pressure::watch(&host, directory.path(), &runtime, (&outbox, &sessions));
     let api = container_tasks.api();
     let mut node = facts(&config, &machine, &recovery, api.port());
+    node.has_pod_networks = has_pod_networks;
     let node_object = join.node.get_or_insert_default();
-    let network = Network::new(
+    let mut network = Network::new(
         &config,
         container_tasks.host(),
         api,
@@ -101,6 +116,7 @@ pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(
         isolation.warning,
     );
     let (join_sender, join) = watch::channel(join);
+    network.request_addresses_later(&node, directory.path(), &join_sender, &sessions);
     if node.has_images && !isolation.is_isolated {
         let declaring = declare_later(
             Arc::clone(&runtime),
@@ -120,6 +136,7 @@ pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(
         log_uploads,
         volumes: VolumeWriter::new(host.clone(), directory.path()),
         claimed_volumes: ClaimedVolumes::new(&host, directory.path(), &mut tasks),
+        image_marks: ImageMarks::load(Arc::clone(&host.disk), directory.path()),
         disk_checks: DiskChecks::new(),
         pods: Pods::recovered(recovery.inventory, host.clock.wall()),
         freeing_disk_since: None,

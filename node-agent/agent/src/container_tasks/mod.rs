@@ -4,14 +4,17 @@
 
 mod http_get;
 mod path_checks;
+mod program_search;
 mod run_action;
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_host::Host;
+use bosun_proto::Backoff;
 use bosun_runtime::{
     ContainerId, Mount, MountSource, Preparation, PrepareError, Prepared, PullPolicy, Runtime,
 };
@@ -22,11 +25,14 @@ use tokio::time::{sleep, timeout};
 use self::path_checks::PathChecks;
 use self::run_action::{ActionError, act, act_in_time};
 use crate::api_forwarder::ApiForwarder;
+use crate::images::Images;
 use crate::pod::probes::{ProbeResult, ProbeState};
 use crate::pod::probes_and_hooks::{Hook, HookCall};
 
 /// A pull that takes longer than this is reported.
 const PULL_TOLD: Duration = Duration::from_secs(5);
+/// The pauses between reports of a pull's progress. Each report costs the servers a write.
+const PROGRESS_PAUSES: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(5));
 /// A check of the node's paths that takes longer than this is reported.
 const PATHS_TOLD: Duration = Duration::from_secs(5);
 /// How many results may wait for the agent before the tasks wait.
@@ -42,6 +48,13 @@ pub(crate) enum TaskResult {
     },
     /// Its image is still being pulled.
     Pulling { id: ContainerId },
+    /// How many bytes of its image have arrived, and of how many.
+    PullProgressed { id: ContainerId, bytes: (u64, u64) },
+    /// The node lacks the program of this container of the pod, or of none.
+    ProgramsSearched {
+        id: ContainerId,
+        lacking: Option<ContainerId>,
+    },
     /// What a container mounts from the node is there, or not.
     PathsChecked {
         id: ContainerId,
@@ -65,6 +78,8 @@ impl TaskResult {
             Self::Probed(result) => &result.id,
             Self::Prepared { id, .. }
             | Self::Pulling { id }
+            | Self::PullProgressed { id, .. }
+            | Self::ProgramsSearched { id, .. }
             | Self::PathsChecked { id, .. }
             | Self::PathsUnanswered { id, .. }
             | Self::HookOver { id, .. } => id,
@@ -82,6 +97,8 @@ pub(crate) struct ContainerTasks<R> {
     /// By the run that they belong to. Dropping a set aborts its tasks.
     tasks: BTreeMap<ContainerId, JoinSet<()>>,
     path_checks: PathChecks,
+    /// `None` without the built-in image runtime.
+    pub(crate) images: Option<Arc<Images>>,
 }
 
 impl<R: Runtime> ContainerTasks<R> {
@@ -94,6 +111,7 @@ impl<R: Runtime> ContainerTasks<R> {
             results,
             tasks: BTreeMap::new(),
             path_checks: PathChecks::default(),
+            images: None,
         };
         (container_tasks, receiver)
     }
@@ -112,13 +130,24 @@ impl<R: Runtime> ContainerTasks<R> {
     pub(crate) fn prepare(&mut self, preparation: Preparation) {
         let (_, runtime, results) = self.parts();
         let api = preparation.sandbox.uses_api.then(|| Arc::clone(&self.api));
-        let id = preparation.id.clone();
+        let (id, images) = (preparation.id.clone(), self.images.clone());
         bosun_host::spawn_in(self.of(&id.clone()), async move {
-            let report_pull = async {
+            let report_pull = || async {
                 // An error means that the agent is stopping. Then sending the result fails as well.
                 drop(results.send(TaskResult::Pulling { id: id.clone() }).await);
             };
-            let result = prepare(&*runtime, preparation, report_pull).await;
+            let preparing = async {
+                if let Some(images) = images {
+                    let archive = images.provide(&preparation.sandbox.namespace, &preparation.image);
+                    let provided = report_if_slow(archive, PULL_TOLD, report_pull()).await;
+                    provided.map_err(PrepareError::Pull)?;
+                }
+                prepare(&*runtime, preparation, report_pull()).await
+            };
+            let result = tokio::select! {
+                result = preparing => result,
+                never = report_progress(&*runtime, &id, &results) => match never {},
+            };
             let prepared = result.as_ref().ok();
             let address = prepared.and_then(|prepared| prepared.address.as_deref());
             if let (Some(api), Some(address)) = (api, address) {
@@ -239,6 +268,32 @@ async fn report_if_slow<T>(
     }
     report.await;
     work.await
+}
+
+/// Reports how far the pull for a container is, whenever that has changed after a pause.
+async fn report_progress<R: Runtime>(
+    runtime: &R,
+    id: &ContainerId,
+    results: &mpsc::Sender<TaskResult>,
+) -> Infallible {
+    let (mut pauses, mut reported) = (PROGRESS_PAUSES, None);
+    loop {
+        sleep(pauses.next()).await;
+        let bytes = runtime
+            .pull_progress(id)
+            .map(|progress| (progress.done_bytes, progress.total_bytes));
+        if let Some(bytes) = bytes.filter(|bytes| reported.replace(*bytes) != Some(*bytes)) {
+            // An error means that the agent is stopping.
+            drop(
+                results
+                    .send(TaskResult::PullProgressed {
+                        id: id.clone(),
+                        bytes,
+                    })
+                    .await,
+            );
+        }
+    }
 }
 
 /// Prepares a container. Runs `report_pull` if pulling its image takes long.

@@ -7,12 +7,13 @@ use bosun_host::Disk;
 use bosun_proto::core_v1::{Node, NodeAddress, NodeCondition, NodeSpec, NodeStatus, NodeSystemInfo};
 use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::node_loss::{CANNOT_PAUSE, DATA_DIRECTORY_ANNOTATION, NODE_LOSS_POLICIES};
+use bosun_proto::pod_runtime::{BUILTIN_RUNTIME, IMAGE_ISOLATION, MIXED_RUNTIME};
 use bosun_proto::scalars::{Amount, Quantity};
 use bosun_proto::volumes::CLAIMED_VOLUMES;
 use bosun_proto::{KUBERNETES_RELEASE, POD_ISOLATION};
-use bosun_runtime::Recovery;
 use bosun_runtime::linux::machine::{kernel_release, memory, possible_processes};
 use bosun_runtime::linux::proc::{boot_id, read_proc};
+use bosun_runtime::{BuiltinImages, Recovery};
 
 use crate::config::Config;
 use crate::devices::Devices;
@@ -136,19 +137,22 @@ pub(crate) fn facts(
             .map_or(version, |(name, _)| name)
             .to_owned(),
         has_images,
+        builtin_images: runtime.builtin_images,
         mounts_volumes: runtime.mounts_volumes,
         volumes: std::path::absolute(&config.data_directory)
             .unwrap_or_else(|_| config.data_directory.clone())
             .join("volumes"),
         api_port,
         is_root: rustix::process::getuid().is_root(),
-        processes_max: config.pids_limit.or(by_default.filter(|_| has_images)),
+        processes_max: config.pids_limit,
+        image_processes_max: by_default,
         settings: KnownSettings::default(),
         holds_fenced: false,
         priority_without_class: None,
         is_embedded: config.is_embedded,
         network: Default::default(),
         reach: Reach::Off,
+        has_pod_networks: false,
         devices: machine.devices.clone(),
     }
 }
@@ -214,15 +218,25 @@ pub(crate) fn node_object(
                 architecture: architecture.to_owned(),
                 ..NodeSystemInfo::default()
             }),
-            declared_features: [CLAIMED_VOLUMES, NODE_LOSS_POLICIES]
-                .into_iter()
-                .chain(isolates_pods.then_some(POD_ISOLATION))
-                .chain(runtime.cannot_pause.then_some(CANNOT_PAUSE))
-                .map(str::to_owned)
-                .collect(),
+            declared_features: features(runtime, isolates_pods),
             ..NodeStatus::default()
         }),
     }
+}
+
+fn features(runtime: &Recovery, isolates_pods: bool) -> Vec<String> {
+    let (images, isolation) = match runtime.builtin_images {
+        None => (None, POD_ISOLATION),
+        Some(BuiltinImages::IfNeeded) => (Some(MIXED_RUNTIME), IMAGE_ISOLATION),
+        Some(BuiltinImages::ByDefault) => (Some(BUILTIN_RUNTIME), IMAGE_ISOLATION),
+    };
+    [CLAIMED_VOLUMES, NODE_LOSS_POLICIES]
+        .into_iter()
+        .chain(images)
+        .chain(isolates_pods.then_some(isolation))
+        .chain(runtime.cannot_pause.then_some(CANNOT_PAUSE))
+        .map(str::to_owned)
+        .collect()
 }
 
 #[cfg(test)]
@@ -294,6 +308,15 @@ mod tests {
         assert_eq!(offered(&config), [924 << 20, 900]);
         config.capacity = BTreeMap::from([("memory".to_owned(), Amount::from_bytes(50 << 20))]);
         assert_eq!(offered(&config), [50 << 20, 900]);
+    }
+
+    #[test]
+    fn older_servers_never_take_a_node_with_host_processes_for_isolating() {
+        let runtime = Recovery {
+            builtin_images: Some(BuiltinImages::ByDefault),
+            ..Recovery::default()
+        };
+        assert_eq!(features(&runtime, true)[2..], [BUILTIN_RUNTIME, IMAGE_ISOLATION]);
     }
 
     #[test]

@@ -91,7 +91,7 @@ pub(super) fn files(pod: &Pod, node: &NodeFacts) -> Option<VolumeFiles> {
         ("ca.crt", authority.clone()),
         ("namespace", Bytes::from(namespace.clone())),
     ]);
-    if !node.has_images {
+    if !node.runs_image(pod) {
         files.insert(KUBECONFIG, kubeconfig(port, &namespace));
     }
     let file = |(name, data): (&str, Bytes)| {
@@ -169,7 +169,7 @@ pub(super) fn variables(pod: &Pod, container: &Container, node: &NodeFacts) -> V
         // The libraries would take the variables for a promise that the files are in their directory.
         node.volumes.join(uid(pod)).join(VOLUME)
     };
-    if !node.has_images && !covers_files(container) {
+    if !node.runs_image(pod) && !covers_files(container) {
         set("KUBECONFIG", directory.join(KUBECONFIG).into());
     }
     variables

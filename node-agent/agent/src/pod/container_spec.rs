@@ -64,11 +64,12 @@ pub(super) fn container_spec(
             "the container is not in the pod's spec any more".to_owned(),
         ));
     };
-    if spec.command.is_empty() && spec.args.is_empty() && !node.has_images {
+    let has_image = node.runs_image(&record.pod);
+    if spec.command.is_empty() && spec.args.is_empty() && !has_image {
         return Err(SpecError {
             reason: "ContainerCannotRun",
             message: format!(
-                "container {:?} has neither command nor args, and the process runtime has no image to take an entrypoint \
+                "container {:?} has neither command nor args, and a host process has no image to take an entrypoint \
                  from; set command in its spec",
                 spec.name
             ),
@@ -78,32 +79,41 @@ pub(super) fn container_spec(
     }
     let contexts = Contexts::new(&record.pod, spec);
     let environment = environment(&record.pod, spec, node)?;
-    let grant = node.devices.grant(&record.pod, spec, node.has_images);
+    let grant = node.devices.grant(&record.pod, spec, has_image);
     let values: BTreeMap<String, OsString> = environment.iter().cloned().collect();
     let command =
         expand_command(spec.command.iter().chain(&spec.args), &values).map_err(SpecError::config)?;
     Ok(ContainerSpec {
         id: record.container_id(container),
-        image: spec.image.clone(),
+        image: if has_image {
+            spec.image.clone()
+        } else {
+            String::new()
+        },
+        root: None,
         // Without an image there is no entrypoint that takes args, so args are the whole command.
-        image_entrypoint: spec.command.is_empty() && node.has_images,
+        image_entrypoint: spec.command.is_empty() && has_image,
         host_network: uses_host_network(&record.pod),
         host_pid: uses_host_pid(&record.pod),
         environment,
         working_directory: (!spec.working_dir.is_empty()).then(|| spec.working_dir.clone()),
         hostname: hostname(&record.pod),
         host_aliases: host_aliases(&record.pod),
-        limits: limits(spec, node),
+        limits: limits(
+            spec,
+            node.processes_max
+                .or(node.image_processes_max.filter(|_| has_image)),
+        ),
         requested_cpu_milli: requested_cpu_milli(spec),
         fenced: OnNodeLoss::of(&record.pod).needs_lease(),
         lease_delay: node_loss::delay(&record.pod),
         pause_limit: node_loss::pause_limit(&record.pod),
         mounts: mounts(&record.pod, spec, &values, node)?,
         devices: grant.map_err(SpecError::devices)?.for_engine,
-        termination_message: termination_message(spec, node.has_images, &command, &values),
-        stop_signal: stop_signal(spec, node.has_images)?,
+        termination_message: termination_message(spec, has_image, &command, &values),
+        stop_signal: stop_signal(spec, has_image)?,
         user: contexts.user(container.image.as_ref(), node)?,
-        security: if node.has_images {
+        security: if has_image {
             contexts.options()?
         } else if enforcement::applies(&record.pod) {
             SecurityOptions {
@@ -186,7 +196,7 @@ pub(super) fn host_aliases(pod: &Pod) -> Vec<HostAlias> {
         .collect()
 }
 
-fn limits(spec: &Container, node: &NodeFacts) -> Limits {
+fn limits(spec: &Container, processes: Option<u64>) -> Limits {
     let limit = |name: &str| {
         let resources = spec.resources.as_ref()?;
         resources.limits.get(name)?.amount().ok()
@@ -194,7 +204,7 @@ fn limits(spec: &Container, node: &NodeFacts) -> Limits {
     Limits {
         cpu_milli: limit("cpu").and_then(|amount| u64::try_from(amount.milli()).ok()),
         memory: limit("memory").and_then(|amount| u64::try_from(amount.value()).ok()),
-        processes: node.processes_max,
+        processes,
     }
 }
 

@@ -55,7 +55,11 @@ pub(super) fn action(pod: &Pod, action: Action) -> Action {
 
 /// The Events about fields that this node cannot enforce. The pod runs without them, as it did with older agents.
 pub(super) fn obstacles(pod: &Pod, node: &NodeFacts) -> Vec<Note> {
-    let Some(spec) = pod.spec.as_deref().filter(|_| applies(pod) && !node.has_images) else {
+    let Some(spec) = pod
+        .spec
+        .as_deref()
+        .filter(|_| applies(pod) && !node.runs_image(pod))
+    else {
         return Vec::new();
     };
     let aliases = (!spec.host_aliases.is_empty() && !node.mounts_volumes).then_some(

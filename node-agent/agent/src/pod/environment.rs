@@ -52,7 +52,7 @@ pub(super) fn environment(
     for (index, source) in container.env_from.iter().enumerate() {
         take_all(index, source, pod, node, &mut variables, &mut bytes)?;
     }
-    let grant = node.devices.grant(pod, container, node.has_images);
+    let grant = node.devices.grant(pod, container, node.runs_image(pod));
     let of_devices = grant.map_err(SpecError::devices)?.variables;
     variables.retain(|(name, _)| !of_devices.contains_key(name));
     variables.extend(

@@ -6,10 +6,12 @@ use std::time::Duration;
 use bosun_host::WallTime;
 use bosun_proto::Backoff;
 use bosun_proto::core_v1::{Container, Pod};
+use bosun_proto::pod_runtime::PULLING;
 use bosun_runtime::{ContainerId, PortMapping, Preparation, PrepareError, Prepared, PullPolicy, SandboxSpec};
 use chrono::TimeDelta;
 
 use super::container_spec::{host_aliases, hostname};
+use super::image_choice::ImageChoice;
 use super::lifecycle::{Advance, Note, Step};
 use super::security_context::is_privileged;
 use super::starting::{RETRY_AFTER, refused};
@@ -56,17 +58,22 @@ pub(super) fn prepare(record: &mut PodRecord, index: usize, node: &NodeFacts, ad
     let preparation = Preparation {
         id: record.container_id(container),
         image: spec.image.clone(),
-        pull: match spec.image_pull_policy.as_str() {
-            "Always" => PullPolicy::Always,
-            "Never" => PullPolicy::Never,
-            _ => PullPolicy::IfMissing,
-        },
+        pull: pull_policy(spec),
         credentials: found.credentials,
         sandbox: sandbox(&record.pod, node),
     };
     record.containers[index].run_image = run_image;
     record.containers[index].state = ContainerState::Preparing;
     advance.steps.push(Step::Prepare(Box::new(preparation)));
+}
+
+/// When the image of a container is pulled.
+pub fn pull_policy(container: &bosun_proto::core_v1::Container) -> PullPolicy {
+    match container.image_pull_policy.as_str() {
+        "Always" => PullPolicy::Always,
+        "Never" => PullPolicy::Never,
+        _ => PullPolicy::IfMissing,
+    }
 }
 
 fn sandbox(pod: &Pod, node: &NodeFacts) -> SandboxSpec {
@@ -85,7 +92,7 @@ fn sandbox(pod: &Pod, node: &NodeFacts) -> SandboxSpec {
         privileged: containers().any(|container| is_privileged(container.security_context.as_deref())),
         several_containers: containers().count() > 1,
         host_aliases: host_aliases(pod),
-        bridge: node.reach.bridge().filter(|_| !host_network),
+        bridge: super::network::bridge_for(pod, node),
         uses_api: api_access::is_wanted(pod),
         ports: containers()
             .flat_map(mappings)
@@ -160,6 +167,7 @@ impl PodRecord {
             return None;
         }
         let image = self.containers[index].run_image.clone();
+        self.containers[index].progress.pulled_bytes = None;
         let (reason, message, wait) = match result {
             Ok(prepared) => return self.take_prepared(index, prepared, &image),
             Err(PrepareError::Other(problem)) => (CONTAINER_CREATING, problem, RETRY_AFTER),
@@ -173,6 +181,10 @@ impl PodRecord {
                 (ERR_IMAGE_PULL, message, self.containers[index].pull_failed())
             }
         };
+        if reason != CONTAINER_CREATING && self.may_fall_back() {
+            self.fall_back(index, &message, now);
+            return refused(&mut self.containers[index], &message);
+        }
         let container = &mut self.containers[index];
         let note = refused(container, &message);
         container.state = ContainerState::Blocked {
@@ -184,14 +196,23 @@ impl PodRecord {
     }
 
     /// The image of a container is still being pulled. Returns an Event about it.
-    pub fn pulling(&self, id: &ContainerId) -> Option<Note> {
-        let container = &self.containers[self.current(id)?];
+    pub fn pulling(&mut self, id: &ContainerId) -> Option<Note> {
+        let index = self.current(id)?;
+        let container = &mut self.containers[index];
+        container.progress.pulled_bytes.get_or_insert_default();
         let image = &container.run_image;
         matches!(container.state, ContainerState::Preparing).then(|| Note {
             warning: false,
             reason: "Pulling",
             message: format!("pulling image {image:?}"),
         })
+    }
+
+    /// Notes how many bytes of a container's image have arrived, and of how many.
+    pub fn pull_progressed(&mut self, id: &ContainerId, bytes: (u64, u64)) {
+        if let Some(index) = self.current(id) {
+            self.containers[index].progress.pulled_bytes = Some(bytes);
+        }
     }
 
     fn take_prepared(&mut self, index: usize, prepared: Prepared, image: &str) -> Option<Note> {
@@ -201,6 +222,7 @@ impl PodRecord {
             image_user,
             pulled_in,
         } = prepared;
+        self.image_choice = ImageChoice::Made;
         if let Some(address) = address {
             self.pod.status.get_or_insert_default().pod_ip = address;
         }
@@ -264,6 +286,21 @@ pub struct Image {
 }
 
 impl ContainerRecord {
+    /// How far the pull of its image is, for users. Empty unless a pull takes long.
+    pub(super) fn pull_message(&self) -> String {
+        const MEGABYTE: u64 = 1_000_000;
+        let image = &self.run_image;
+        match self.progress.pulled_bytes {
+            None => String::new(),
+            Some((_, 0)) => format!("{PULLING} {image:?}"),
+            Some((done, total)) => format!(
+                "{PULLING} {image:?}: {} of {} MB",
+                done / MEGABYTE,
+                total.div_ceil(MEGABYTE)
+            ),
+        }
+    }
+
     /// Counts a failed pull. Returns the pause before the next one.
     fn pull_failed(&mut self) -> TimeDelta {
         self.failed_pulls = self.failed_pulls.saturating_add(1);

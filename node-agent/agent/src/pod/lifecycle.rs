@@ -10,6 +10,7 @@ use chrono::TimeDelta;
 
 use super::probes::ProbeState;
 use super::probes_and_hooks::{HookCall, run_hooks_and_probes};
+use super::programs::NeededProgram;
 use super::restart::{Restart, decide};
 pub use super::starting::{RETRY_AFTER, cannot_start};
 use super::starting::{start, write_files};
@@ -29,6 +30,8 @@ const CLIENT_TIME: TimeDelta = TimeDelta::seconds(2);
 /// A step to carry out for a pod.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
+    /// Look for these programs on the node, and report the result for this run.
+    SearchPrograms(ContainerId, Vec<NeededProgram>),
     /// Prepare a container, and report the result.
     Prepare(Box<Preparation>),
     /// Check what a container mounts from the node, and report the result.

@@ -10,6 +10,7 @@ pub mod disk_limits;
 mod enforcement;
 mod environment;
 pub mod eviction;
+mod image_choice;
 mod image_name;
 pub mod images;
 pub mod lifecycle;
@@ -20,7 +21,8 @@ mod node_facts;
 pub mod pause;
 pub mod probes;
 pub mod probes_and_hooks;
-mod pull_secrets;
+pub mod programs;
+pub mod pull_secrets;
 mod restart;
 mod security_context;
 pub mod settings;
@@ -48,6 +50,7 @@ use bosun_proto::core_v1::{Container, Pod, PodCondition};
 use bosun_runtime::{ContainerId, Ended, KILLED, LEASE_EXPIRED, RuntimeEvent};
 
 use self::eviction::ScarceResource;
+use self::image_choice::ImageChoice;
 use self::images::Image;
 pub use self::lifecycle::Note;
 pub use self::new_record::{forgotten_record, new_record};
@@ -200,6 +203,8 @@ pub struct ContainerRecord {
 pub struct RunProgress {
     /// The runtime has prepared it.
     pub prepared: bool,
+    /// While a pull takes long: how many bytes have arrived, and of how many. Both are 0 if the runtime does not say.
+    pub pulled_bytes: Option<(u64, u64)>,
     /// What it mounts from the node is there.
     pub paths_checked: bool,
     /// The postStart hook has finished and the startup probe has succeeded.
@@ -291,8 +296,8 @@ impl ContainerRecord {
 /// Everything the agent knows of a pod.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PodRecord {
-    /// The pod as it was assigned. Its status only has the pod's addresses, `onNodeLoss` and the condition of
-    /// [`enforcement`], if it has them.
+    /// The pod as it was assigned. Its status only has the pod's addresses, `onNodeLoss` and the conditions of
+    /// [`enforcement`] and [`image_choice`], if it has them.
     pub pod: Pod,
     /// Its uid.
     pub uid: Arc<str>,
@@ -325,6 +330,10 @@ pub struct PodRecord {
     pub last_pause: Option<Pause>,
     /// The content of its volumes may have changed since it was last written.
     pub files_due: bool,
+    /// Its namespace has a Pod Security level.
+    pub needs_isolation: bool,
+    /// Whether it is decided that it runs from its images, or as host processes.
+    pub image_choice: ImageChoice,
 }
 
 impl PodRecord {
@@ -373,6 +382,7 @@ impl PodRecord {
 
     /// Stores a newer version of the pod.
     pub fn update(&mut self, mut pod: Pod) {
+        self.needs_isolation = pod.status.as_ref().is_some_and(image_choice::needs_isolation);
         pod.status = self.pod.status.take();
         self.pod = pod;
         self.files_due = true;

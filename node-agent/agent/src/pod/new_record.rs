@@ -8,8 +8,10 @@ use bosun_proto::core_v1::{
     Container, ContainerState as ReportedState, ContainerStateTerminated, ContainerStatus, Pod, PodCondition,
     PodStatus,
 };
+use bosun_proto::pod_runtime::FROM_IMAGE;
 use bosun_runtime::{ContainerId, Ended, RunState};
 
+use super::image_choice::{ImageChoice, needs_isolation};
 use super::pause::AfterPause;
 use super::status::OWN_CONDITIONS;
 use super::termination::begin_stop;
@@ -57,6 +59,8 @@ pub fn new_record(mut pod: Pod, found: &[(ContainerId, RunState)], now: WallTime
         uid,
         start_time: reported.start_time.map_or(now, WallTime::from),
         phase: phase(&reported),
+        needs_isolation: needs_isolation(&reported),
+        image_choice: ImageChoice::Open,
         ending: None,
         is_evicted: false,
         exceeded_limit: String::new(),
@@ -94,7 +98,14 @@ fn keep_decisions(pod: &mut Pod, reported: &PodStatus, now: WallTime) {
             .on_node_loss
             .clone_from(&reported.on_node_loss);
     }
-    if let Some(condition) = enforcement::decide(pod, reported, now) {
+    let of_images = reported
+        .conditions
+        .iter()
+        .find(|condition| condition.r#type == FROM_IMAGE);
+    for condition in enforcement::decide(pod, reported, now)
+        .into_iter()
+        .chain(of_images.cloned())
+    {
         pod.status.get_or_insert_default().conditions.push(condition);
     }
 }

@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use bosun_proto::core_v1::Pod;
+use bosun_proto::pod_runtime::{NodeRuntime, from_image};
 use bosun_proto::scalars::Amount;
+use bosun_runtime::BuiltinImages;
 
 use super::network;
 use super::settings::KnownSettings;
@@ -23,8 +26,10 @@ pub struct NodeFacts {
     pub allocatable: BTreeMap<String, Amount>,
     /// The prefix of container IDs in statuses, such as `process`.
     pub runtime_name: String,
-    /// Containers need an image.
+    /// An engine runs the containers, so all of them need an image. For one pod, ask [`Self::runs_image`].
     pub has_images: bool,
+    /// Which pods get their images without an engine.
+    pub builtin_images: Option<BuiltinImages>,
     /// Containers can have volumes.
     pub mounts_volumes: bool,
     /// The directory with the volumes of pods, as an absolute path.
@@ -35,6 +40,8 @@ pub struct NodeFacts {
     pub is_root: bool,
     /// How many processes and threads a container may have.
     pub processes_max: Option<u64>,
+    /// The limit for containers from images if `processes_max` is not set.
+    pub image_processes_max: Option<u64>,
     /// The ConfigMaps and Secrets that pods of the node refer to.
     pub settings: KnownSettings,
     /// The servers have gone back to an earlier state, and some node may still run copies of fenced pods that they do not know.
@@ -47,6 +54,25 @@ pub struct NodeFacts {
     pub network: bosun_network::View,
     /// How pods reach Services.
     pub reach: network::Reach,
+    /// The built-in runtime gives pods from images networks of their own.
+    pub has_pod_networks: bool,
     /// Its devices, and which pod has which.
     pub devices: Devices,
+}
+
+impl NodeFacts {
+    /// What runs the node's containers.
+    pub fn runtime(&self) -> NodeRuntime {
+        match self.builtin_images {
+            None if self.has_images => NodeRuntime::Engine,
+            None => NodeRuntime::Process,
+            Some(BuiltinImages::IfNeeded) => NodeRuntime::Mixed,
+            Some(BuiltinImages::ByDefault) => NodeRuntime::Builtin,
+        }
+    }
+
+    /// Whether the pod of a record runs from its images. That can change until its first container starts.
+    pub fn runs_image(&self, pod: &Pod) -> bool {
+        self.has_images || from_image(pod) == Some(true)
+    }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use bosun_proto::Resource as _;
 use bosun_proto::core_v1::Pod;
 use bosun_runtime::Credential;
 use serde::Deserialize;
@@ -16,11 +17,11 @@ const DOCKER_HUB: [&str; 3] = ["docker.io", "index.docker.io", "registry-1.docke
 
 /// The credentials for an image.
 #[derive(Debug, Default)]
-pub(super) struct PullCredentials {
+pub struct PullCredentials {
     /// Those for the longest matching path first.
-    pub(super) credentials: Vec<Credential>,
+    pub credentials: Vec<Credential>,
     /// The names of Secrets that do not exist or have no credentials.
-    pub(super) missing: Vec<String>,
+    pub missing: Vec<String>,
 }
 
 /// The file that `docker login` writes.
@@ -39,17 +40,30 @@ struct Login {
 }
 
 /// The pod's credentials for an image.
-pub(super) fn find(pod: &Pod, image: &str, settings: &KnownSettings) -> PullCredentials {
+pub fn find(pod: &Pod, image: &str, settings: &KnownSettings) -> PullCredentials {
+    let secrets = pod.spec.iter().flat_map(|spec| &spec.image_pull_secrets);
+    find_in(
+        &pod.metadata().namespace,
+        secrets.map(|secret| &secret.name),
+        image,
+        settings,
+    )
+}
+
+/// The credentials for an image in the Secrets with these names.
+pub fn find_in<'a>(
+    namespace: &str,
+    secrets: impl IntoIterator<Item = &'a String>,
+    image: &str,
+    settings: &KnownSettings,
+) -> PullCredentials {
     let mut found = PullCredentials::default();
-    let (Some(metadata), Some(spec)) = (&pod.metadata, &pod.spec) else {
-        return found;
-    };
     let (host, path) = image_name::registry_and_path(image);
     let mut fitting = Vec::new();
-    for secret in &spec.image_pull_secrets {
-        let entries = settings.find(SettingsKind::Secret, &metadata.namespace, &secret.name);
+    for secret in secrets {
+        let entries = settings.find(SettingsKind::Secret, namespace, secret);
         let Some(logins) = entries.and_then(logins) else {
-            found.missing.push(format!("{:?}", secret.name));
+            found.missing.push(format!("{secret:?}"));
             continue;
         };
         for (registry, login) in logins {

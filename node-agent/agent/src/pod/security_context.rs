@@ -117,7 +117,7 @@ impl<'a> Contexts<'a> {
 
 /// The group that owns the pod's volumes, if one is set and its containers can be in it.
 pub(super) fn group_of_volumes(pod: &Pod, node: &NodeFacts) -> Option<u32> {
-    let joins_group = node.has_images || (node.is_root && enforcement::applies(pod));
+    let joins_group = node.runs_image(pod) || (node.is_root && enforcement::applies(pod));
     if !joins_group {
         return None;
     }

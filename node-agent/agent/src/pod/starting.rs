@@ -9,7 +9,9 @@ use super::container_spec::{SpecError, container_spec};
 use super::lifecycle::{Advance, Note, Step};
 use super::status::CONTAINER_CREATING;
 use super::volumes::files;
-use super::{ContainerRecord, ContainerState, NodeFacts, PodRecord, api_access, enforcement, images};
+use super::{
+    ContainerRecord, ContainerState, NodeFacts, PodRecord, api_access, enforcement, image_choice, images,
+};
 use crate::volumes::nfs_exports::is_in_export;
 
 /// The pause before a container that could not be prepared is tried again.
@@ -23,7 +25,10 @@ pub(super) fn start(
     now: WallTime,
     advance: &mut Advance,
 ) {
-    if node.has_images {
+    if !image_choice::may_start(record, index, node, advance) {
+        return;
+    }
+    if node.runs_image(&record.pod) {
         let container = &record.containers[index];
         if !container.progress.prepared || record.has_other_image(container) {
             images::prepare(record, index, node, advance);

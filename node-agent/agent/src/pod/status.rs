@@ -7,6 +7,7 @@ use bosun_proto::core_v1::{
     ContainerStatus, HostIp, PodCondition, PodIp, PodStatus,
 };
 use bosun_proto::node_loss::NODE_LOST;
+use bosun_proto::pod_runtime;
 use bosun_proto::scalars::Time;
 use bosun_runtime::{ContainerId, Ended, is_of_node};
 
@@ -45,6 +46,8 @@ const FORGOTTEN: &str = "the pod has ended, but the control plane was restored f
 /// The status at `now`. The record keeps the times of transitions.
 pub fn status(record: &mut PodRecord, node: &NodeFacts, now: WallTime) -> PodStatus {
     record.conditions = conditions(record, now);
+    let of_images = pod_runtime::condition(&record.pod).filter(|_| !record.is_undecided(node));
+    record.conditions.extend(of_images.cloned());
     let cause = record
         .ending
         .filter(|_| record.stopped)
@@ -73,9 +76,11 @@ pub fn status(record: &mut PodRecord, node: &NodeFacts, now: WallTime) -> PodSta
             .map(|container| container_status(record, container, node))
             .collect()
     };
-    // An engine assigns the address when it prepares the first container.
-    let has_address = !node.has_images || record.has_begun();
-    let addresses: Vec<PodIp> = has_address
+    // A pod with images gets its address when the first container is prepared.
+    let has_address = !(node.runs_image(&record.pod) || record.is_undecided(node)) || record.has_begun();
+    // With the node's address in place of its own, the pod's Services would lead to the machine's loopback.
+    let lacks_own = super::network::has_builtin_network(&record.pod, node) && record.own_address().is_none();
+    let addresses: Vec<PodIp> = (has_address && !lacks_own)
         .then(|| PodIp {
             ip: record.address(node).to_owned(),
         })
@@ -161,10 +166,12 @@ fn container_status(record: &PodRecord, container: &ContainerRecord, node: &Node
         .as_ref()
         .is_some_and(|_| matches!(container.state, ContainerState::Ended(_)));
     let last = match &container.state {
-        ContainerState::Ended(ended) if waits_for_restart => Some(terminated(ended, id(container.run))),
+        ContainerState::Ended(ended) if waits_for_restart => {
+            Some(terminated(record, ended, id(container.run)))
+        }
         _ => {
             let last = container.last.as_ref();
-            last.map(|ended| terminated(ended, id(container.run.saturating_sub(1))))
+            last.map(|ended| terminated(record, ended, id(container.run.saturating_sub(1))))
         }
     };
     ContainerStatus {
@@ -232,7 +239,7 @@ fn reported_state(
             } else {
                 CONTAINER_CREATING
             };
-            waiting(reason, String::new())
+            waiting(reason, container.pull_message())
         }
         ContainerState::Ended(Ended {
             started_at: Some(started_at),
@@ -245,7 +252,7 @@ fn reported_state(
             waiting("CrashLoopBackOff", message)
         }
         ContainerState::Ended(ended) => ReportedState {
-            terminated: Some(terminated(ended, id(container.run))),
+            terminated: Some(terminated(record, ended, id(container.run))),
             ..ReportedState::default()
         },
     }
@@ -270,12 +277,19 @@ fn waiting(reason: &str, message: String) -> ReportedState {
     }
 }
 
-fn terminated(ended: &Ended, container_id: String) -> ContainerStateTerminated {
+fn terminated(record: &PodRecord, ended: &Ended, container_id: String) -> ContainerStateTerminated {
+    // The message of a container that has run is the container's own.
+    let why = record
+        .why_on_host()
+        .filter(|why| ended.started_at.is_none() && !ended.message.contains(why));
     ContainerStateTerminated {
         exit_code: ended.exit_code,
         signal: ended.signal,
         reason: ended.reason.clone(),
-        message: ended.message.clone(),
+        message: why.map_or_else(
+            || ended.message.clone(),
+            |why| format!("{}; {why}", ended.message),
+        ),
         started_at: ended.started_at.map(Time::from),
         finished_at: Some(ended.finished_at.into()),
         container_id,

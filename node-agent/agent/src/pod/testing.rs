@@ -29,6 +29,8 @@ pub(crate) fn node() -> NodeFacts {
         allocatable: BTreeMap::from([("cpu".to_owned(), Amount::from_value(2))]),
         runtime_name: "process".to_owned(),
         has_images: false,
+        builtin_images: None,
+        image_processes_max: None,
         mounts_volumes: true,
         volumes: "/data/volumes".into(),
         api_port: Some(7690),
@@ -40,6 +42,7 @@ pub(crate) fn node() -> NodeFacts {
         is_embedded: false,
         network: Default::default(),
         reach: Reach::Off,
+        has_pod_networks: false,
         devices: crate::devices::Devices::default(),
     }
 }
@@ -105,6 +108,7 @@ impl Life {
             .iter()
             .map(|step| match step {
                 Step::Prepare(wanted) => format!("prepare {}", short(&wanted.id)),
+                Step::SearchPrograms(..) => "search".to_owned(),
                 Step::CheckPaths(id, _) => format!("check {}", short(id)),
                 Step::Start(spec) => format!("start {}", short(&spec.id)),
                 Step::Files(volumes) => {
@@ -272,7 +276,8 @@ fn connects_to(step: &Step) -> Option<&String> {
     let action = match step {
         Step::Probe(probing) => &probing.action,
         Step::Hook(call) => &call.action,
-        Step::Prepare(_)
+        Step::SearchPrograms(..)
+        | Step::Prepare(_)
         | Step::CheckPaths(..)
         | Step::Start(_)
         | Step::Files(_)

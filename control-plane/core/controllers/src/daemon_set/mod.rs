@@ -88,10 +88,10 @@ fn node_differs(change: &Change) -> bool {
     let (Some(old), Some(new)) = (old, new) else {
         return true;
     };
-    let offers = |node: &Arc<Node>| (node::isolates_pods(node), node::runs_processes(node));
     old.metadata().labels != new.metadata().labels
         || node::spec(old).taints != node::spec(new).taints
-        || offers(old) != offers(new)
+        || node::runs_processes(old) != node::runs_processes(new)
+        || node::status(old).declared_features != node::status(new).declared_features
 }
 
 /// The plan that adopts matching pods without a controller, and releases pods that no longer match. Empty if all of that is

@@ -8,6 +8,7 @@ use bosun_core::admission::pod_security;
 use bosun_core::kinds::{named_node, node, pod, toleration};
 use bosun_core::state::Snapshot;
 use bosun_proto::core_v1::{Node, Pod, PodSpec, PodTemplateSpec, Toleration};
+use bosun_proto::pod_runtime::ImageNeed;
 use bosun_proto::{Name, Resource};
 
 /// Whether a DaemonSet has a pod on a node.
@@ -46,11 +47,12 @@ pub(super) fn nodes_with_pods(
     let needs_isolation = pod_security::needs_isolation(snapshot, namespace);
     let nothing = PodSpec::default();
     let spec = template.spec.as_deref().unwrap_or(&nothing);
+    let need = ImageNeed::of(spec, needs_isolation);
     let mut nodes: Vec<NodePods> = snapshot
         .node_offers()
         .map(|(name, offer)| NodePods {
             name: name.clone(),
-            eligibility: eligibility(spec, needs_isolation, &offer.node),
+            eligibility: eligibility(snapshot, spec, need, &offer.node),
             pods: by_node.remove(name).unwrap_or_default(),
         })
         .collect();
@@ -71,7 +73,7 @@ pub(super) fn nodes_with_pods(
 }
 
 /// Source: Kubernetes, except that no pod is created where the runtime can never run it.
-fn eligibility(spec: &PodSpec, needs_isolation: bool, node: &Node) -> Eligibility {
+fn eligibility(snapshot: &Snapshot, spec: &PodSpec, need: ImageNeed, node: &Node) -> Eligibility {
     let is_named = spec.node_name.is_empty() || spec.node_name == node.metadata().name;
     let affinity = spec
         .affinity
@@ -87,7 +89,8 @@ fn eligibility(spec: &PodSpec, needs_isolation: bool, node: &Node) -> Eligibilit
     if has_taint("NoExecute") {
         return Eligibility::MustNotRun;
     }
-    let is_suited = (!needs_isolation || node::isolates_pods(node))
+    let is_suited = (need != ImageNeed::Isolation || node::isolates_pods(node, snapshot.entry_format()))
+        && !node::lacks_runtime_class(node, need)
         && (!pod::lacks_image(spec) || node::runs_processes(node));
     if is_suited && !has_taint("NoSchedule") {
         Eligibility::ShouldRun

@@ -3,6 +3,7 @@
 use bosun_core::kinds::daemon_set::DaemonSetBudget;
 use bosun_core::kinds::{self, pod};
 use bosun_proto::core_v1::Node;
+use bosun_proto::pod_runtime::ImageNeed;
 use bosun_scheduler::waits_for_process_port;
 
 use super::decision::DaemonSetDecision;
@@ -78,14 +79,13 @@ impl DaemonSetDecision<'_> {
         }
     }
 
-    /// Whether new pods have containerPorts, and are host processes on this node.
+    /// Whether new pods have containerPorts, and may be host processes on this node.
     fn needs_port_of(&self, node: &NodePods) -> bool {
         let spec = self.template.spec.as_ref();
-        spec.is_some_and(|spec| spec.running_ports().next().is_some())
-            && self
-                .snapshot
-                .find::<Node>("", &node.name)
-                .is_some_and(|node| kinds::node::runs_processes(node))
+        let node = self.snapshot.find::<Node>("", &node.name);
+        spec.zip(node).is_some_and(|(spec, node)| {
+            spec.running_ports().next().is_some() && kinds::node::shares_ports(node, ImageNeed::of_spec(spec))
+        })
     }
 
     /// The nodes that shall have a pod, with their numbers.

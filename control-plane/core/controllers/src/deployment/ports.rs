@@ -1,8 +1,10 @@
 //! Where pods are processes of the host, a new pod cannot start on a node whose port an old pod of the same Deployment
 //! has. If all nodes are like that, no surplus pod can run, and the rollout would hang.
 
+use bosun_core::kinds::node::shares_ports;
 use bosun_core::kinds::{pod, replica_set};
-use bosun_proto::core_v1::{ContainerPort, Pod, PodCondition};
+use bosun_proto::core_v1::{ContainerPort, Node, Pod, PodCondition};
+use bosun_proto::pod_runtime::{ImageNeed, from_image};
 
 use super::revision::Revision;
 use super::rollout::Rollout;
@@ -20,6 +22,7 @@ pub(super) fn block(rollout: &Rollout<'_>) -> bool {
     let holds_one = |old: &Revision<'_>| {
         old.replicas() > 0
             && ports(old).any(|taken| ports(current).any(|port| port.container_port == taken.container_port))
+            && !has_own_addresses(rollout, old)
     };
     if current.available() == current.replicas() || !rollout.old.iter().any(holds_one) {
         return false;
@@ -31,6 +34,15 @@ pub(super) fn block(rollout: &Rollout<'_>) -> bool {
     let mut pods = rollout.snapshot.controlled_by::<Pod>(&current.metadata().uid);
     let waiting = pods.find(|pod| last_attempt(pod).is_some());
     waiting.is_some_and(|pod| bosun_scheduler::waits_for_process_port(rollout.snapshot, pod, rollout.now))
+}
+
+/// Whether all pods of a revision have got their images and addresses of their own. Deleting one of them would free no port.
+fn has_own_addresses(rollout: &Rollout<'_>, revision: &Revision<'_>) -> bool {
+    let mut pods = rollout.snapshot.controlled_by::<Pod>(&revision.metadata().uid);
+    pods.all(|pod| {
+        let node = rollout.snapshot.find::<Node>("", &pod::spec(pod).node_name);
+        from_image(pod) == Some(true) && node.is_some_and(|node| !shares_ports(node, ImageNeed::ImageClass))
+    })
 }
 
 /// The ports of the containers of a revision.

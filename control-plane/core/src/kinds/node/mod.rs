@@ -14,6 +14,9 @@ use bosun_proto::network::{
     POD_ADDRESSES, TUNNEL_KEY_ANNOTATION, TUNNEL_PORT_ANNOTATION, offered_pod_cidr, routed_pod_cidr,
 };
 use bosun_proto::node_loss::{CANNOT_PAUSE, DECLARED_OFF, NODE_LOSS_POLICIES, OUT_OF_SERVICE, SIGNED_OFF};
+use bosun_proto::pod_runtime::{
+    BUILTIN_RUNTIME, IMAGE_ADDRESSES, IMAGE_ISOLATION, ImageNeed, MIXED_RUNTIME, NodeRuntime,
+};
 use bosun_proto::scalars::Time;
 use bosun_proto::{POD_ISOLATION, Resource};
 
@@ -232,7 +235,35 @@ pub fn is_ready(node: &Node) -> bool {
     condition(node, "Ready").is_some_and(|ready| ready.status == "True")
 }
 
-/// Whether the node has the process runtime, whose containers need no image.
+/// What runs the node's containers.
+pub fn runtime(node: &Node) -> NodeRuntime {
+    if !runs_processes(node) {
+        NodeRuntime::Engine
+    } else if declares(node, MIXED_RUNTIME) {
+        NodeRuntime::Mixed
+    } else if declares(node, BUILTIN_RUNTIME) {
+        NodeRuntime::Builtin
+    } else {
+        NodeRuntime::Process
+    }
+}
+
+/// Whether the node runs images without an engine.
+pub fn has_builtin_images(node: &Node) -> bool {
+    matches!(runtime(node), NodeRuntime::Mixed | NodeRuntime::Builtin)
+}
+
+/// Whether a pod asks by `runtimeClassName` for something that the node cannot do.
+pub fn lacks_runtime_class(node: &Node, need: ImageNeed) -> bool {
+    matches!(need, ImageNeed::ImageClass | ImageNeed::HostClass) && !need.allows(runtime(node))
+}
+
+/// Whether the containerPorts of a pod with this need may be ports of the node.
+pub fn shares_ports(node: &Node, need: ImageNeed) -> bool {
+    runs_processes(node) && !(declares(node, IMAGE_ADDRESSES) && need.gets_image(runtime(node)) == Some(true))
+}
+
+/// Whether the node can run host processes, which need no image.
 pub fn runs_processes(node: &Node) -> bool {
     let info = node.status.as_ref().and_then(|status| status.node_info.as_ref());
     info.is_none_or(|info| info.container_runtime_version.starts_with("process://"))
@@ -264,14 +295,16 @@ pub fn is_signed_off(node: &Node) -> bool {
     condition(node, "Ready").is_some_and(|ready| ready.reason == SIGNED_OFF) && !unknown_pods::is_set(node)
 }
 
-/// Whether the node isolates pods: a container engine enforces their securityContext, and each pod has a network of its own.
-pub fn isolates_pods(node: &Node) -> bool {
-    declares(node, POD_ISOLATION)
+/// Whether the node isolates pods: it enforces their securityContext, and each pod has a network of its own.
+pub fn isolates_pods(node: &Node, entry_format: u32) -> bool {
+    /// From this format of entries on, every server tells agents which pods must not be host processes.
+    const TELLING_FORMAT: u32 = 7;
+    declares(node, POD_ISOLATION) || (entry_format >= TELLING_FORMAT && declares(node, IMAGE_ISOLATION))
 }
 
 /// Whether the node enforces NetworkPolicies: it is in the network of pods, and its pods have addresses of their own.
 pub fn enforces_network_policies(node: &Node) -> bool {
-    declares(node, POD_ADDRESSES) && routed_pod_cidr(node).is_some()
+    (declares(node, POD_ADDRESSES) || declares(node, IMAGE_ADDRESSES)) && routed_pod_cidr(node).is_some()
 }
 
 fn declares(node: &Node, feature: &str) -> bool {

@@ -20,7 +20,7 @@ use bosun_proto::core_v1::{
 use bosun_proto::meta_v1::{ObjectMeta, OwnerReference};
 use bosun_proto::scalars::{Quantity, Time};
 
-pub use obstacle::{STARTING_REASONS, is_stuck, obstacle};
+pub use obstacle::{STARTING_REASONS, is_stuck, obstacle, pull_progress};
 pub use output::{RunState, has_run, is_past_waiting, run_state, why_no_output};
 pub use settings::{claims_named_by, projected_tokens, settings_named_by, wants_api_access};
 

@@ -2,6 +2,7 @@
 
 use bosun_proto::Resource;
 use bosun_proto::core_v1::Pod;
+use bosun_proto::pod_runtime::PULLING;
 
 use super::{condition, container_statuses, is_active, is_ready, spec};
 
@@ -17,6 +18,14 @@ pub fn is_stuck(pod: &Pod) -> bool {
             || waits.any(|waiting| !STARTING_REASONS.contains(&waiting.reason.as_str())))
 }
 
+/// How far the pull of one of the pod's images is, in the words of its node.
+pub fn pull_progress(pod: &Pod) -> Option<&str> {
+    let waits = container_statuses(pod).filter_map(|container| container.state.as_ref()?.waiting.as_ref());
+    waits
+        .map(|waiting| waiting.message.as_str())
+        .find(|message| is_active(pod) && message.starts_with(PULLING))
+}
+
 /// What keeps a pod from being ready, in the words of the scheduler or of its node. `None` if it is ready, has ended or is
 /// being deleted, and as long as nothing is known.
 pub fn obstacle(pod: &Pod) -> Option<String> {
@@ -27,12 +36,20 @@ pub fn obstacle(pod: &Pod) -> Option<String> {
     let waiting = || {
         container_statuses(pod).find_map(|container| {
             let waiting = container.state.as_ref()?.waiting.as_ref()?;
-            Some(format!("container {} waits: {}", container.name, waiting.reason))
+            let waits = format!("container {} waits: {}", container.name, waiting.reason);
+            // Only the message says what is wrong with an image.
+            let is_of_image = waiting.reason.contains("Image") && !waiting.message.is_empty();
+            Some(if is_of_image {
+                format!("{waits}: {}", waiting.message)
+            } else {
+                waits
+            })
         })
     };
     let unready = || condition(pod, "Ready").map(|ready| ready.message.clone());
     let why = unassigned
         .map(|unassigned| unassigned.message.clone())
+        .or_else(|| pull_progress(pod).map(str::to_owned))
         .or_else(waiting)
         .or_else(unready)
         .filter(|why| !why.is_empty())?;

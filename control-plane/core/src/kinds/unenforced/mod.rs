@@ -11,6 +11,7 @@ use bosun_proto::core_v1::{
     AppArmorProfile, Container, EnvVarSource, PodSpec, PodTemplateSpec, SeLinuxOptions, Toleration, Volume,
     VolumeProjection,
 };
+use bosun_proto::pod_runtime::{HOST_CLASS, IMAGE_CLASS};
 
 use super::{pod_warnings, tolerated};
 
@@ -79,9 +80,9 @@ const IN_PODS: &[Field<PodSpec>] = &[
         is_set: |spec| {
             spec.runtime_class_name
                 .as_ref()
-                .is_some_and(|name| !name.is_empty())
+                .is_some_and(|name| !["", IMAGE_CLASS, HOST_CLASS].contains(&name.as_str()))
         },
-        effect: "is ignored: each node has one runtime",
+        effect: "is ignored: the only classes are bosun-image and bosun-host",
     },
     Field {
         path: "shareProcessNamespace",
@@ -91,7 +92,7 @@ const IN_PODS: &[Field<PodSpec>] = &[
     Field {
         path: "hostIPC",
         is_set: |spec| spec.host_ipc,
-        effect: "is ignored where an engine runs the containers",
+        effect: "is ignored for containers from images",
     },
     Field {
         path: "hostUsers",

@@ -1,23 +1,27 @@
-//! Warnings about fields that only nodes with the process runtime do not enforce.
+//! Warnings about fields that are not enforced for host processes.
 
 use bosun_proto::Object;
 use bosun_proto::core_v1::{AppArmorProfile, Container, PodSpec, SeccompProfile};
+use bosun_proto::pod_runtime::HOST_CLASS;
 
 use super::{Field, Warnings, containers};
 use crate::kinds;
 
-const ONLY_USERS: &str = "holds on nodes with the process runtime only for runAsUser, runAsGroup, runAsNonRoot, fsGroup and supplementalGroups";
+const ONLY_USERS: &str =
+    "holds in a host process only for runAsUser, runAsGroup, runAsNonRoot, fsGroup and supplementalGroups";
+
+/// Once for all containers, because nearly every manifest has images.
+const IMAGES: &[Field<PodSpec>] = &[Field {
+    path: "containers.image",
+    is_set: |spec| {
+        let mut containers = spec.init_containers.iter().chain(&spec.containers);
+        spec.runtime_class_name.as_deref() != Some(HOST_CLASS)
+            && containers.any(|container| !container.image.is_empty())
+    },
+    effect: "is ignored: the process runtime runs commands of the host",
+}];
 
 const IN_PODS: &[Field<PodSpec>] = &[
-    // Once for all containers, because nearly every manifest has images.
-    Field {
-        path: "containers.image",
-        is_set: |spec| {
-            let mut containers = spec.init_containers.iter().chain(&spec.containers);
-            containers.any(|container| !container.image.is_empty())
-        },
-        effect: "is ignored: the process runtime runs commands of the host",
-    },
     Field {
         path: "securityContext",
         is_set: |spec| {
@@ -43,13 +47,13 @@ const IN_PODS: &[Field<PodSpec>] = &[
                 non_root == Some(true) && user.or_else(|| of_pod?.run_as_user).is_none()
             })
         },
-        effect: "needs runAsUser beside it where the process runtime has an agent that runs as root: containers do not start there \
+        effect: "needs runAsUser beside it in a host process whose agent runs as root: containers do not start there \
                  without",
     },
     Field {
         path: "hostname",
         is_set: |spec| !spec.hostname.is_empty(),
-        effect: "only sets the variable HOSTNAME: the process runtime keeps the name of the node",
+        effect: "only sets the variable HOSTNAME in a host process, which keeps the name of the node",
     },
 ];
 
@@ -60,7 +64,7 @@ const IN_CONTAINERS: &[Field<Container>] = &[
             let mut ports = container.ports.iter();
             ports.any(|port| port.host_port != 0 && port.host_port != port.container_port)
         },
-        effect: "is kept free on the node, but the process runtime does not map it to the containerPort: the program itself \
+        effect: "is kept free on the node, but not mapped to the containerPort of a host process: the program itself \
                  has to listen on it",
     },
     Field {
@@ -92,26 +96,40 @@ const IN_CONTAINERS: &[Field<Container>] = &[
                     .any(|name| resources.limits.contains_key(*name))
             })
         },
-        effect: "holds with the process runtime only where the agent may use control groups",
+        effect: "holds in a host process only where the agent may use control groups",
     },
     Field {
         path: "command:",
         is_set: |container| container.command.is_empty() && container.args.is_empty(),
-        effect: "missing, and so is args: the container will fail to start on the process runtime, which cannot take a command \
+        effect: "missing, and so is args: the container will fail to start as a host process, which cannot take a command \
                  from the image; give one",
     },
 ];
 
-/// The warnings about a pod, or an object with a pod template, that hold only on nodes with the process runtime.
+/// The warnings about a pod, or an object with a pod template, whose containers will be host processes.
 pub fn process_warnings(object: &Object) -> Vec<String> {
+    warnings(object, IMAGES)
+}
+
+/// The same for a node with the runtime `mixed`, which does not ignore an image that is needed.
+pub fn mixed_warnings(object: &Object) -> Vec<String> {
+    warnings(object, &[])
+}
+
+/// The spec of a pod, or of an object's pod template, and its path.
+pub fn pod_spec_and_path(object: &Object) -> Option<(&PodSpec, &'static str)> {
     let of_template = kinds::template(object).and_then(|template| template.spec.as_deref());
-    let (spec, path) = match object {
-        Object::Pod(pod) => (pod.spec.as_deref(), "spec"),
-        Object::CronJob(_) => (of_template, "spec.jobTemplate.spec.template.spec"),
-        _ => (of_template, "spec.template.spec"),
-    };
+    Some(match object {
+        Object::Pod(pod) => (pod.spec.as_deref()?, "spec"),
+        Object::CronJob(_) => (of_template?, "spec.jobTemplate.spec.template.spec"),
+        _ => (of_template?, "spec.template.spec"),
+    })
+}
+
+fn warnings(object: &Object, first: &[Field<PodSpec>]) -> Vec<String> {
     let mut warnings = Warnings::default();
-    if let Some(spec) = spec {
+    if let Some((spec, path)) = pod_spec_and_path(object) {
+        warnings.of(first, spec, path);
         warnings.of(IN_PODS, spec, path);
         for (container, path) in containers(spec, path) {
             warnings.of(IN_CONTAINERS, container, &path);

@@ -31,7 +31,7 @@ const CASES: &[(&str, &str)] = &[
     ("spec.securityContext.fsGroup = 1", ""),
     (
         "spec.securityContext.seccompProfile.type = \"RuntimeDefault\"",
-        "spec.securityContext holds on nodes with the process runtime only for runAsUser",
+        "spec.securityContext holds in a host process only for runAsUser",
     ),
     (
         "spec.securityContext.sysctls = [{\"name\":\"a\",\"value\":\"b\"}]",
@@ -83,7 +83,7 @@ const CASES: &[(&str, &str)] = &[
     ),
     (
         "spec.containers[0].securityContext.capabilities.drop = [\"ALL\"]",
-        "spec.containers[0].securityContext holds on nodes with the process runtime only for runAsUser",
+        "spec.containers[0].securityContext holds in a host process only for runAsUser",
     ),
     (
         "spec.containers[0].securityContext.procMount = \"Unmasked\"",
@@ -137,7 +137,7 @@ const CASES: &[(&str, &str)] = &[
     ),
     (
         "spec.containers[0].resources.limits = {\"cpu\":\"1\"}",
-        "spec.containers[0].resources.limits holds with the process runtime only where",
+        "spec.containers[0].resources.limits holds in a host process only where",
     ),
     ("spec.containers[0].resources.limits = {\"a.io/b\":\"1\"}", ""),
     (

@@ -1,6 +1,7 @@
 //! Tests of the scheduler.
 
 mod gang_tests;
+mod image_tests;
 mod portions_tests;
 mod preassigned_tests;
 mod preemption_tests;

@@ -244,7 +244,7 @@ impl Follower {
                 let over_quota =
                     job::condition(status, job::OVER_QUOTA).filter(|condition| condition.status == "True");
                 progress.obstacle = pods
-                    .filter(|pod| pod::is_stuck(pod))
+                    .filter(|pod| pod::is_stuck(pod) || pod::pull_progress(pod).is_some())
                     .find_map(|pod| pod::obstacle(pod))
                     .or_else(|| Some(over_quota?.message.clone()))
                     .unwrap_or_default();

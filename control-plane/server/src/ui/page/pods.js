@@ -91,6 +91,7 @@ export const podPage = (namespace, name) => one('pod', {namespace, name}, (pod) 
       ['Started', when(started(pod))],
       ['Time', podDuration(pod)],
       ['Address', pod.status?.podIP],
+      ['Runs', howItRuns(pod)],
       ...usageFacts(pod),
     ]),
     section('Containers', null, containersTable(pod)),
@@ -100,6 +101,12 @@ export const podPage = (namespace, name) => one('pod', {namespace, name}, (pod) 
     eventsOf(pod.metadata),
   ];
 });
+
+/** Whether a pod has got its image; undefined if its node had no choice. */
+function howItRuns(pod) {
+  const chosen = pod.status?.conditions?.find(({type}) => type === 'bosun.dev/FromImage');
+  return chosen && (chosen.message || (chosen.status === 'True' ? 'from its image' : 'as a host process'));
+}
 
 function containersTable(pod) {
   const statusOf = ({name}) => containers(pod).find((status) => status.name === name);

@@ -44,7 +44,12 @@ export function jobState(job, pods = []) {
   const obstacles = active.map(obstacleOf).filter(Boolean);
   // The caller may know only the pods that are pending.
   const isStuck = obstacles.length > 0 && obstacles.length >= Math.max(active.length, job.status?.active ?? 0);
-  return isStuck ? obstacles[0] : state('busy', 'Starting');
+  return isStuck ? obstacles[0] : state('busy', 'Starting', active.map(pullOf).find(Boolean));
+}
+
+/** How far the pull of one of a pod's images is; undefined if there is none. */
+function pullOf(pod) {
+  return containers(pod).map(({state}) => state?.waiting?.message).find((text) => text?.startsWith('pulling image'));
 }
 
 /** What keeps a pending pod from starting, as a state; undefined if it only needs time. */
@@ -139,6 +144,7 @@ export function podState(pod) {
     return state('bad', reason || 'Failed', end ? endOf(end) : message);
   }
   if (pod.metadata.deletionTimestamp) return state('quiet', 'Terminating');
+  if (pullOf(pod)) return state('busy', phase, pullOf(pod));
   const waiting = containers(pod).map(({state}) => state?.waiting).find(isTrouble);
   if (waiting) {
     const end = failureOf(pod);

@@ -54,6 +54,10 @@ pub fn main() -> ExitCode {
     // This process inherits what its caller has open, such as descriptor 9 of a script that uses flock(1). Supervisors and containers outlive
     // this process and would keep that lock. Close-on-exec is set here, before the first child, so that no child inherits anything.
     close_fds::set_fds_cloexec(FIRST_OTHER_DESCRIPTOR, &[]);
+    #[cfg(feature = "daemons")]
+    if let Some(code) = bosun_runtime::run_subprogram() {
+        return code;
+    }
     let args = command_line::read();
     let environment = Environment::read();
     let terminal = Terminal::detect(environment.colours);
@@ -116,6 +120,7 @@ async fn carry_out(context: &CommandContext, verb: Verb) -> Result<()> {
         Verb::Top(args) => verbs::top::run(context, args).await,
         Verb::Exec(args) => verbs::exec::run(context, args).await,
         Verb::Cp(args) => verbs::cp::run(context, args).await,
+        Verb::Image(args) => verbs::image::run(context, args).await,
         Verb::Import(args) => verbs::import::run(context, &args),
         Verb::Attach(args) => verbs::attach::run(context, args).await,
         Verb::PortForward(args) => verbs::port_forward::run(context, args).await,
@@ -136,6 +141,7 @@ async fn carry_out(context: &CommandContext, verb: Verb) -> Result<()> {
         Verb::Servers(args) => verbs::servers::run(context, args).await,
         Verb::Agent(args) => verbs::agent::run(context, args).await,
         Verb::Supervisor(args) => verbs::supervisor::run(context, args).await,
+        Verb::Gateway(args) => verbs::gateway::run(&context.host, args).await,
         Verb::Config(args) => verbs::config::run(context, args).await,
         Verb::Explain(args) => verbs::explain::run(&args),
         Verb::Completion(args) => verbs::completion::run(&args, command_line::command()),

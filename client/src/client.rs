@@ -42,7 +42,7 @@ pub struct Client {
     pub(crate) disconnected: Arc<AtomicBool>,
     delay_notice: DelayNotice,
     /// Shared by all clones. A change aborts the connection, and the next one goes to another server.
-    epoch: Arc<watch::Sender<u64>>,
+    pub(crate) epoch: Arc<watch::Sender<u64>>,
 }
 
 /// The source of request ids.
@@ -423,7 +423,7 @@ impl Client {
 
     /// Connects to the next server, unless another request has done so since `epoch`. The current server cannot help:
     /// perhaps it alone is cut off from the others. It has waited for an election before it said so.
-    fn leave_server(&self, epoch: u64) {
+    pub(crate) fn leave_server(&self, epoch: u64) {
         if self.addresses.len() > 1 {
             self.epoch.send_if_modified(|now| {
                 let first = *now == epoch;

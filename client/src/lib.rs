@@ -53,6 +53,7 @@ mod delay_notice;
 pub mod endpoint;
 mod error;
 mod follow;
+mod images;
 mod invitations;
 mod job_records;
 mod jobs;

@@ -51,6 +51,8 @@ macro_rules! for_each_kind {
             34 NetworkPolicy network_policy networking::v1 plain ["networking.k8s.io" "networkpolicies" "networkpolicy" ["netpol"] namespaced [] 6];
             35 ResourceQuota resource_quota core::v1 spec_and_status ["" "resourcequotas" "resourcequota" ["quota"] namespaced [] 6];
             36 LimitRange limit_range core::v1 plain ["" "limitranges" "limitrange" ["limits"] namespaced [] 6];
+            37 LoadedImage loaded_image images::v1 spec_and_status ["bosun.dev" "loadedimages" "loadedimage" [] namespaced [] 7];
+            38 ImagePrefetch image_prefetch images::v1 spec_and_status ["bosun.dev" "imageprefetches" "imageprefetch" [] namespaced [] 7];
         }
     };
 }

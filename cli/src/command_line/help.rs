@@ -16,8 +16,8 @@ const TASKS: &[(&str, &[&str])] = &[
     (
         "Deploy and change",
         &[
-            "run", "apply", "diff", "create", "import", "edit", "patch", "scale", "rollout", "label",
-            "annotate", "delete",
+            "run", "apply", "diff", "create", "import", "image", "edit", "patch", "scale", "rollout",
+            "label", "annotate", "delete",
         ],
     ),
     ("Work in pods", &["exec", "cp", "attach", "port-forward"]),

@@ -56,6 +56,8 @@ pub(crate) enum Verb {
     Create(verbs::create::Args),
     /// Turn a crontab into CronJobs
     Import(verbs::import::Args),
+    /// Bring your own images to a cluster, without a registry
+    Image(verbs::image::Args),
     /// Show what `bosun apply` would change
     Diff(verbs::diff::Args),
     /// Change an object in an editor
@@ -135,6 +137,9 @@ pub(crate) enum Verb {
     /// Keep the containers of an agent; agents start this by themselves
     #[command(hide = true)]
     Supervisor(verbs::supervisor::Args),
+    /// Forward connections to a living server; docker-compose.yml starts this
+    #[command(hide = true)]
+    Gateway(verbs::gateway::Args),
     /// Show the clusters you are logged in to, or choose one
     Config(verbs::config::Args),
     /// Print a configuration for kubectl and similar clients
@@ -182,6 +187,7 @@ impl Verb {
             | Self::Uncordon(_)
             | Self::DeclareOff(_)
             | Self::Drain(_) => ClusterUse::Changed,
+            Self::Image(args) => args.cluster_use(),
             Self::Invite(args) if args.needs_server() => ClusterUse::Changed,
             Self::Servers(args) if args.is_change() => ClusterUse::Changed,
             Self::Keys(args) if args.is_change() => ClusterUse::Changed,
@@ -213,6 +219,7 @@ impl Verb {
             | Self::Backup(_)
             | Self::Agent(_)
             | Self::Supervisor(_)
+            | Self::Gateway(_)
             // Its output has a private key if it is for a login. Only --context asks for that.
             | Self::Kubeconfig(_)
             | Self::Config(_)

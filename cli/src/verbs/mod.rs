@@ -9,6 +9,8 @@ pub(crate) mod backup;
 mod change;
 #[cfg(feature = "daemons")]
 pub(crate) mod chaos;
+#[cfg(feature = "daemons")]
+mod chaos_images;
 mod choice;
 #[cfg(not(feature = "daemons"))]
 pub(crate) mod client_only;
@@ -28,8 +30,10 @@ pub(crate) mod edit;
 pub(crate) mod events;
 pub(crate) mod exec;
 pub(crate) mod explain;
+pub(crate) mod gateway;
 pub(crate) mod get;
 pub(crate) mod history;
+pub(crate) mod image;
 pub(crate) mod import;
 pub(crate) mod invite;
 mod invite_program;

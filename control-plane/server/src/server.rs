@@ -9,11 +9,13 @@ use std::sync::Arc;
 use bosun_host::{DataDirectory, Host, Listener};
 use bosun_identity::Keyring;
 use bosun_proto::api::cluster_server::ClusterServer;
+use bosun_proto::api::images_server::ImagesServer;
 use bosun_proto::api::job_records_server::JobRecordsServer;
 use bosun_proto::api::jobs_server::JobsServer;
 use bosun_proto::api::objects_server::ObjectsServer;
 use bosun_proto::api::tails_server::TailsServer;
 use bosun_proto::node::node_agents_server::NodeAgentsServer;
+use bosun_proto::node::node_images_server::NodeImagesServer;
 use bosun_proto::node::relayed_heartbeats_server::RelayedHeartbeatsServer;
 use bosun_proto::node::relayed_requests_server::RelayedRequestsServer;
 use futures::FutureExt;
@@ -25,7 +27,7 @@ use tonic::service::Routes;
 
 use crate::api::authentication::Authenticator;
 use crate::api::forward::{Forwarder, Forwarding};
-use crate::api::grpc::{JobRecordsService, ObjectsService, RetainedLogsService};
+use crate::api::grpc::{ImagesService, JobRecordsService, ObjectsService, RetainedLogsService};
 use crate::api::jobs::JobsService;
 use crate::api::logs::Logs;
 use crate::api::operations::{Api, Parts};
@@ -43,7 +45,7 @@ use crate::config::{Config, ServerError};
 use crate::health_warnings::HealthWarnings;
 use crate::job_records::JobRecords;
 use crate::leader;
-use crate::nodes::{PodKeys, Sessions};
+use crate::nodes::{ImageTransfers, PodKeys, Sessions};
 use crate::replica::Replica;
 use crate::retained_logs::PeerServers;
 use crate::serving::serve;
@@ -363,6 +365,7 @@ async fn routes(
         logs,
         job_records,
         pod_streams,
+        images: ImageTransfers::new(&agents),
     });
     let objects = sized!(ObjectsServer::new(ObjectsService(api.clone())));
     let cluster = Arc::new(cluster(replica, host, config, membership_loop));
@@ -385,6 +388,8 @@ async fn routes(
         .add_service(objects)
         .add_service(sized!(JobsServer::new(JobsService(api.clone()))))
         .add_service(ClusterServer::from_arc(cluster))
+        .add_service(ImagesServer::new(ImagesService(api.clone())))
+        .add_service(NodeImagesServer::new(ImageTransfers::new(&agents)))
         .add_service(sized!(NodeAgentsServer::new(agents)))
         .add_service(sized!(RelayedHeartbeatsServer::from_arc(heartbeats)))
         .add_service(sized!(RelayedRequestsServer::new(requests)))

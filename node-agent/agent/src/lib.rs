@@ -11,6 +11,7 @@ mod container_tasks;
 mod devices;
 mod dns_name;
 mod error;
+mod images;
 mod logs;
 mod network;
 mod node;

@@ -1523,6 +1523,365 @@ impl ::prost::Name for DialogueOutput {
         "/bosun.api.v1.DialogueOutput".into()
     }
 }
+/// A part of an archive. Only the first message needs the fields beside data.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UploadImageRequest {
+    #[prost(string, tag = "1")]
+    pub namespace: ::prost::alloc::string::String,
+    /// Of the whole archive, in hexadecimal digits.
+    #[prost(string, tag = "2")]
+    pub sha256: ::prost::alloc::string::String,
+    /// Of the whole archive.
+    #[prost(int64, tag = "3")]
+    pub size_bytes: i64,
+    /// At most 1 MiB.
+    #[prost(bytes = "bytes", tag = "4")]
+    pub data: ::prost::bytes::Bytes,
+    /// The name of the archive's only image, instead of the names in the archive.
+    #[prost(string, tag = "5")]
+    pub image: ::prost::alloc::string::String,
+}
+impl ::prost::Name for UploadImageRequest {
+    const NAME: &'static str = "UploadImageRequest";
+    const PACKAGE: &'static str = "bosun.api.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.api.v1.UploadImageRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.api.v1.UploadImageRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct UploadImageResponse {
+    /// The objects to create or replace: one for each name of an image.
+    #[prost(message, repeated, tag = "1")]
+    pub images: ::prost::alloc::vec::Vec<
+        super::super::super::k8s::io::api::images::v1::LoadedImage,
+    >,
+}
+impl ::prost::Name for UploadImageResponse {
+    const NAME: &'static str = "UploadImageResponse";
+    const PACKAGE: &'static str = "bosun.api.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.api.v1.UploadImageResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.api.v1.UploadImageResponse".into()
+    }
+}
+/// Generated client implementations.
+#[cfg(feature = "grpc")]
+pub mod images_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Brings images to a cluster without a registry.
+    #[derive(Debug, Clone)]
+    pub struct ImagesClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl ImagesClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> ImagesClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> ImagesClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            ImagesClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Sends an archive of `docker save`, or an OCI archive, to one node, which checks and unpacks it. Needs the right to create
+        /// loadedimages/archive in the namespace. Pods get the images once the client has written a LoadedImage for each name. Without one, the
+        /// node deletes the archive after ten minutes. A failed call can be repeated.
+        pub async fn upload(
+            &mut self,
+            request: impl tonic::IntoStreamingRequest<
+                Message = super::UploadImageRequest,
+            >,
+        ) -> std::result::Result<
+            tonic::Response<super::UploadImageResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBufferCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/bosun.api.v1.Images/Upload",
+            );
+            let mut req = request.into_streaming_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("bosun.api.v1.Images", "Upload"));
+            self.inner.client_streaming(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+#[cfg(feature = "grpc")]
+pub mod images_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with ImagesServer.
+    #[async_trait]
+    pub trait Images: std::marker::Send + std::marker::Sync + 'static {
+        /// Sends an archive of `docker save`, or an OCI archive, to one node, which checks and unpacks it. Needs the right to create
+        /// loadedimages/archive in the namespace. Pods get the images once the client has written a LoadedImage for each name. Without one, the
+        /// node deletes the archive after ten minutes. A failed call can be repeated.
+        async fn upload(
+            &self,
+            request: tonic::Request<tonic::Streaming<super::UploadImageRequest>>,
+        ) -> std::result::Result<
+            tonic::Response<super::UploadImageResponse>,
+            tonic::Status,
+        >;
+    }
+    /// Brings images to a cluster without a registry.
+    #[derive(Debug)]
+    pub struct ImagesServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> ImagesServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for ImagesServer<T>
+    where
+        T: Images,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/bosun.api.v1.Images/Upload" => {
+                    #[allow(non_camel_case_types)]
+                    struct UploadSvc<T: Images>(pub Arc<T>);
+                    impl<
+                        T: Images,
+                    > tonic::server::ClientStreamingService<super::UploadImageRequest>
+                    for UploadSvc<T> {
+                        type Response = super::UploadImageResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<
+                                tonic::Streaming<super::UploadImageRequest>,
+                            >,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Images>::upload(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = UploadSvc(inner);
+                        let codec = crate::codec::SmallBufferCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.client_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for ImagesServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "bosun.api.v1.Images";
+    impl<T> tonic::server::NamedService for ImagesServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
 /// Proves that the sender was invited.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 #[prost(skip_debug)]
@@ -3518,7 +3877,7 @@ pub mod jobs_server {
 pub struct Object {
     #[prost(
         oneof = "object::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38"
     )]
     pub kind: ::core::option::Option<object::Kind>,
 }
@@ -3742,6 +4101,18 @@ pub mod object {
                 super::super::super::super::k8s::io::api::core::v1::LimitRange,
             >,
         ),
+        #[prost(message, tag = "37")]
+        LoadedImage(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::images::v1::LoadedImage,
+            >,
+        ),
+        #[prost(message, tag = "38")]
+        ImagePrefetch(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::images::v1::ImagePrefetch,
+            >,
+        ),
     }
 }
 impl ::prost::Name for Object {
@@ -3795,6 +4166,8 @@ pub enum Kind {
     NetworkPolicy = 34,
     ResourceQuota = 35,
     LimitRange = 36,
+    LoadedImage = 37,
+    ImagePrefetch = 38,
 }
 impl Kind {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -3840,6 +4213,8 @@ impl Kind {
             Self::NetworkPolicy => "NETWORK_POLICY",
             Self::ResourceQuota => "RESOURCE_QUOTA",
             Self::LimitRange => "LIMIT_RANGE",
+            Self::LoadedImage => "LOADED_IMAGE",
+            Self::ImagePrefetch => "IMAGE_PREFETCH",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -3882,6 +4257,8 @@ impl Kind {
             "NETWORK_POLICY" => Some(Self::NetworkPolicy),
             "RESOURCE_QUOTA" => Some(Self::ResourceQuota),
             "LIMIT_RANGE" => Some(Self::LimitRange),
+            "LOADED_IMAGE" => Some(Self::LoadedImage),
+            "IMAGE_PREFETCH" => Some(Self::ImagePrefetch),
             _ => None,
         }
     }

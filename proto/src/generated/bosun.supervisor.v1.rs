@@ -8,7 +8,7 @@ pub struct Hello {
     /// The version of the program.
     #[prost(string, tag = "2")]
     pub version: ::prost::alloc::string::String,
-    #[prost(oneof = "hello::Purpose", tags = "3, 4, 5, 6, 7, 8, 9, 10")]
+    #[prost(oneof = "hello::Purpose", tags = "3, 4, 5, 6, 7, 8, 9, 10, 11")]
     pub purpose: ::core::option::Option<hello::Purpose>,
 }
 /// Nested message and enum types in `Hello`.
@@ -31,6 +31,8 @@ pub mod hello {
         Health(super::HealthQuery),
         #[prost(message, tag = "10")]
         Disk(super::DiskQuery),
+        #[prost(message, tag = "11")]
+        ImageSupport(super::ImageSupportQuery),
     }
 }
 impl ::prost::Name for Hello {
@@ -56,7 +58,7 @@ pub struct Welcome {
     /// How much it understands: 1 for all fields of StartContainer, 2 for what is said to commands, too, 3 for credentials of images,
     /// 4 for UsageQuery and free_images, 5 for Rights and HealthQuery, 6 for commands and variables that are not valid UTF-8,
     /// 7 for requested_cpu_milli, 8 for uses_api and mounts_volumes, 9 for pauses, 10 for host_aliases, propagation, DiskQuery,
-    /// pod_cidr and the groups of host processes.
+    /// pod_cidr and the groups of host processes, 11 for ImageRoot and ImageSupportQuery.
     #[prost(uint32, tag = "4")]
     pub abilities: u32,
     /// Name and version of what runs the containers, such as docker://20.10.24. Empty for processes of the node.
@@ -250,9 +252,13 @@ pub struct StartContainer {
     /// Supervisors from before this field say less than 10 as their abilities, and ignore it.
     #[prost(message, repeated, tag = "26")]
     pub host_aliases: ::prost::alloc::vec::Vec<HostAlias>,
-    /// Only for engines. Supervisors from before this field say less than 10 as their abilities.
+    /// Only with an image. Supervisors from before this field say less than 10 as their abilities.
     #[prost(message, repeated, tag = "27")]
     pub devices: ::prost::alloc::vec::Vec<Device>,
+    /// The image that the agent has unpacked, without an engine. Supervisors from before this field say less than 11 as their
+    /// abilities, and would start a host process.
+    #[prost(message, optional, tag = "28")]
+    pub root: ::core::option::Option<ImageRoot>,
 }
 impl ::prost::Name for StartContainer {
     const NAME: &'static str = "StartContainer";
@@ -262,6 +268,65 @@ impl ::prost::Name for StartContainer {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/bosun.supervisor.v1.StartContainer".into()
+    }
+}
+/// An image in the node's store. Its entrypoint, variables, working directory and stop signal are in StartContainer already.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ImageRoot {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub layers_directory: ::prost::bytes::Bytes,
+    /// The top one first.
+    #[prost(string, repeated, tag = "2")]
+    pub layers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The image is not removed while a process has a shared lock on this file.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub lock: ::prost::bytes::Bytes,
+    /// USER\[:GROUP\], unless StartContainer has a user.
+    #[prost(string, tag = "4")]
+    pub user: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "5")]
+    pub volumes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for ImageRoot {
+    const NAME: &'static str = "ImageRoot";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.ImageRoot".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.ImageRoot".into()
+    }
+}
+/// Asks whether containers can run from an ImageRoot.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ImageSupportQuery {}
+impl ::prost::Name for ImageSupportQuery {
+    const NAME: &'static str = "ImageSupportQuery";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.ImageSupportQuery".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.ImageSupportQuery".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ImageSupport {
+    /// Why they cannot.
+    #[prost(string, optional, tag = "1")]
+    pub obstacle: ::core::option::Option<::prost::alloc::string::String>,
+    /// What is missing to keep them from harming the node.
+    #[prost(string, optional, tag = "2")]
+    pub missing_isolation: ::core::option::Option<::prost::alloc::string::String>,
+}
+impl ::prost::Name for ImageSupport {
+    const NAME: &'static str = "ImageSupport";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.ImageSupport".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.ImageSupport".into()
     }
 }
 /// A device, in each of the ways in which an engine may add it.
@@ -278,6 +343,9 @@ pub struct Device {
     pub nvidia_id: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(message, repeated, tag = "4")]
     pub files: ::prost::alloc::vec::Vec<DeviceFile>,
+    /// The rest of its CDI specification. Absent if that has more than these.
+    #[prost(message, optional, tag = "5")]
+    pub edits: ::core::option::Option<DeviceEdits>,
 }
 impl ::prost::Name for Device {
     const NAME: &'static str = "Device";
@@ -287,6 +355,43 @@ impl ::prost::Name for Device {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/bosun.supervisor.v1.Device".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DeviceEdits {
+    #[prost(message, repeated, tag = "1")]
+    pub mounts: ::prost::alloc::vec::Vec<Mount>,
+    #[prost(message, repeated, tag = "2")]
+    pub hooks: ::prost::alloc::vec::Vec<Hook>,
+}
+impl ::prost::Name for DeviceEdits {
+    const NAME: &'static str = "DeviceEdits";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.DeviceEdits".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.DeviceEdits".into()
+    }
+}
+/// A createContainer hook of the OCI runtime specification.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Hook {
+    #[prost(string, tag = "1")]
+    pub path: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "2")]
+    pub args: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, repeated, tag = "3")]
+    pub env: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+impl ::prost::Name for Hook {
+    const NAME: &'static str = "Hook";
+    const PACKAGE: &'static str = "bosun.supervisor.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.supervisor.v1.Hook".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.supervisor.v1.Hook".into()
     }
 }
 /// A device file of the node in a container.

@@ -314,6 +314,188 @@ Ok(())
 }
 }
 crate::json::implement_serde!(crate::generated::k8s::io::apimachinery::pkg::apis::meta::v1::StatusDetails);
+impl crate::json::Message for crate::generated::k8s::io::api::images::v1::LoadedImage {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"spec" => self.spec = ReadJson::read(value, unknown)?,
+"status" => self.status = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+crate::json::write_entry(map, "spec", &self.spec)?;
+crate::json::write_entry(map, "status", &self.status)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::images::v1::LoadedImage);
+impl crate::times::Times for crate::generated::k8s::io::api::images::v1::LoadedImage {
+fn drop_zero_times(&mut self) {
+self.metadata.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.metadata.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.metadata.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::images::v1::LoadedImageList {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"items" => self.items = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+map.serialize_entry("items", &self.items)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::images::v1::LoadedImageList);
+impl crate::times::Times for crate::generated::k8s::io::api::images::v1::LoadedImageList {
+fn drop_zero_times(&mut self) {
+self.items.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.items.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.items.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::images::v1::LoadedImageSpec {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"sha256" => self.sha256 = ReadJson::read(value, unknown)?,
+"sizeBytes" => self.size_bytes = ReadJson::read(value, unknown)?,
+"uploadedTo" => self.uploaded_to = ReadJson::read(value, unknown)?,
+"uploadID" => self.upload_id = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "sha256", &self.sha256)?;
+crate::json::write_entry(map, "sizeBytes", &self.size_bytes)?;
+crate::json::write_entry(map, "uploadedTo", &self.uploaded_to)?;
+crate::json::write_entry(map, "uploadID", &self.upload_id)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::images::v1::LoadedImageSpec);
+impl crate::json::Message for crate::generated::k8s::io::api::images::v1::ImagePrefetch {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"spec" => self.spec = ReadJson::read(value, unknown)?,
+"status" => self.status = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+crate::json::write_entry(map, "spec", &self.spec)?;
+crate::json::write_entry(map, "status", &self.status)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::images::v1::ImagePrefetch);
+impl crate::times::Times for crate::generated::k8s::io::api::images::v1::ImagePrefetch {
+fn drop_zero_times(&mut self) {
+self.metadata.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.metadata.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.metadata.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::images::v1::ImagePrefetchList {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"items" => self.items = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+map.serialize_entry("items", &self.items)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::images::v1::ImagePrefetchList);
+impl crate::times::Times for crate::generated::k8s::io::api::images::v1::ImagePrefetchList {
+fn drop_zero_times(&mut self) {
+self.items.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.items.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.items.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::images::v1::ImagePrefetchSpec {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"images" => self.images = ReadJson::read(value, unknown)?,
+"imagePullSecrets" => self.image_pull_secrets = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "images", &self.images)?;
+crate::json::write_entry(map, "imagePullSecrets", &self.image_pull_secrets)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::images::v1::ImagePrefetchSpec);
+impl crate::json::Message for crate::generated::k8s::io::api::images::v1::ImageCopies {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"observedGeneration" => self.observed_generation = ReadJson::read(value, unknown)?,
+"nodes" => self.nodes = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "observedGeneration", &self.observed_generation)?;
+crate::json::write_entry(map, "nodes", &self.nodes)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::images::v1::ImageCopies);
+impl crate::json::Message for crate::generated::k8s::io::api::images::v1::ImageCopy {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"node" => self.node = ReadJson::read(value, unknown)?,
+"present" => self.present = ReadJson::read(value, unknown)?,
+"problem" => self.problem = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "node", &self.node)?;
+crate::json::write_entry(map, "present", &self.present)?;
+crate::json::write_entry(map, "problem", &self.problem)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::images::v1::ImageCopy);
 impl crate::json::Message for crate::generated::k8s::io::api::records::v1::JobRecord {
 fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
 match field {

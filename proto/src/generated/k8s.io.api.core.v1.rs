@@ -543,7 +543,7 @@ pub struct Container {
     /// The name, unique in the pod.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    /// The image with its files. Nodes that run containers as processes of the host do not use it.
+    /// The image with its files. A host process does not use it.
     #[prost(string, tag = "2")]
     pub image: ::prost::alloc::string::String,
     /// The program and its first arguments. The image's own when left out.
@@ -3733,7 +3733,7 @@ pub struct PodSpec {
     /// Conditions, set by others, without which the pod is not ready.
     #[prost(message, repeated, tag = "28")]
     pub readiness_gates: ::prost::alloc::vec::Vec<PodReadinessGate>,
-    /// What runs the containers.
+    /// bosun-image runs the containers from their images, bosun-host as host processes. Other names are ignored.
     #[prost(string, optional, tag = "29")]
     pub runtime_class_name: ::core::option::Option<::prost::alloc::string::String>,
     /// Whether variables name the Services of the namespace.

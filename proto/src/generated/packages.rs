@@ -93,6 +93,11 @@ pub mod k8s {
                     include!("k8s.io.api.events.v1.rs");
                 }
             }
+            pub mod images {
+                pub mod v1 {
+                    include!("k8s.io.api.images.v1.rs");
+                }
+            }
             pub mod networking {
                 pub mod v1 {
                     include!("k8s.io.api.networking.v1.rs");

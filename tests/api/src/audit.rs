@@ -10,7 +10,7 @@ use crate::cluster::Cluster;
 use crate::server::{TestServer, idle_pod, namespace, object, soon};
 
 /// The lines of a server with this data directory, as `USER VERB RESOURCE/NAME CODE`.
-fn lines(data: &Path, name: &str) -> Vec<String> {
+pub(crate) fn lines(data: &Path, name: &str) -> Vec<String> {
     let text = Host::system().disk.read(&data.join("audit").join(name));
     let text = String::from_utf8(text.unwrap_or_default()).expect("text");
     let lines = text.lines().map(|line| {

@@ -18,6 +18,7 @@ mod event_views;
 mod expansion;
 mod hostile;
 mod http;
+mod images;
 mod informers;
 mod invitations;
 mod job_records;

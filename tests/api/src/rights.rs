@@ -308,6 +308,10 @@ async fn grpc_lets_everybody_do_what_the_table_says() {
     let row = table["jobrecords.bosun.dev"];
     check(&callers, records, row, 'r', || call(records, &[])).await;
     seen.insert(records.to_owned());
+    let upload = "/bosun.api.v1.Images/Upload";
+    let row = table["loadedimages.bosun.dev/archive"];
+    check(&callers, upload, row, 'w', || call(upload, &[])).await;
+    seen.insert(upload.to_owned());
     for (method, name, mark, message) in job_calls() {
         let path = format!("/bosun.api.v1.Jobs/{method}");
         check(&callers, &path, table[name], mark, || call(&path, &message)).await;

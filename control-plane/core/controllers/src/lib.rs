@@ -13,6 +13,7 @@ pub mod disruption_budget;
 mod early_failure;
 mod endpoints;
 pub mod garbage_collection;
+mod images;
 pub mod job;
 mod load_balancer;
 pub mod namespace;
@@ -43,6 +44,8 @@ pub static CONTROLLERS: &[&dyn Controller] = &[
     &disruption_budget::DisruptionBudgetController,
     &endpoints::EndpointsController,
     &garbage_collection::GarbageCollectionController,
+    &images::LoadedImageController,
+    &images::PrefetchController,
     &job::JobController,
     &load_balancer::LoadBalancerController,
     &namespace::NamespaceController,

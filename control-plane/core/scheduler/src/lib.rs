@@ -48,6 +48,7 @@ use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Resource};
 
 pub use batch::decisions::BATCH_PLANS_MAX;
+pub use batch::prefetch::prefetch_nodes;
 pub use filters::selects;
 pub use queue_report::{NamespaceShare, QueueEntry, QueueReport};
 pub use triggers::{keys, touched_by};

@@ -11,8 +11,8 @@ use bosun_proto::Resource;
 use bosun_proto::api::{KeepTailsRequest, Tail, WholeOutput};
 use bosun_proto::core_v1::Pod;
 use bosun_proto::node::{
-    DialogueRelay, EventReport, HeartbeatRequest, JoinRequest, LastingSessionRequest, LeaderContactRequest,
-    LogRelay, ReportRequest,
+    DialogueRelay, EventReport, FetchArchiveRequest, HeartbeatRequest, ImageReport, JoinRequest,
+    LastingSessionRequest, LeaderContactRequest, LogRelay, ReportRequest,
 };
 
 use crate::kinds::pod;
@@ -201,6 +201,31 @@ impl AgentMessage for LeaderContactRequest {
             node_name,
         } = self;
         Vec::from_iter((!node_name.is_empty()).then_some(MessageTopic::Node(node_name)))
+    }
+}
+
+impl AgentMessage for FetchArchiveRequest {
+    /// The server also checks that this node needs the image.
+    fn topics(&self) -> Vec<MessageTopic<'_>> {
+        let Self {
+            node_name,
+            namespace: _,
+            name: _,
+            sha256: _,
+            offset: _,
+        } = self;
+        vec![MessageTopic::Node(node_name)]
+    }
+}
+
+impl AgentMessage for ImageReport {
+    fn topics(&self) -> Vec<MessageTopic<'_>> {
+        let Self {
+            uid: _,
+            generation: _,
+            copy,
+        } = self;
+        copy.iter().map(|copy| MessageTopic::Node(&copy.node)).collect()
     }
 }
 

@@ -31,6 +31,7 @@ use crate::kinds::job::node_losses::NODE_LOSSES_FORMAT;
 /// object has.
 /// 7: a write uses the key of a Job, and the state keeps the used keys.
 /// The ports of a LoadBalancer in the range of node ports count against `services.nodeports`.
+/// LoadedImages and ImagePrefetches.
 pub const ENTRY_FORMAT: u32 = 7;
 
 /// From this format on, writes leave out parts of objects.

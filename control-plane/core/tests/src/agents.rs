@@ -119,7 +119,7 @@ impl Fixture {
         }
     }
 
-    fn report(&mut self, name: &str, stopped: bool, change: impl FnOnce(&Pod, &mut PodStatus)) {
+    pub(crate) fn report(&mut self, name: &str, stopped: bool, change: impl FnOnce(&Pod, &mut PodStatus)) {
         let snapshot = self.snapshot();
         let (namespace, name) = name.split_once('/').unwrap_or((NAMESPACE, name));
         let stored = snapshot

@@ -208,6 +208,23 @@ const RIGHTS: &[Rights] = &[
         counts: false,
     },
     Rights {
+        component: "loaded-image-controller",
+        creates: &[],
+        removes: Some(&[]),
+        changes: &[(Some(Kind::LoadedImage), &["status"])],
+        counts: false,
+    },
+    Rights {
+        component: "image-prefetch-controller",
+        creates: &[Kind::ImagePrefetch],
+        removes: Some(&[Kind::ImagePrefetch]),
+        changes: &[(
+            Some(Kind::ImagePrefetch),
+            &["spec", "status", "metadata.generation"],
+        )],
+        counts: false,
+    },
+    Rights {
         component: "notification-controller",
         creates: &[Kind::Job],
         removes: Some(&[]),

@@ -8,6 +8,7 @@ use bosun_proto::api::{
     DialogueInput as StreamInput, DialogueOutput as StreamOutput, DialogueStart as StreamStart,
     FindJobRecordsRequest, FindJobRecordsResponse,
 };
+use bosun_proto::images_v1::LoadedImage;
 use bosun_proto::{Key, api};
 use futures::StreamExt;
 use futures::stream::BoxStream;
@@ -21,6 +22,8 @@ use super::watch::Watch;
 use crate::audit::AuditedRequest;
 use crate::caller::Requester;
 use crate::job_records::JobRecords;
+use crate::nodes::ImageTransfers;
+use crate::refusals::status_of;
 use crate::replica::{Freshness, Replica};
 use crate::shared_value::SharedValue;
 
@@ -31,6 +34,7 @@ pub(crate) struct Parts {
     pub(crate) logs: Logs,
     pub(crate) job_records: JobRecords,
     pub(crate) pod_streams: PodStreams,
+    pub(crate) images: ImageTransfers,
 }
 
 /// The operations of this server. They can only be reached for a request that was decided. Cheap to clone.
@@ -153,6 +157,20 @@ impl Operations {
     /// [`JobRecords::certainly_lacks`]
     pub(crate) async fn certainly_has_no_record(&self, job: &Key, version: u64) -> bool {
         self.parts.job_records.certainly_lacks(job, version).await
+    }
+
+    /// [`ImageTransfers::upload`], for as long as the requester has the right to it. Once the node is connected, it needs no leader.
+    pub(crate) async fn upload_image(
+        &self,
+        first: api::UploadImageRequest,
+        rest: BoxStream<'static, Result<api::UploadImageRequest, Status>>,
+    ) -> Result<Vec<LoadedImage>, Status> {
+        let mut revocation = self.authorization.revocation();
+        tokio::select! {
+            biased;
+            refusal = revocation.ended() => Err(status_of(refusal)),
+            images = self.parts.images.upload(first, rest) => images,
+        }
     }
 
     /// Refuses requests for streams that would fail, without opening anything. Any server can do this.

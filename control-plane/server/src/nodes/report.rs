@@ -126,7 +126,7 @@ async fn process_volume(
 
 /// Decides what a report changes, and proposes that. Decides again if the objects have changed in between. Returns
 /// the result of the last decision. `too_fast` describes the problem if they change each time.
-async fn apply<T>(
+pub(super) async fn apply<T>(
     replica: &Replica,
     check_session: &impl Fn() -> Result<(), Status>,
     decide: impl Fn(&Snapshot) -> (Vec<Write>, T),

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use bosun_core::kinds::pod;
+use bosun_core::kinds::{loaded_image, pod};
 use bosun_core::state::Snapshot;
 use bosun_core::volumes;
-use bosun_proto::Key;
 use bosun_proto::core_v1::Pod;
 use bosun_proto::node::session_event::Event;
-use bosun_proto::node::{RemoveVolumes, SessionEvent, Settings};
+use bosun_proto::node::{RemoveVolumes, SessionEvent, Settings, WantedImages};
+use bosun_proto::{Key, Kind};
 use futures::stream::BoxStream;
 use futures::{StreamExt, stream};
 use tonic::Status;
@@ -19,6 +19,7 @@ use super::node_changes::{NodeChanges, Subscription, Unsent};
 use super::pod_tokens::{SentTokens, has_tokens};
 use super::session_streams::Requests;
 use super::settings::SentSettings;
+use super::wanted_images::SentImages;
 
 /// The stream of one session.
 pub(super) struct SessionEvents {
@@ -28,6 +29,7 @@ pub(super) struct SessionEvents {
     /// The ConfigMaps and Secrets that the agent has.
     sent_settings: SentSettings,
     sent_volumes: SentVolumes,
+    sent_images: SentImages,
     sent_tokens: SentTokens,
     sequence: u64,
 }
@@ -45,6 +47,7 @@ impl SessionEvents {
             requests,
             sent_settings: SentSettings::default(),
             sent_volumes: SentVolumes::default(),
+            sent_images: SentImages::default(),
             sent_tokens,
             sequence: 0,
         }
@@ -82,6 +85,7 @@ impl SessionEvents {
             }
         }
         let (snapshot, unsent, network) = self.changes.take()?;
+        let images = self.unsent_images(&snapshot, &unsent);
         let (assignments, may_need_settings, may_remove_volumes): (Vec<Event>, bool, bool) = match unsent {
             Unsent::FullSet => {
                 let parts = assignments::full_set(&snapshot, &self.node);
@@ -99,7 +103,7 @@ impl SessionEvents {
                 )
             }
         };
-        let settings = if may_need_settings {
+        let settings = if may_need_settings || images.is_some() {
             self.unsent_settings(&snapshot)
         } else {
             Vec::new()
@@ -114,6 +118,7 @@ impl SessionEvents {
         let events = network.into_iter().map(Event::Network);
         let events = events
             .chain(settings.into_iter().map(Event::Settings))
+            .chain(images.map(Event::Images))
             .chain(assignments);
         let events = events.chain(removals.map(Event::RemoveVolumes));
         Some(
@@ -123,13 +128,32 @@ impl SessionEvents {
         )
     }
 
+    fn unsent_images(&mut self, snapshot: &Snapshot, unsent: &Unsent) -> Option<WantedImages> {
+        let Unsent::Changes(changes) = unsent else {
+            return self.sent_images.all(snapshot, &self.node);
+        };
+        let pods = changes
+            .pods
+            .iter()
+            .filter_map(|key| snapshot.find_key::<Pod>(key));
+        let mut named = pods.flat_map(|pod| loaded_image::keys_named_by(pod));
+        let is_unsent = |key: Key| snapshot.get(&key).is_some() && !self.sent_images.has_sent(&key);
+        let may_differ = changes.has_followed
+            || !changes.images.is_empty()
+            || (snapshot.count(Kind::LoadedImage) > 0 && named.any(is_unsent));
+        let changed = may_differ.then(|| changes.images.iter().cloned())?;
+        self.sent_images.unsent(snapshot, &self.node, changed)
+    }
+
     /// The ConfigMaps, Secrets, claims and tokens that the agent needs and does not have.
     fn unsent_settings(&mut self, snapshot: &Snapshot) -> Vec<Settings> {
         let mut settings = self.sent_settings.unsent(snapshot, &self.node);
         settings.extend(self.sent_volumes.unsent(snapshot, &self.node));
         settings.extend(self.sent_tokens.unsent(snapshot, &self.node));
         let needed = self.sent_settings.objects().chain(self.sent_volumes.objects());
-        let needed = needed.chain(self.sent_tokens.accounts());
+        let needed = needed
+            .chain(self.sent_tokens.accounts())
+            .chain(self.sent_images.objects());
         let needed: BTreeSet<Key> = needed.cloned().collect();
         self.changes.follow(needed, snapshot);
         settings

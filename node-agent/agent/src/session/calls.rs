@@ -38,7 +38,7 @@ pub(super) fn connect(
     channel_with(network, &[server.to_owned()], timeouts).map(client_on)
 }
 
-pub(super) fn client_on(channel: Channel) -> Client {
+pub(crate) fn client_on(channel: Channel) -> Client {
     NodeAgentsClient::new(channel)
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX)
@@ -123,6 +123,8 @@ pub(super) async fn receive(
             Event::Settings(settings) => ServerMessage::Settings(settings),
             Event::OpenDialogue(open) => ServerMessage::OpenDialogue(open),
             Event::Network(changes) => ServerMessage::Network(changes),
+            Event::Images(wanted) => ServerMessage::Images(wanted),
+            Event::OpenArchive(open) => ServerMessage::OpenArchive(open),
             Event::RemoveVolumes(removals) => ServerMessage::RemoveVolumes(removals),
         });
         if let Some(message) = message {

@@ -20,7 +20,8 @@ use bosun_client::endpoint::{Timeouts, channel, channel_with};
 use bosun_host::{Host, Traffic};
 use bosun_proto::node::node_agents_client::NodeAgentsClient;
 use bosun_proto::node::{
-    Assignments, FullSet, NetworkChanges, NodeUsage, OpenDialogue, OpenLogs, RemoveVolumes, Settings,
+    Assignments, FullSet, NetworkChanges, NodeUsage, OpenArchive, OpenDialogue, OpenLogs, RemoveVolumes,
+    Settings, WantedImages,
 };
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -109,6 +110,10 @@ pub(crate) enum ServerMessage {
     Assignments(Assignments),
     OpenLogs(OpenLogs),
     OpenDialogue(OpenDialogue),
+    /// The loaded images and prefetches of this node.
+    Images(WantedImages),
+    /// A server asks to send or receive the archive of a loaded image.
+    OpenArchive(OpenArchive),
     Settings(Settings),
     Network(NetworkChanges),
     RemoveVolumes(RemoveVolumes),

@@ -119,8 +119,9 @@ const ONLY_OURS: [Field; 9] = [
 ];
 
 /// Packages that Kubernetes does not have.
-const OUR_PACKAGES: [&str; 3] = [
+const OUR_PACKAGES: [&str; 4] = [
     "k8s.io.api.access.",
+    "k8s.io.api.images.",
     "k8s.io.api.notifications.",
     "k8s.io.api.records.",
 ];
@@ -256,10 +257,11 @@ where
     assert_eq!(again, object, "{kind}: every value comes back from its bytes");
 }
 
-/// Compares a kind with upstream's. Upstream does not have the kinds of the packages `access` and `notifications`, which are
+/// Compares a kind with upstream's. Upstream does not have the kinds of the packages `access`, `images` and `notifications`, which are
 /// Bosun's own.
 macro_rules! check_upstream {
     (access $version:ident $kind:ident) => {};
+    (images $version:ident $kind:ident) => {};
     (notifications $version:ident $kind:ident) => {};
     ($group:ident $version:ident $kind:ident) => {
         check_kind::<k8s_openapi::api::$group::$version::$kind>(Kind::$kind)

@@ -4,6 +4,7 @@ mod backfill;
 pub(crate) mod decisions;
 mod gangs;
 mod loans;
+pub(crate) mod prefetch;
 mod reservations;
 mod trial;
 
@@ -252,6 +253,7 @@ impl<'a> Batch<'a> {
             return Some(node_index);
         }
         let best = self.best_node(number, pod)?;
+        let best = self.prefetched_node(number, pod, best).unwrap_or(best);
         let group = &self.groups[number];
         let fit = group.fits.partition_point(|fit| fit.node_index < best);
         self.portion = Portion::begin(self.snapshot, pod, (number, group), fit, self.placed.len());

@@ -32,6 +32,7 @@ const LASTING: &[fn(&PodRequirements<'_>, &Node) -> Option<Objection>] = &[
     affinity::explain,
     isolation::explain,
     images::explain,
+    images::explain_loaded,
     readiness::explain_not_accepting_pods,
     volumes::explain,
 ];

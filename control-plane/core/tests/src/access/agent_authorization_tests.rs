@@ -7,7 +7,8 @@ use bosun_proto::api::{KeepTailsRequest, Tail, WholeOutput};
 use bosun_proto::core_v1::{Node, Pod};
 use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::node::{
-    DialogueRelay, EventReport, HeartbeatRequest, JoinRequest, LastingSessionRequest, LogRelay, ReportRequest,
+    DialogueRelay, EventReport, FetchArchiveRequest, HeartbeatRequest, ImageReport, JoinRequest,
+    LastingSessionRequest, LogRelay, ReportRequest,
 };
 use bosun_proto::{FILE_DESCRIPTOR_SET, Resource};
 use prost::Message as _;
@@ -92,6 +93,12 @@ fn messages_about(node: &str, fixture: &Fixture) -> Vec<Row> {
         relay_id: relay_id(node, "1"),
         ..DialogueRelay::default()
     };
+    let fetch = FetchArchiveRequest {
+        node_name: node.into(),
+        ..FetchArchiveRequest::default()
+    };
+    let mut image = ImageReport::default();
+    image.copy.get_or_insert_default().node = node.into();
     let last_lines = KeepTailsRequest {
         tails: vec![output_of("deleted", "1"), output.clone()],
         local: false,
@@ -108,6 +115,8 @@ fn messages_about(node: &str, fixture: &Fixture) -> Vec<Row> {
         row("NodeAgents/Report", event_about(&pod)),
         row("NodeAgents/SendLogs", logs),
         row("NodeAgents/Dialogue", stream),
+        row("NodeImages/Fetch", fetch),
+        row("NodeImages/Report", image),
         row("Tails/Keep", last_lines),
         row("Tails/KeepWhole", whole),
     ]
@@ -138,7 +147,7 @@ fn each_method_for_agents_has_a_row() {
     }
     // People ask for what agents have delivered.
     methods.remove("Tails/Find");
-    methods.retain(|method| method.starts_with("NodeAgents/") || method.starts_with("Tails/"));
+    methods.retain(|method| method.starts_with("Node") || method.starts_with("Tails/"));
     let rows = messages_about("n1", &fixture()).into_iter();
     let mut tested: BTreeSet<String> = rows.map(|(method, _)| method.to_owned()).collect();
     // This one is about the servers.

@@ -79,6 +79,15 @@ spec:
         spec: {restartPolicy: Never, containers: [{name: main, image: busybox, command: ['true']}]}
 ---
 apiVersion: bosun.dev/v1
+kind: LoadedImage
+metadata: {name: 'app:1'}
+spec: {sha256: abababababababababababababababababababababababababababababababab, sizeBytes: 1}
+---
+apiVersion: bosun.dev/v1
+kind: ImagePrefetch
+metadata: {name: job.gone}
+---
+apiVersion: bosun.dev/v1
 kind: Notification
 metadata: {name: team}
 spec: {secretName: chat}

@@ -4,6 +4,7 @@ mod controllers_tests;
 mod cron_job;
 mod deployment;
 mod garbage_collection;
+mod images_tests;
 mod job;
 mod namespace;
 mod node_lifecycle;

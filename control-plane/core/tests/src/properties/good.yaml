@@ -207,6 +207,11 @@ roleRef: {kind: ClusterRole, name: 'system:role'}
 subjects: [{kind: Group, name: devs}]
 ---
 apiVersion: bosun.dev/v1
+kind: LoadedImage
+metadata: {name: 'app:1'}
+spec: {sha256: abababababababababababababababababababababababababababababababab, sizeBytes: 1}
+---
+apiVersion: bosun.dev/v1
 kind: Notification
 metadata: {name: team}
 spec: {secretName: team-chat, format: Slack}

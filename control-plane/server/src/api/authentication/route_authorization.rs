@@ -5,9 +5,12 @@
 //! and is decided behind this.
 
 use bosun_proto::api::{
-    cluster_server, invitations_server, job_records_server, jobs_server, objects_server, tails_server,
+    cluster_server, images_server, invitations_server, job_records_server, jobs_server, objects_server,
+    tails_server,
 };
-use bosun_proto::node::{node_agents_server, relayed_heartbeats_server, relayed_requests_server};
+use bosun_proto::node::{
+    node_agents_server, node_images_server, relayed_heartbeats_server, relayed_requests_server,
+};
 use bosun_proto::raft::raft_server;
 
 use super::rules::BlockReason;
@@ -47,14 +50,14 @@ impl Route {
             )
             | (cluster_server::SERVICE_NAME, "JoinServer" | "ShareDataKeys") => Self::Servers,
             (node_agents_server::SERVICE_NAME, "Join") => Self::Join,
-            (node_agents_server::SERVICE_NAME, _) | (tails_server::SERVICE_NAME, "Keep" | "KeepWhole") => {
-                Self::Agents
-            }
+            (node_agents_server::SERVICE_NAME | node_images_server::SERVICE_NAME, _)
+            | (tails_server::SERVICE_NAME, "Keep" | "KeepWhole") => Self::Agents,
             (invitations_server::SERVICE_NAME, "Accept") => Self::Invited,
             (
                 objects_server::SERVICE_NAME | jobs_server::SERVICE_NAME | job_records_server::SERVICE_NAME,
                 _,
             )
+            | (images_server::SERVICE_NAME, "Upload")
             | (tails_server::SERVICE_NAME, "Find") => Self::Objects,
             _ => Self::People,
         }

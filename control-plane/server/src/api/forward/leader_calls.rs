@@ -1,7 +1,7 @@
 //! Which requests need the leader, and how forwarding may treat them.
 
-use bosun_proto::api::{cluster_server, invitations_server, jobs_server, objects_server};
-use bosun_proto::node::node_agents_server;
+use bosun_proto::api::{cluster_server, images_server, invitations_server, jobs_server, objects_server};
+use bosun_proto::node::{node_agents_server, node_images_server};
 use http::Method;
 
 use crate::api::protocol::Protocol;
@@ -30,7 +30,7 @@ impl LeaderCall {
     pub(super) fn may_stall(self, path: &str) -> bool {
         match self {
             Self::Upload | Self::Stream => true,
-            Self::Subscription => ["/Logs", "/log", "/Run", "/Follow"]
+            Self::Subscription => ["/Logs", "/log", "/Run", "/Follow", "/Fetch"]
                 .iter()
                 .any(|end| path.ends_with(end)),
             Self::Write | Self::Change | Self::Idempotent => false,
@@ -74,16 +74,19 @@ fn grpc_call(path: &str) -> Option<LeaderCall> {
         | (jobs_server::SERVICE_NAME, "Start" | "Cancel") => Some(LeaderCall::Write),
         (cluster_server::SERVICE_NAME, "JoinServer" | "RotateDataKey") => Some(LeaderCall::Change),
         // Sessions with agents are in the leader's memory, and logs are requested through them.
-        (objects_server::SERVICE_NAME, "Logs") | (jobs_server::SERVICE_NAME, "Run" | "Follow" | "Wait") => {
-            Some(LeaderCall::Subscription)
-        }
+        (objects_server::SERVICE_NAME, "Logs")
+        | (node_images_server::SERVICE_NAME, "Fetch")
+        | (jobs_server::SERVICE_NAME, "Run" | "Follow" | "Wait") => Some(LeaderCall::Subscription),
         // A deletion that is repeated deletes nothing more. The two about servers can take the lead from the server
         // that answers. A key that was let in already gets the same answer to its invitation again.
         (objects_server::SERVICE_NAME, "DeleteCollection")
         | (invitations_server::SERVICE_NAME, "Accept")
         | (cluster_server::SERVICE_NAME, "RemoveServer" | "TransferLeader")
+        | (node_images_server::SERVICE_NAME, "Report")
         | (node_agents_server::SERVICE_NAME, "Join" | "Report") => Some(LeaderCall::Idempotent),
-        (node_agents_server::SERVICE_NAME, "SendLogs") => Some(LeaderCall::Upload),
+        (node_agents_server::SERVICE_NAME, "SendLogs") | (images_server::SERVICE_NAME, "Upload") => {
+            Some(LeaderCall::Upload)
+        }
         (objects_server::SERVICE_NAME, "Exec" | "Attach" | "PortForward")
         | (node_agents_server::SERVICE_NAME, "Dialogue") => Some(LeaderCall::Stream),
         _ => None,

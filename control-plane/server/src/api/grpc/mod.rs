@@ -1,11 +1,13 @@
 //! The gRPC services for clients. Like [`super::rest`], they only translate.
 
+mod images;
 mod invitations;
 mod job_records;
 mod objects;
 mod retained_logs;
 mod watch_stream;
 
+pub(crate) use images::ImagesService;
 pub(crate) use invitations::InvitationsService;
 pub(crate) use job_records::JobRecordsService;
 pub(crate) use objects::ObjectsService;

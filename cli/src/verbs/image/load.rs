@@ -1,0 +1,126 @@
+//! Owns `bosun image load`: uploads an archive, writes its LoadedImages, and waits for the copies on other nodes.
+
+use super::archive::Archive;
+use crate::command_context::CommandContext;
+use crate::output::live_lines::LiveLines;
+use crate::output::terminal::print_line;
+use anyhow::{Result, bail, ensure};
+use bosun_client::{ApiError, Client, PatchKind};
+use bosun_proto::images::image_of;
+use bosun_proto::images_v1::{ImageCopy, LoadedImage};
+use bosun_proto::{Object, Resource as _};
+use serde_json::json;
+use std::path::Path;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+/// How often the progress is read.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Loads the images of an archive. `name` is empty, or replaces the names in the archive.
+pub(super) async fn run(context: &CommandContext, file: &Path, name: String) -> Result<()> {
+    let (client, namespace) = (context.client()?, context.namespace());
+    let archive = Archive::open(context, file)?;
+    let mut lines = LiveLines::new(context.terminal);
+    let parts = || archive.parts(namespace, &name);
+    let mut upload = Box::pin(client.upload_image(&parts));
+    let images = loop {
+        match timeout(PROGRESS_INTERVAL, &mut upload).await {
+            Ok(Err(error)) if error.is_unknown_call() => {
+                bail!("the server is too old for loaded images: upgrade all servers")
+            }
+            Ok(images) => break images?,
+            Err(_) => lines.draw(vec![archive.progress()]),
+        }
+    };
+    for image in &images {
+        write(&client, &image.clone().into()).await?;
+    }
+    for image in &images {
+        let name = image_of(&image.metadata().name);
+        lines.draw(vec![format!("copying {name} to other nodes")]);
+        let copies = settled_copies(&client, image).await?;
+        lines.clear();
+        for copy in copies.iter().filter(|copy| !copy.present) {
+            context.terminal.warning(&format!(
+                "node {} has no copy of {name}: {}",
+                copy.node, copy.problem
+            ));
+        }
+        print_line(&outcome(&name, &copies)?)?;
+    }
+    Ok(())
+}
+
+async fn write(client: &Client, image: &Object) -> Result<(), ApiError> {
+    match client.create(image, false).await {
+        Err(error) if error.is_already_exists() => {
+            let patch = json!({"spec": image.to_json()["spec"]});
+            client
+                .patch(&image.key(), PatchKind::Merge, &patch, false)
+                .await
+                .map(drop)
+        }
+        created => created.map(drop),
+    }
+}
+
+/// Waits until each chosen node has the archive or has failed. The servers replace a node that dies meanwhile.
+async fn settled_copies(client: &Client, written: &LoadedImage) -> Result<Vec<ImageCopy>> {
+    let key = written.key();
+    let sha256 = |image: &LoadedImage| image.spec.as_ref().map(|spec| spec.sha256.clone());
+    loop {
+        let stored = client.get_as::<LoadedImage>(&key.namespace, &key.name).await?;
+        ensure!(
+            sha256(&stored) == sha256(written),
+            "another load has replaced image {} meanwhile",
+            image_of(&key.name)
+        );
+        if let Some(status) = &stored.status
+            && status.observed_generation == stored.metadata().generation
+            && status
+                .nodes
+                .iter()
+                .all(|copy| copy.present || !copy.problem.is_empty())
+        {
+            return Ok(status.nodes.clone());
+        }
+        sleep(PROGRESS_INTERVAL).await;
+    }
+}
+
+/// One copy is enough only if no other node was chosen. Otherwise the others may have failed because its node has died.
+fn outcome(name: &str, copies: &[ImageCopy]) -> Result<String> {
+    let present = copies.iter().filter(|copy| copy.present);
+    let nodes: Vec<&str> = present.map(|copy| copy.node.as_str()).collect();
+    match nodes[..] {
+        [] => bail!("no node has kept image {name}, so its pods cannot start: load it again"),
+        [only] if copies.len() > 1 => bail!(
+            "only node {only} has got image {name}, so pods on other nodes cannot start; the nodes keep trying, see `bosun image list`"
+        ),
+        _ => Ok(format!("image {name} loaded, kept on {}", nodes.join(", "))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_load_fails_unless_other_nodes_can_get_the_image() {
+        for (nodes, succeeds) in [
+            ("", false),
+            ("-", false),
+            ("+", true),
+            ("+--", false),
+            ("++-", true),
+        ] {
+            let copy = |mark| ImageCopy {
+                present: mark == '+',
+                ..ImageCopy::default()
+            };
+            let copies: Vec<ImageCopy> = nodes.chars().map(copy).collect();
+            assert_eq!(outcome("app", &copies).is_ok(), succeeds, "{nodes}");
+        }
+    }
+}

@@ -62,8 +62,7 @@ fn chaos_pulls_a_private_image_for_nodes_that_reach_no_registry() {
     let (place, registry) = (TestDirectory::new(), Registry::start());
     registry.push("team/app:latest", &TestImage::busybox());
     registry.require_login("team/app", "alice", "secret");
-    let logins =
-        json!({"auths": {registry.address().to_string(): {"username": "alice", "password": "secret"}}});
+    let logins = json!({"auths": {registry.address(): {"username": "alice", "password": "secret"}}});
     let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "login"},
         "type": "kubernetes.io/dockerconfigjson", "stringData": {".dockerconfigjson": logins.to_string()}});
     let mut web = replica_set("web", 2);

@@ -54,7 +54,8 @@ fn run(channel: &Channel) -> Result<(), String> {
         }
         Target::Running { own_network, .. } => {
             let first = descriptors.pop().ok_or("the plan names no container")?;
-            enter_namespaces(&plan, first, *own_network).or_cannot("enter the container")?;
+            enter_namespaces(&plan, first, *own_network)
+                .or_cannot("enter the container (the agent needs CAP_SYS_PTRACE for that)")?;
         }
     }
     // Only a new process is in the new PID namespace.

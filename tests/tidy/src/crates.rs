@@ -4,7 +4,7 @@ use crate::expect_none;
 use crate::repository::{files, read};
 
 /// Each crate of ours with the crates of ours it may use, without their prefix `bosun-`. The floors of ARCHITECTURE.md, spelled out.
-const ALLOWED: [(&str, &str); 30] = [
+const ALLOWED: [(&str, &str); 33] = [
     ("proto", ""),
     ("proto/generator", ""),
     ("libraries/host", ""),
@@ -27,8 +27,14 @@ const ALLOWED: [(&str, &str); 30] = [
     ),
     (UNSAFE, ""),
     ("node-agent/network", "linux proto"),
-    ("node-agent/runtime", "client host linux network proto"),
-    ("node-agent/runtime-testing", "host runtime"),
+    ("node-agent/launcher", "host linux"),
+    ("node-agent/images", "host identity linux"),
+    ("node-agent/images-testing", ""),
+    (
+        "node-agent/runtime",
+        "client host images launcher linux network proto",
+    ),
+    ("node-agent/runtime-testing", "host images-testing runtime"),
     (
         "node-agent/agent",
         "client host identity network proto runtime yaml",
@@ -42,13 +48,18 @@ const ALLOWED: [(&str, &str); 30] = [
     ("tests/simulation", BELOW_CLI),
     (FUZZ, BELOW_CLI),
 ];
-const BELOW_CLI: &str = "chaos client control-plane controllers core features host identity local-cluster network node-agent \
+const BELOW_CLI: &str = "chaos client control-plane controllers core features host identity images images-testing local-cluster network node-agent \
                          proto raft runtime scheduler yaml";
 const UNSAFE: &str = "node-agent/linux";
 /// A workspace of its own, with versions of its own.
 const FUZZ: &str = "tests/fuzz";
 /// Any crate may use these, but only for its tests.
-const FOR_TESTS: [&str; 3] = ["bosun-host-testing", "bosun-runtime-testing", "bosun-tests"];
+const FOR_TESTS: [&str; 4] = [
+    "bosun-host-testing",
+    "bosun-images-testing",
+    "bosun-runtime-testing",
+    "bosun-tests",
+];
 /// The crates that only decide.
 const PURE: [&str; 3] = [
     "control-plane/core",

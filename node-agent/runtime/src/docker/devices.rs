@@ -49,6 +49,7 @@ mod tests {
     fn a_gpu_is_added_by_cdi_or_else_by_the_toolkit() {
         let check = |nvidia_id: Option<&str>, directories: &[&str]| {
             let device = ContainerDevice {
+                edits: None,
                 cdi_name: Some("a.b/c=0".to_owned()),
                 needs_cdi: true,
                 nvidia_id: nvidia_id.map(str::to_owned),

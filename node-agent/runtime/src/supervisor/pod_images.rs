@@ -23,10 +23,13 @@ const COLLECTION_INTERVAL: Duration = Duration::from_hours(1);
 /// The store, and which image each container has got.
 pub(super) struct PodImages {
     pub(super) store: Store,
-    /// By the uid of the pod and the name of the container.
-    by_pod: Mutex<BTreeMap<Arc<str>, BTreeMap<Arc<str>, State>>>,
+    /// By the uid of the pod.
+    by_pod: Mutex<BTreeMap<Arc<str>, Containers>>,
     collected_at: Mutex<Option<Instant>>,
 }
+
+/// The containers of a pod, by name.
+type Containers = BTreeMap<Arc<str>, State>;
 
 enum State {
     Pulling(Progress),
@@ -113,7 +116,7 @@ impl PodImages {
     pub(super) fn clean_up(&self, what: &Cleanup) {
         match what {
             Cleanup::AllButOutput(pod_uid) | Cleanup::Pod(pod_uid) => {
-                drop(self.by_pod.lock().remove(pod_uid))
+                drop(self.by_pod.lock().remove(pod_uid));
             }
             Cleanup::AllPodsExcept(kept) => self.by_pod.lock().retain(|pod_uid, _| kept.contains(pod_uid)),
             Cleanup::UnusedImages => self.collect(Duration::ZERO),

@@ -341,6 +341,7 @@ impl Runtime for PlayedRuntime {
         Ok(Recovery {
             version: "played://1".to_owned(),
             has_images: false,
+            builtin_images: None,
             mounts_volumes: true,
             cannot_pause: false,
             inventory,

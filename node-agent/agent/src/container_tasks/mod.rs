@@ -211,8 +211,7 @@ impl<R: Runtime> ContainerTasks<R> {
                     Err(ActionError::Failed(reason)) => probing.handle(Err(reason), now),
                     Err(ActionError::Unknown(reason)) => {
                         tracing::warn!(container = %probing.id, reason, "a probe cannot be carried out");
-                        probing.reschedule(now);
-                        None
+                        probing.could_not_run(reason, now)
                     }
                 };
                 if let Some(result) = result

@@ -61,6 +61,8 @@ pub struct ProbeState {
     failures_needed: i32,
     successes: i32,
     failures: i32,
+    /// How often in a row the agent could not run the probe.
+    errors: u32,
     /// The current verdict.
     passes: Option<bool>,
     /// The verdict was good at least once.
@@ -85,7 +87,7 @@ pub struct ProbeResult {
 pub enum ProbeVerdict {
     /// It succeeds now, and did not before.
     Passes,
-    /// The first failure after a success. Nothing follows yet.
+    /// The first failure after a success, or a probe that cannot be run. Nothing follows yet.
     FirstFailure,
     /// It fails now, and did not before.
     Fails,
@@ -119,14 +121,27 @@ impl ProbeState {
             failures_needed: or(probe.failure_threshold, 3),
             successes: 0,
             failures: 0,
+            errors: 0,
             passes,
             has_passed: passes == Some(true),
         })
     }
 
     /// The agent could not run the probe, which says nothing about the container. Source: the kubelet does the
-    /// same.
-    pub fn reschedule(&mut self, now: WallTime) {
+    /// same. The second error in a row is reported, as for a command that the image lacks. One alone may come from a container
+    /// that has just ended.
+    pub fn could_not_run(&mut self, reason: String, now: WallTime) -> Option<ProbeResult> {
+        self.reschedule(now);
+        self.errors = self.errors.saturating_add(1);
+        (self.errors == 2).then(|| ProbeResult {
+            id: self.id.clone(),
+            kind: self.kind,
+            verdict: ProbeVerdict::FirstFailure,
+            reason,
+        })
+    }
+
+    fn reschedule(&mut self, now: WallTime) {
         let interval = self.interval();
         // Later than that from now only if the clock was set back.
         self.due = (self.due + interval).clamp(now, now + interval);
@@ -144,6 +159,7 @@ impl ProbeState {
 
     /// Handles a result at `now`.
     pub fn handle(&mut self, result: Result<(), String>, now: WallTime) -> Option<ProbeResult> {
+        self.errors = 0;
         let result = self.count(result);
         self.reschedule(now);
         result
@@ -235,6 +251,18 @@ mod tests {
         assert_eq!(verdicts(&mut readiness, "-+-++-+---+--++"), "w.w.Pw.w.F.w..P");
         let mut liveness = probing(ProbeKind::Liveness, r#", "failureThreshold": 1"#, Some(true));
         assert_eq!(verdicts(&mut liveness, "++-"), "..F");
+    }
+
+    /// A pod whose image lacked the probe's command stayed unready without an Event.
+    #[test]
+    fn a_probe_that_cannot_be_run_is_reported_once_and_stops_nothing() {
+        let mut probe = probing(ProbeKind::Liveness, "", Some(true));
+        let results = [(); 4].map(|()| {
+            probe
+                .could_not_run("no curl".to_owned(), at(100))
+                .map(|result| result.verdict)
+        });
+        assert_eq!(results, [None, Some(ProbeVerdict::FirstFailure), None, None]);
     }
 
     #[test]

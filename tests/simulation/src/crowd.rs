@@ -278,7 +278,7 @@ async fn run_agent(machine: Machine, contacts: Contacts) -> turmoil::Result {
         ("memory".to_owned(), Amount::from_bytes(8 << 30)),
     ]);
     let containers = WatchedContainers {
-        containers: machine.containers.runtime(host.clone()),
+        containers: machine.containers.runtime(host.clone(), None),
         node: Arc::clone(&machine.name),
         contacts,
     };

@@ -128,12 +128,13 @@ pub(crate) async fn attend(
     machine: Machine,
     servers: Vec<String>,
     resources: Vec<(&str, u8)>,
+    images: Option<bosun_runtime::BuiltinImages>,
 ) -> turmoil::Result {
     let key = key_of(&machine.name);
     machine.identify_as(move || PeerIdentity::Key(key));
     provide(&machine.disk, MOUNTS, b"");
     let host = machine.host();
-    let runtime = machine.containers.runtime(host.clone());
+    let runtime = machine.containers.runtime(host.clone(), images);
     let mut config = bosun_node_agent::Config::new(&*machine.name, servers, "/agent");
     config.resources.push(format!("{DEVICE_RESOURCE}=3").parse()?);
     config.has_tls = true;

@@ -20,6 +20,8 @@ pub(crate) enum RarePath {
     /// A node has paused a container.
     Pause,
     Resume,
+    /// A node has pulled an image.
+    Pull,
     /// A server has given up its damaged log, and has joined again.
     Repair,
     Snapshot,
@@ -41,6 +43,7 @@ impl RarePath {
             Self::DeadMinority,
             Self::Pause,
             Self::Resume,
+            Self::Pull,
             Self::Repair,
             Self::Snapshot,
             Self::LostPod,

@@ -199,8 +199,9 @@ fn populate(world: &World, plan: &Plan, evidence: &Arc<Evidence>) -> Sim<'static
     for (index, name) in shape.node_names().into_iter().enumerate() {
         let (machine, servers) = (world.machine(&name).clone(), shape.addresses());
         let resources = workload::resources_of_node(index, evidence);
+        let images = shape.images;
         sim.host(name, move || {
-            programs::attend(machine.clone(), servers.clone(), resources.clone())
+            programs::attend(machine.clone(), servers.clone(), resources.clone(), images)
         });
     }
     // The operator and the guest have something to finish, too.

@@ -6,6 +6,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use bosun_runtime::BuiltinImages;
+
 use crate::dice::Dice;
 use crate::faults::FaultKind;
 use crate::settings::{CONVERGENCE_MAX, address, names};
@@ -81,6 +83,8 @@ impl Feature {
 pub(crate) struct Shape {
     pub(crate) servers: usize,
     pub(crate) nodes: usize,
+    /// Set if the nodes pull images themselves.
+    pub(crate) images: Option<BuiltinImages>,
     /// A minority of the servers, which loses power for good.
     pub(crate) stay_dead: Vec<String>,
     /// Until then things go wrong, and clients work.
@@ -111,6 +115,11 @@ impl Shape {
         let mut shape = Self {
             servers,
             nodes: dice.one_of(&[1, 1, 1, 2, 2, 2, 2, 3, 3, 3, 3, 4, 5, 6, 7, 8]),
+            images: match seed % 8 {
+                1 => Some(BuiltinImages::IfNeeded),
+                2 => Some(BuiltinImages::ByDefault),
+                _ => None,
+            },
             stay_dead: Vec::new(),
             faults_end,
             faults: BTreeSet::new(),
@@ -140,6 +149,7 @@ impl Shape {
         Self {
             servers: 3,
             nodes: 3,
+            images: None,
             stay_dead: Vec::new(),
             faults_end: PINNED_FAULTS_END,
             faults: BTreeSet::new(),

@@ -75,7 +75,7 @@ pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(
     let (sessions_sender, sessions) = watch::channel(None);
     let (inbox_sender, inbox) = mpsc::channel(INBOX_MAX);
     let (acknowledged_sender, acknowledged) = mpsc::channel(ACKNOWLEDGED_MAX);
-    let has_pod_networks = recovery.builtin_images.is_some() && can_have_pod_networks(&config);
+    let has_pod_networks = runtime.image_store().is_some() && can_have_pod_networks(&config);
     let bridge = has_pod_networks.then_some(PodBridge::PRIVATE);
     let (isolation, runtime) = (runtime.pod_isolation(bridge).await, Arc::new(runtime));
     // The tasks are aborted when this function returns.

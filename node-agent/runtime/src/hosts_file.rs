@@ -58,5 +58,9 @@ pub fn write_in_place(disk: &dyn Disk, path: &Path, text: &str) -> io::Result<()
     // Shortened afterwards, so that a reader never finds it empty.
     file.write_at(0, text.as_bytes())?;
     file.set_length(text.len() as u64)?;
-    Ok(chmod(path, Mode::from_raw_mode(0o644))?)
+    match chmod(path, Mode::from_raw_mode(0o644)) {
+        // A file that the kernel does not have has no readers.
+        Ok(()) | Err(rustix::io::Errno::NOENT) => Ok(()),
+        Err(error) => Err(error.into()),
+    }
 }

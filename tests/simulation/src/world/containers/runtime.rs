@@ -49,12 +49,11 @@ impl PlayedRuntime {
         }
     }
 
-    /// Writes into the volumes of a container that starts, and returns their names. Nothing else of the node is mounted
-    /// here.
+    /// Writes into the volumes of a container that starts, and returns their names. The only other mounts are name files.
     fn use_volumes(&self, mounts: &[Mount], now: Duration) -> Vec<String> {
         let Containers { node, volumes, .. } = &self.containers;
         let directories = mounts.iter().filter_map(|mount| match &mount.source {
-            MountSource::Host { path, .. } => Some(Path::new(path)),
+            MountSource::Host { path, kind } => (*kind != HostPathKind::File).then(|| Path::new(path)),
             MountSource::Volume { .. } => None,
         });
         directories

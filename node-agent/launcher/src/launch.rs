@@ -52,6 +52,7 @@ impl Launcher {
             .env_clear()
             .stdin(OwnedFd::from(far))
             .stdout(Stdio::null())
+            .stderr(Stdio::null())
             .spawn()?;
         Ok(Launch {
             channel: Channel(near),

@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use std::process::{Command, ExitCode};
 
 use bosun_linux::{Forked, before_exec, fork_sibling, join_new_keyring, unshare};
-use rustix::fs::{FileType, Mode, stat};
+use rustix::fs::{FileType, Mode, OFlags, open, stat};
 use rustix::process::{DumpableBehavior, fchdir, set_dumpable_behavior, setsid, umask};
 use rustix::system::sethostname;
 use rustix::thread::{
@@ -158,6 +158,11 @@ fn execute(
     command.arg0(name).args(arguments).env_clear().env("HOME", home);
     command.envs(process.environment.iter().map(|(name, value)| (name, value)));
     far.connect(&mut command);
+    if !process.stdin && !process.tty {
+        // The container may have replaced the file by a FIFO, or by a link to a descriptor of this process.
+        let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+        command.stdin(open("/dev/null", flags, Mode::empty()).or_cannot("open /dev/null of the container")?);
+    }
     match &plan.target {
         _ if process.tty => before_exec::take_terminal(&mut command),
         Target::New(_) => setsid().map(drop).or_cannot("create a session")?,

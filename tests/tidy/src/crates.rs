@@ -184,7 +184,7 @@ fn only_tests_replace_the_host() {
     let mut found = Vec::new();
     for (folder, _) in ALLOWED
         .into_iter()
-        .filter(|(folder, _)| !folder.starts_with("tests/"))
+        .filter(|(folder, _)| !folder.starts_with("tests/") && !folder.ends_with("-testing"))
     {
         let dependencies = dependencies(&read(&format!("{folder}/Cargo.toml")));
         let in_programs = dependencies.into_iter().filter(|other| {

@@ -167,6 +167,23 @@ pub async fn the_node_says_that_it_isolates_pods_that_have_a_network(rig: &mut R
 pub async fn without_a_device_filter_the_node_isolates_no_pods(rig: &mut Rig) {
     let bridge = Some(bosun_runtime::PodBridge::PRIVATE);
     assert!(!rig.runtime().pod_isolation(bridge).await.is_isolated);
+    assert_eq!(
+        rig.run(&rig.shell("p", "mknod /dev/other c 1 11"))
+            .await
+            .exit_code,
+        1
+    );
+}
+
+pub async fn a_command_gets_no_descriptor_of_the_launcher(rig: &mut Rig) {
+    let spec = rig.shell("p", "sleep 1000");
+    rig.start(&spec).await;
+    rig.started().await;
+    rig.exec(&spec.id, &["ln", "-sf", "/proc/self/fd/2", "/dev/null"])
+        .await
+        .unwrap();
+    let refusal = rig.exec(&spec.id, &["true"]).await.unwrap_err();
+    assert!(refusal.contains("/dev/null"), "{refusal}");
 }
 
 pub async fn only_its_own_devices_can_be_opened(rig: &mut Rig) {

@@ -254,6 +254,42 @@ pub async fn paused_containers_after_the_death_of_their_supervisor(rig: &mut Rig
     ticks.assert_stopped_at(count);
 }
 
+/// The command waited for the end of the pause, and the container's first process for the end of the command.
+pub async fn a_paused_container_ends_although_the_client_of_a_command_has_left(rig: &mut Rig) {
+    let (spec, _) = rig.ticking(|_| {}).await;
+    let request = ExecRequest {
+        id: spec.id.clone(),
+        command: vec!["sleep".into(), "1000".into()],
+        ..ExecRequest::default()
+    };
+    let command = rig.runtime().connect(StreamRequest::Exec(request)).await.unwrap();
+    rig.clock.go_ahead(LEASE);
+    rig.paused().await;
+    drop(command);
+    rig.run_another("other").await;
+    rig.runtime().signal(&spec.id, StopSignal::Kill);
+    assert_eq!(rig.ended().await.exit_code, 137);
+}
+
+/// As systemd and Docker do in a container.
+pub async fn a_container_may_move_into_control_groups_of_its_own(rig: &mut Rig) {
+    let moving = "cd /sys/fs/cgroup; [ ! -d cpu ] || cd cpu; mkdir own && echo 1 >own/cgroup.procs || exit; \
+                  [ -e tasks ] || echo +cpu +memory >cgroup.subtree_control || exit";
+    let change = |spec: &mut ContainerSpec| {
+        spec.security.privileged = true;
+        spec.command[2] = format!("{moving}; {}", spec.command[2].display()).into();
+    };
+    let (spec, ticks) = rig.ticking(change).await;
+    assert_eq!(rig.exec(&spec.id, &["true"]).await, Ok((String::new(), 0)));
+    rig.clock.go_ahead(LEASE);
+    rig.paused().await;
+    let count = ticks.count();
+    rig.runtime().signal(&spec.id, StopSignal::Kill);
+    rig.ended().await;
+    ticks.assert_stopped_at(count);
+    assert_no_control_group_is_left(rig);
+}
+
 /// Such a container may have run beside its replacement.
 pub async fn a_container_whose_lease_expired_without_a_supervisor_is_killed(rig: &mut Rig) {
     let (spec, _) = rig.ticking(|_| {}).await;
@@ -294,6 +330,7 @@ fn assert_no_control_group_is_left(rig: &Rig) {
     let owner = std::fs::read_to_string(rig.supervisor.path().join("owner")).unwrap();
     for root in [
         "/sys/fs/cgroup",
+        "/sys/fs/cgroup/cpu",
         "/sys/fs/cgroup/unified",
         "/sys/fs/cgroup/freezer",
     ] {

@@ -279,6 +279,41 @@ impl ControlGroup {
     }
 }
 
+/// Changes a file for joining a group of version 2 to that of the subgroup into which `process` has moved, as systemd and Docker do in
+/// a privileged container. A group that passes its controllers on can have no processes itself.
+pub(crate) fn follow_into_subgroup(disk: &dyn Disk, file: &mut PathBuf, process: Pid) {
+    let moved = || {
+        let directory = file.parent().filter(|_| file.ends_with("cgroup.procs"))?;
+        let groups = read_proc(disk, &format!("/proc/{}/cgroup", process.as_raw_nonzero()))?;
+        let own = Path::new(PARENT).join(directory.file_name()?);
+        let below = Path::new(group_in(&groups, "", Version::Two)?)
+            .strip_prefix(own)
+            .ok()?;
+        Some(directory.join(below).join("cgroup.procs"))
+    };
+    if let Some(moved) = moved() {
+        *file = moved;
+    }
+}
+
+/// Removes the empty groups that a privileged container has created below its own.
+fn remove_subgroups(disk: &dyn Disk, directory: &Path) {
+    let (mut paths, mut listed) = (vec![directory.to_owned()], 0);
+    while let Some(path) = paths.get(listed).cloned() {
+        paths.extend(
+            disk.list(&path)
+                .unwrap_or_default()
+                .iter()
+                .map(|name| path.join(name)),
+        );
+        listed += 1;
+    }
+    for path in paths.iter().rev() {
+        // Most are files.
+        unlinkat(CWD, path, AtFlags::REMOVEDIR).unwrap_or_default();
+    }
+}
+
 /// Kills what is left in a group, and removes it.
 pub(super) async fn remove_group(disk: &dyn Disk, directory: &Path) {
     let mut backoff = Backoff::new(Duration::from_millis(1), Duration::from_secs(1));
@@ -294,6 +329,7 @@ pub(super) async fn remove_group(disk: &dyn Disk, directory: &Path) {
         if matches!(removed, Ok(()) | Err(Errno::NOENT)) {
             break;
         }
+        remove_subgroups(disk, directory);
         sleep(backoff.next()).await;
     }
 }

@@ -10,7 +10,7 @@ use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::cgroups::{PARENT, Version, group_in, mount_of, remove_group, write};
-use super::proc::read_proc;
+use super::proc::{process_stat, read_proc};
 
 /// The file with the processes of a group.
 const PROCESSES: &str = "cgroup.procs";
@@ -64,6 +64,10 @@ impl Freezer {
     pub(crate) fn add(&self, disk: &dyn Disk, pids: &BTreeSet<i32>) -> io::Result<()> {
         for pid in pids.difference(&own_processes(disk, &self.directory)?) {
             match write(disk, &self.directory.join(PROCESSES), &pid.to_string()) {
+                // It is in a subgroup of its container, which is frozen too.
+                Err(error)
+                    if Errno::from_io_error(&error) == Some(Errno::BUSY)
+                        && (self.processes(disk)?.contains(pid) || has_exited(disk, *pid)) => {}
                 Err(error) if Errno::from_io_error(&error) != Some(Errno::SRCH) => return Err(error),
                 Ok(()) | Err(_) => {}
             }
@@ -196,6 +200,10 @@ fn container_group<'a>(group: &'a str, handle: &str) -> Option<&'a str> {
 fn own_processes(disk: &dyn Disk, group: &Path) -> io::Result<BTreeSet<i32>> {
     let listed = read_whole(disk, &group.join(PROCESSES))?;
     Ok(listed.lines().filter_map(|pid| pid.parse().ok()).collect())
+}
+
+fn has_exited(disk: &dyn Disk, pid: i32) -> bool {
+    process_stat(disk, pid).is_none_or(|process| process.state == 'Z')
 }
 
 fn is_removed(error: &io::Error) -> bool {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, WaitStatus};
 use tokio::io::unix::AsyncFd;
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use super::isolation::RunningContainer;
 use super::launch::Launched;
@@ -112,7 +112,7 @@ fn begin(shared: &Shared, recovered: &Recovered, request: ExecRequest) -> Result
     let (leader, spec, group, image) = found.ok_or(StreamError::NotRunning)?;
     let leader_pid = leader.pid;
     let launched = match image {
-        Some(image) => images::start_command(shared, &recovered.images, &image, &spec),
+        Some(image) => images::start_command(shared, &recovered.images, &image, leader_pid, &spec),
         None => {
             recovered
                 .isolation
@@ -158,12 +158,18 @@ async fn hang_up(
         // A stopped process handles the signal only after SIGCONT.
         signal_tree(disk, pid, &[Signal::HUP, Signal::CONT]);
     };
-    shared.runs.when_not_paused(id, hang_up).await;
-    if !matches!(timeout(HANG_UP_GRACE, exit.readable()).await, Ok(Ok(_))) {
+    let signal = async {
+        shared.runs.when_not_paused(id, hang_up).await;
+        sleep(HANG_UP_GRACE).await;
         let kill = || signal_tree(disk, pid, &[Signal::KILL]);
         shared.runs.when_not_paused(id, kill).await;
-        // If it is frozen before it dies, reaping it would block this thread.
-        drop(exit.readable().await);
+        std::future::pending::<()>().await;
+    };
+    // If a paused container is killed, its pause ends only after the command is reaped.
+    tokio::select! {
+        biased;
+        () = signal => {}
+        _ = exit.readable() => {}
     }
     reap(pid)
 }

@@ -99,6 +99,9 @@ mod builtin {
         image_tests::a_container_whose_image_was_not_prepared_does_not_run_on_the_host,
         image_tests::each_run_begins_with_the_files_of_its_image,
         image_tests::a_client_that_does_not_read_delays_no_exit,
+        image_tests::a_command_gets_no_descriptor_of_the_launcher,
+        pause_tests::a_paused_container_ends_although_the_client_of_a_command_has_left,
+        pause_tests::a_container_may_move_into_control_groups_of_its_own,
         image_tests::a_device_brings_its_mounts_and_hooks,
     );
 }

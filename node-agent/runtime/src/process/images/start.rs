@@ -8,14 +8,14 @@ use std::sync::Arc;
 use bosun_launcher::{IdMapping, Launch, Launcher, Plan, Ready, Target};
 use rustix::fs::{Mode, mkdir};
 use rustix::io::Errno;
-use rustix::process::{PidfdFlags, pidfd_open};
-use rustix::thread::{capabilities, gettid};
+use rustix::process::{Pid, PidfdFlags, pidfd_open};
+use rustix::thread::{CapabilitySet, capabilities, gettid};
 
 use super::{ImageContainer, Images, binds, plan};
 use crate::container::{ContainerSpec, ImageRoot, Seccomp};
 use crate::exit::StartError;
 use crate::lease_enforcement;
-use crate::linux::cgroups::ControlGroup;
+use crate::linux::cgroups::{ControlGroup, follow_into_subgroup};
 use crate::linux::init_process::with_ambient_capabilities;
 use crate::linux::pid_namespace::PidNamespace;
 use crate::linux::tree_removal::remove_tree;
@@ -47,16 +47,19 @@ pub(in crate::process) fn start_container(
         binds,
         ..plan::container(spec, root, scratch)?
     };
-    // Where the trial has found no filter, the node takes no pods that need isolation.
-    if let Err(problem) = confine(shared, recovered, spec, &container, group)
-        && images
+    let confined = confine(shared, recovered, spec, &container, group);
+    let mut plan = new_plan(spec, container, group);
+    if let Err(problem) = confined {
+        if images
             .support
             .get()
             .is_some_and(|support| support.missing_isolation.is_none())
-    {
-        return Err(problem.into());
+        {
+            return Err(problem.into());
+        }
+        // This node takes no pods that need isolation. Still, the container shall not create a file for the node's disk.
+        plan.process.capabilities &= !CapabilitySet::MKNOD.bits();
     }
-    let plan = new_plan(spec, container, group);
     let (launch, pid_namespace) = spawn_for_container(shared, recovered, spec)?;
     let start = || {
         let mut launch = launch;
@@ -84,17 +87,22 @@ pub(in crate::process) fn start_container(
     start().inspect_err(|_| pid_namespace.iter().for_each(|namespace| namespace.discard()))
 }
 
-/// Starts the command of `spec` in a running container.
+/// Starts the command of `spec` in a running container, whose first process is `first`.
 pub(in crate::process) fn start_command(
     shared: &Shared,
     images: &Images,
     container: &ImageContainer,
+    first: Pid,
     spec: &ContainerSpec,
 ) -> Result<Launched, String> {
-    let plan = Plan {
+    let mut plan = Plan {
         process: plan::process(spec),
         ..container.plan.clone()
     };
+    plan.process.capabilities = container.plan.process.capabilities;
+    for file in &mut plan.control_groups {
+        follow_into_subgroup(&*shared.host.disk, file, first);
+    }
     let mut launch = spawn(images.launcher.as_ref()?)?;
     let ready = launch.prepare(&plan, vec![container.first.try_clone().map_err(no_descriptor)?])?;
     execute(shared, launch, ready, None)

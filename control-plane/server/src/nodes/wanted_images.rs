@@ -44,7 +44,7 @@ impl SentImages {
         let objects = [Kind::LoadedImage, Kind::ImagePrefetch]
             .into_iter()
             .flat_map(|kind| snapshot.list(kind, None));
-        let listed = objects.filter(|object| copy_on(object, node).is_some());
+        let listed = objects.filter(|object| is_listed(object, node));
         self.unsent(snapshot, node, listed.map(Object::key))
     }
 
@@ -59,11 +59,8 @@ impl SentImages {
             .find::<Node>("", node)
             .filter(|node| node::has_builtin_images(node))?;
         self.listed.extend(changed);
-        self.listed.retain(|key| {
-            snapshot
-                .get(key)
-                .is_some_and(|object| copy_on(object, node).is_some())
-        });
+        self.listed
+            .retain(|key| snapshot.get(key).is_some_and(|object| is_listed(object, node)));
         let mut wanted = self.prefetches(snapshot, node);
         if snapshot.count(Kind::LoadedImage) > 0 {
             self.add_loaded(&mut wanted, snapshot, node);
@@ -118,6 +115,19 @@ impl SentImages {
     }
 }
 
+/// After a new upload, the nodes of a LoadedImage count until its controller has chosen again. Otherwise all of them could delete an
+/// archive that was only loaded a second time.
+fn is_listed(object: &Object, node: &str) -> bool {
+    match LoadedImage::from_object(object) {
+        Some(image) => image
+            .status
+            .iter()
+            .flat_map(|status| &status.nodes)
+            .any(|copy| copy.node == node),
+        None => copy_on(object, node).is_some(),
+    }
+}
+
 /// Without annotations, which can be large, and without the entries of other nodes.
 fn for_agent(image: &LoadedImage, node: &str) -> LoadedImage {
     let (metadata, mut status) = (image.metadata(), image.status.clone().unwrap_or_default());
@@ -132,5 +142,17 @@ fn for_agent(image: &LoadedImage, node: &str) -> LoadedImage {
         }),
         spec: image.spec.clone(),
         status: Some(status),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_node_keeps_an_archive_while_the_status_is_behind() {
+        let image = r#"{"metadata": {"generation": 2}, "status": {"observedGeneration": 1, "nodes": [{"node": "a"}]}}"#;
+        let image = Object::from(serde_json::from_str::<LoadedImage>(image).unwrap());
+        assert_eq!(["a", "b"].map(|node| is_listed(&image, node)), [true, false]);
     }
 }

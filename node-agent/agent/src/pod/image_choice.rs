@@ -49,7 +49,8 @@ impl PodRecord {
     /// container of the pod from an image.
     pub fn choose_image(&mut self, node: &NodeFacts, has_run_image: bool, now: WallTime) {
         let (runtime, need, before) = (node.runtime(), self.image_need(), from_image(&self.pod));
-        if runtime == NodeRuntime::Engine || self.may_fall_back() {
+        let searches_again = self.image_choice == ImageChoice::Searching && before == Some(false);
+        if runtime == NodeRuntime::Engine || self.may_fall_back() || searches_again {
             return;
         }
         let is_made = self.image_choice == ImageChoice::Made;
@@ -194,6 +195,10 @@ pub(super) fn may_start(
     node: &NodeFacts,
     advance: &mut Advance,
 ) -> bool {
+    if node.builtin_images.is_some() && tries_image_again(record, index) {
+        record.containers[index].progress.has_searched = true;
+        record.image_choice = ImageChoice::Open;
+    }
     match (node.runtime(), &record.image_choice) {
         (NodeRuntime::Process, _)
             if from_image(&record.pod) == Some(true)
@@ -220,6 +225,25 @@ pub(super) fn may_start(
             false
         }
     }
+}
+
+/// A pod that has neither its image nor its program tries both before each restart, as long as none of its containers runs.
+fn tries_image_again(record: &PodRecord, index: usize) -> bool {
+    let has_run = |container: &ContainerRecord| {
+        container.is_alive()
+            || matches!(container.state, ContainerState::Starting)
+            || matches!(&container.state, ContainerState::Ended(ended) if ended.started_at.is_some())
+            || container
+                .last
+                .as_ref()
+                .is_some_and(|last| last.started_at.is_some())
+    };
+    let container = &record.containers[index];
+    record.image_choice == ImageChoice::Made
+        && container.last.is_some()
+        && !container.progress.has_searched
+        && condition(&record.pod).is_some_and(|found| found.reason == Reason::ImageUnavailable.in_status().1)
+        && !record.containers.iter().any(has_run)
 }
 
 /// Whether the current run or the one before could not start, or has exited with an error by itself.

@@ -145,6 +145,27 @@ fn only_the_first_pull_for_a_missing_program_can_lead_back_to_the_host() {
     assert_eq!(life.image_for_runtime(), "i");
 }
 
+/// One outage of the registry left the pod without its image for ever.
+#[test]
+fn a_pod_that_cannot_start_on_the_host_pulls_again() {
+    let mut life = on(Some(IfNeeded), COMMAND, "");
+    assert_eq!(life.turn(), "search");
+    for run in 0..2 {
+        assert_eq!(life.searched(Some("a")), format!("prepare a/{run}"));
+        assert_eq!(
+            life.pull_fails("a"),
+            format!("start a/{run}: False ImageUnavailable")
+        );
+        let at_once = life.ended("a", 128);
+        life.now += 600;
+        assert_eq!(at_once + &life.turn(), "search");
+    }
+    life.searched(Some("a"));
+    life.record
+        .prepared(&life.id("a"), Ok(Prepared::default()), at(life.now));
+    assert_eq!(life.turn(), "start a/2: True CommandNotOnNode");
+}
+
 #[test]
 fn a_level_that_comes_before_the_start_keeps_the_pod_off_the_host() {
     let mut life = lacking_second_program();

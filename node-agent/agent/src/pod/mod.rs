@@ -203,6 +203,8 @@ pub struct ContainerRecord {
 pub struct RunProgress {
     /// The runtime has prepared it.
     pub prepared: bool,
+    /// The agent has looked for the pod's programs again before this run.
+    pub has_searched: bool,
     /// While a pull takes long: how many bytes have arrived, and of how many. Both are 0 if the runtime does not say.
     pub pulled_bytes: Option<(u64, u64)>,
     /// What it mounts from the node is there.

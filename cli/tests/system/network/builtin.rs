@@ -226,10 +226,7 @@ fn a_private_network_changes_nothing_on_the_machine_and_outlasts_agent_and_super
         team.field("pod/a", ".status.containerStatuses[0].restartCount"),
         "0"
     );
-    // The supervisor holds the lock of the network.
-    team.lab
-        .hub
-        .run("kill -KILL $(lslocks -nuo PID,PATH | awk '$1 > 0 && /bosun-network.*private/ {print $1}')");
+    team.lab.hub.run("kill -KILL $(cat /run/up/agent/supervisor.pid)");
     team.pods(&[("b", 1)], IMAGE);
     team.service("");
     team.expect_answers("a", "web", "a b");

@@ -33,6 +33,8 @@ const DEVICE: &str = "bosun-gateway";
 const LABELS: Ipv4Net = Ipv4Net::new_assert(Ipv4Addr::new(240, 0, 0, 0), 5);
 /// How many TCP connections are open at once. Each takes two files, and further ones are refused.
 const CONNECTIONS_MAX: u32 = 4_096;
+/// How many of them one pod may have, so that the others can still connect.
+const POD_CONNECTIONS_MAX: u32 = CONNECTIONS_MAX / 2;
 /// How many closed connections are still translated, because the kernel may have data left to send.
 const CLOSED_MAX: usize = 8_192;
 /// How many UDP flows are open at once. A further one replaces the flow that has sent nothing for longest.
@@ -72,6 +74,7 @@ impl Gateway {
             loopback_source,
             routes: routes.subscribe(),
             turn: 0,
+            open_by_pod: BTreeMap::new(),
             labels: BTreeMap::new(),
             connections: BTreeMap::new(),
             closed: VecDeque::new(),
@@ -107,6 +110,8 @@ struct Translator {
     listener: SocketAddrV4,
     loopback_source: Ipv4Addr,
     routes: watch::Receiver<Routes>,
+    /// How many TCP connections each pod has open.
+    open_by_pod: BTreeMap<Ipv4Addr, u32>,
     /// Counts connections and datagrams.
     turn: u32,
     /// The label of the latest connection with these ends.
@@ -211,10 +216,14 @@ impl Translator {
     }
 
     fn open(&mut self, ends: Ends, opening: Segment, syn: Vec<u8>) {
-        if self.connecting.len() + self.relaying.len() >= CONNECTIONS_MAX as usize {
+        let of_pod = self.open_by_pod.get(ends.source.ip()).copied().unwrap_or(0);
+        if of_pod >= POD_CONNECTIONS_MAX
+            || self.connecting.len() + self.relaying.len() >= CONNECTIONS_MAX as usize
+        {
             tracing::warn!(pod = %ends.source.ip(), "refused a connection of a pod, because too many are open");
             return self.refuse(ends, opening);
         }
+        self.open_by_pod.insert(*ends.source.ip(), of_pod + 1);
         self.turn = self.turn.wrapping_add(1);
         let label = Label::new(
             LABELS.network() | (Ipv4Addr::from(self.turn) & LABELS.hostmask()),
@@ -241,6 +250,7 @@ impl Translator {
     /// Passes a SYN on to the listener, or refuses it.
     fn answer(&mut self, label: Label, mut syn: Vec<u8>, target: Option<TcpStream>) {
         let Some((target, connection)) = target.zip(self.connections.get_mut(&label)) else {
+            self.count_as_closed(label);
             if let Some(connection) = self.forget(label) {
                 self.refuse(connection.ends, connection.opening);
             }
@@ -270,7 +280,19 @@ impl Translator {
         }
     }
 
+    fn count_as_closed(&mut self, label: Label) {
+        if let Some(pod) = self
+            .connections
+            .get(&label)
+            .map(|connection| *connection.ends.source.ip())
+            && let Some(count @ 2..) = self.open_by_pod.remove(&pod)
+        {
+            self.open_by_pod.insert(pod, count - 1);
+        }
+    }
+
     fn close(&mut self, label: Label) {
+        self.count_as_closed(label);
         self.closed.push_back(label);
         if self.closed.len() > CLOSED_MAX
             && let Some(oldest) = self.closed.pop_front()

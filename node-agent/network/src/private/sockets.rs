@@ -4,7 +4,7 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::time::Duration;
 
-use rustix::net::sockopt::set_socket_linger;
+use rustix::net::sockopt::{set_socket_keepalive, set_socket_linger, set_tcp_keepidle};
 use tokio::io::copy_bidirectional_with_sizes;
 use tokio::net::{TcpSocket, TcpStream, UdpSocket};
 use tokio::time::timeout;
@@ -17,6 +17,8 @@ const BACKEND_TIMEOUT: Duration = Duration::from_secs(2);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(30);
 /// How many source ports to try: the kernel may choose one that is already connected to the same target.
 const SOURCE_PORTS_TRIED_MAX: usize = 8;
+/// After this silence, the kernel checks whether the other side still exists.
+const KEEPALIVE_IDLE: Duration = Duration::from_mins(1);
 /// For each direction of a connection.
 const BUFFER_BYTES: usize = 32 << 10;
 
@@ -78,6 +80,11 @@ pub(super) async fn receive(socket: &UdpSocket) -> io::Result<Vec<u8>> {
 pub(super) async fn relay(mut pod: TcpStream, mut target: TcpStream) {
     // Errors of these options mean that a connection has ended already.
     drop((pod.set_nodelay(true), target.set_nodelay(true)));
+    for stream in [&pod, &target] {
+        set_tcp_keepidle(stream, KEEPALIVE_IDLE)
+            .and_then(|()| set_socket_keepalive(stream, true))
+            .unwrap_or_default();
+    }
     if copy_bidirectional_with_sizes(&mut pod, &mut target, BUFFER_BYTES, BUFFER_BYTES)
         .await
         .is_err()

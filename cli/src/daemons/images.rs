@@ -29,7 +29,7 @@ pub(crate) struct RegistryOptions {
     #[arg(long, value_name = "DIRECTORY")]
     pub(crate) image_dir: Option<PathBuf>,
     /// Take an image from this machine's Docker if that has it. Every namespace can then run Docker's images [default: true, except
-    /// for `bosun agent`]
+    /// for `bosun agent`, and with a --listen other than loopback]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub(crate) local_images: Option<bool>,
 }
@@ -38,6 +38,12 @@ impl RegistryOptions {
     /// With the defaults of a cluster on the user's own machine.
     pub(crate) fn for_local_cluster(mut self) -> Self {
         self.local_images.get_or_insert(true);
+        self
+    }
+
+    /// With the defaults of a local cluster that listens here. People on other machines shall not run the private images of this Docker.
+    pub(crate) fn for_cluster_at(mut self, listen: std::net::SocketAddr) -> Self {
+        self.local_images.get_or_insert(listen.ip().is_loopback());
         self
     }
 

@@ -87,7 +87,7 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
         return Err(UsageError::new(message).into());
     };
     // The nodes share one store, so each image is pulled once.
-    let mut registries = args.registries.for_local_cluster();
+    let mut registries = args.registries.for_cluster_at(args.listen);
     let images = registries.settings(&context.environment, &*context.host.disk, &layout.directory)?;
     registries.image_dir = Some(images.directory);
     local_nodes::configure(&mut layout, &kind, &registries, &context.environment);
@@ -104,7 +104,7 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
 async fn run_embedded(context: &CommandContext, args: Args, data_directory: PathBuf) -> Result<()> {
     let own_names = host_names::names(&*context.host.disk, args.insecure_plaintext);
     let agent_directory = data_directory.join(embedded::AGENT_DIRECTORY);
-    let registries = args.registries.for_local_cluster();
+    let registries = args.registries.for_cluster_at(args.listen);
     let settings = Settings {
         data_directory: data_directory.clone(),
         listen: args.listen,

@@ -33,8 +33,8 @@ pub(crate) struct LocalDocker {
 pub(crate) enum Answer {
     /// With its ID, which changes with the image.
     Has(Digest),
-    /// Also if Docker does not run, or this user may not use it.
     Lacks,
+    /// Also if Docker does not run, or this user may not use it.
     Silent,
 }
 
@@ -60,17 +60,21 @@ impl LocalDocker {
             return Answer::Silent;
         }
         let ask = async {
-            let body = http::document(self.get(&format!("{name}/json")).await.ok()?)
-                .await
-                .ok()?;
-            serde_json::from_slice::<Inspected>(&body).ok()
+            let response = match self.get(&format!("{name}/json")).await {
+                Err(error) if error.status() == Some(reqwest::StatusCode::NOT_FOUND) => {
+                    return Some(Answer::Lacks);
+                }
+                response => response.ok()?,
+            };
+            let body = http::document(response).await.ok()?;
+            Some(Answer::Has(serde_json::from_slice::<Inspected>(&body).ok()?.id))
         };
         let Ok(inspected) = timeout(INSPECT_TIMEOUT, ask).await else {
             tracing::warn!(socket = %self.socket.display(), "Docker does not answer, so images that were just built are not found");
             *self.timed_out_at.lock() = Some(Instant::now());
             return Answer::Silent;
         };
-        inspected.map_or(Answer::Lacks, |inspected| Answer::Has(inspected.id))
+        inspected.unwrap_or(Answer::Silent)
     }
 
     /// Writes what `docker save` would.
@@ -88,7 +92,8 @@ impl LocalDocker {
         };
         let mut response = timeout(SAVE_TIMEOUT, self.get(&format!("{id}/get")))
             .await
-            .map_err(silent)??;
+            .map_err(silent)?
+            .map_err(reason)?;
         let mut file = tokio::fs::File::from(file);
         while let Some(chunk) = timeout(SAVE_TIMEOUT, response.chunk())
             .await
@@ -101,18 +106,11 @@ impl LocalDocker {
         Ok(file.flush().await?)
     }
 
-    async fn get(&self, path: &str) -> Result<Response, Failure> {
+    async fn get(&self, path: &str) -> reqwest::Result<Response> {
         let client = http::builder(bosun_identity::client_trusting(Vec::new()))
             .no_proxy()
             .unix_socket(self.socket.clone());
-        let request = client
-            .build()
-            .map_err(reason)?
-            .get(format!("http://localhost/images/{path}"));
-        request
-            .send()
-            .await
-            .and_then(Response::error_for_status)
-            .map_err(reason)
+        let request = client.build()?.get(format!("http://localhost/images/{path}"));
+        request.send().await.and_then(Response::error_for_status)
     }
 }

@@ -88,6 +88,9 @@ async fn docker_is_asked_first() {
     let found = tokio::join!(rig.get("app", Always), hang).0.unwrap();
     assert_eq!(found.id, digest(&image(&["1"]).config()));
     assert_eq!(rig.registry.requests(), asked);
+    let stopped = rig.path("absent.sock");
+    rig.restart(|settings| settings.local_docker = Some(stopped.clone()));
+    assert_eq!(rig.get("app", Always).await.unwrap().id, found.id);
     rig.restart(|settings| settings.local_docker = None);
     assert_eq!(rig.get("app", Never).await.unwrap().id, public.id);
 }

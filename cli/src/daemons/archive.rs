@@ -7,7 +7,7 @@ use bosun_control_plane::Archive;
 use bosun_host::Disk;
 use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::local::LocalFileSystem;
-use object_store::{ClientConfigKey, ObjectStore, ObjectStoreScheme, RetryConfig};
+use object_store::{ClientConfigKey, ClientOptions, ObjectStore, ObjectStoreScheme, RetryConfig};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -58,8 +58,8 @@ fn bucket(url: &Url, variables: &[(String, String)]) -> Result<AmazonS3> {
     drop(bosun_identity::default_provider().install_default());
     let mut builder = AmazonS3Builder::new()
         .with_url(url.as_str())
-        // The largest output, of 32 MiB, needs that at 1 Mbit/s. The server gives up a read sooner if no bytes move.
-        .with_config(AmazonS3ConfigKey::Client(ClientConfigKey::Timeout), "5m")
+        // The archive limits each request, by its size or its progress.
+        .with_client_options(ClientOptions::new().with_timeout_disabled())
         .with_retry(RetryConfig {
             max_retries: RETRIES_MAX,
             retry_timeout: RETRY_FOR_MAX,

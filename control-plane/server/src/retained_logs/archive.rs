@@ -21,6 +21,11 @@ use tokio::time::timeout;
 const WRITES_MAX: usize = 16;
 /// How long the store may take to write the output in one message, or to send the next bytes of a read.
 pub(super) const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(8);
+/// How long the store may take to write a whole output, beside the time for its bytes.
+const WRITE_TIMEOUT: Duration = Duration::from_mins(1);
+/// A write that is slower on average stands still. The store's client does not report the progress of a write. It
+/// notices a dead link by itself after 30 s (reqwest sets `TCP_USER_TIMEOUT`).
+const WRITE_BYTES_PER_SECOND_MIN: u64 = 8 << 10;
 
 /// An object that each server writes when it starts. No namespace can have this name.
 const ABOUT: &str = "about.txt";
@@ -109,9 +114,18 @@ impl Archive {
     /// Writes the whole output of one run.
     ///
     /// # Errors
-    /// The store's error.
+    /// The store's error, or that the write stands still.
     pub(super) async fn write(&self, retained_log: &RetainedLog, lines: Bytes) -> Result<(), String> {
-        let written = self.store.put(&self.path(retained_log), lines.into()).await;
+        let path = self.path(retained_log);
+        let limit = WRITE_TIMEOUT + Duration::from_secs(lines.len() as u64 / WRITE_BYTES_PER_SECOND_MIN);
+        let late = |_| {
+            format!(
+                "{path} in the object store cannot be written within {} s",
+                limit.as_secs()
+            )
+        };
+        let written = timeout(limit, self.store.put(&path, lines.into())).await;
+        let written = written.map_err(late)?;
         written.map(drop).map_err(|error| reason(&error))
     }
 
@@ -209,6 +223,7 @@ fn reason(error: &object_store::Error) -> String {
 #[cfg(test)]
 mod tests {
     use object_store::memory::InMemory;
+    use object_store::throttle::{ThrottleConfig, ThrottledStore};
 
     use super::*;
 
@@ -223,6 +238,20 @@ mod tests {
             cut,
             ..RetainedLog::default()
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_write_has_time_for_its_bytes_and_no_more() {
+        let config = ThrottleConfig {
+            wait_put_per_call: Duration::from_mins(2),
+            ..ThrottleConfig::default()
+        };
+        let store = ThrottledStore::new(InMemory::new(), config);
+        let archive = Archive::new(Arc::new(store), Path::from("logs"));
+        let run = retained_log("u", 0, "end", true);
+        archive.write(&run, vec![0_u8; 1 << 20].into()).await.unwrap();
+        let problem = archive.write(&run, "short".into()).await.unwrap_err();
+        assert!(problem.contains("within 60 s"), "{problem}");
     }
 
     #[tokio::test]

@@ -10,10 +10,12 @@ use bosun_runtime::{
     ContainerId, ContainerSpec, Ended, LogRequest, LogStream, Recovery, RuntimeError, RuntimeEvent,
     StopSignal, StreamError,
 };
-use tokio::sync::watch;
+use futures::StreamExt as _;
+use tokio::sync::{oneshot, watch};
 use tokio::time::sleep;
 use tonic::{Request, Response, Status, Streaming};
 
+use super::whole_output::WholeOutputUploads;
 use super::*;
 use crate::pod::new_record;
 use crate::pod::testing::{at, pod};
@@ -127,6 +129,9 @@ async fn a_pod_is_removed_after_its_output_was_read() {
     uploading.abort();
 }
 
+/// How long the object store of [`FakeServer`] takes for a write.
+const WRITE_TIME: Duration = Duration::from_mins(5);
+
 /// A server that may refuse uploads.
 #[derive(Clone, Default)]
 struct FakeServer {
@@ -147,9 +152,12 @@ impl tails_server::Tails for FakeServer {
 
     async fn keep_whole(
         &self,
-        _: Request<Streaming<WholeOutput>>,
+        request: Request<Streaming<WholeOutput>>,
     ) -> Result<Response<KeepWholeResponse>, Status> {
-        Err(Status::unimplemented("there is no object store"))
+        let mut pieces = request.into_inner();
+        while pieces.message().await?.is_some() {}
+        sleep(WRITE_TIME).await;
+        Ok(Response::new(KeepWholeResponse {}))
     }
 
     async fn find(&self, _: Request<FindTailsRequest>) -> Result<Response<FindTailsResponse>, Status> {
@@ -165,6 +173,35 @@ fn host_beside(server: &FakeServer) -> Host {
     tokio::spawn(serving.serve_with_incoming(network.serve(SERVER)));
     host.network = Arc::new(network);
     host
+}
+
+/// Uploads one whole output. Returns when the agent no longer needs the output.
+async fn upload_whole(host: Host) {
+    let runtime = Arc::new(Played::default());
+    runtime.output.send_replace(Some(Ok("word\n")));
+    let (_sender, sessions) = watch::channel(Some(session(&host)));
+    let mut uploads = WholeOutputUploads::new(host, runtime, sessions);
+    let (finish, finished) = oneshot::channel();
+    uploads.deliver(Tail::default(), move |_| finish.send(()).unwrap());
+    finished.await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_whole_output_waits_for_a_slow_store() {
+    let uploading = tokio::spawn(upload_whole(host_beside(&FakeServer::default())));
+    timeout(WRITE_TIME * 2, uploading).await.unwrap().unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_whole_output_is_sent_again_if_its_server_hangs() {
+    let (mut host, _) = bosun_host_testing::host(1, at(0));
+    let network = Pipes::default();
+    let unanswered = network.serve(SERVER).take(2).collect::<Vec<_>>();
+    host.network = Arc::new(network);
+    let uploading = tokio::spawn(upload_whole(host));
+    let connections = timeout(Duration::from_mins(2), unanswered).await.unwrap();
+    assert_eq!(connections.len(), 2);
+    uploading.abort();
 }
 
 /// Without an object store, the output was lost after some attempts.

@@ -4,14 +4,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bosun_host::{Host, Traffic};
+use bosun_client::endpoint::{Keepalive, Timeouts, channel_with};
+use bosun_host::Host;
 use bosun_proto::api::tails_client::TailsClient;
 use bosun_proto::api::{Tail, WholeOutput};
 use bosun_runtime::{LogRequest, Runtime, StreamError};
 use bytes::Bytes;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
@@ -23,8 +24,18 @@ use crate::session::{Sessions, next_session};
 const AT_ONCE_MAX: usize = 4;
 /// How many may wait. Of others, only the last lines are stored.
 const WAITING_MAX: usize = 256;
-/// How long an attempt may stand still.
-const ATTEMPT_MAX: Duration = Duration::from_mins(1);
+/// How long the runtime may take to return the next piece of an output.
+const READ_MAX: Duration = Duration::from_mins(1);
+/// An upload lasts as long as its server answers pings. No bytes move here while the server writes this output, or earlier
+/// ones, to a slow object store; the server limits each write. A ping has time to wait behind the upload.
+const TIMEOUTS: Timeouts = Timeouts {
+    connect: Some(Duration::from_secs(5)),
+    keepalive: Some(Keepalive {
+        interval: Duration::from_secs(10),
+        timeout: Duration::from_mins(1),
+        while_idle: false,
+    }),
+};
 /// How many pieces of an output may wait for the server.
 const PIECES_MAX: usize = 4;
 
@@ -89,10 +100,7 @@ impl<R: Runtime> WholeOutputUploader<R> {
         let mut backoff = BACKOFF;
         loop {
             let turn = self.turns.acquire().await;
-            let traffic = Traffic::default();
-            let attempt = traffic.timeout(ATTEMPT_MAX, self.upload(tail.clone(), &traffic));
-            let late = || Status::deadline_exceeded(format!("no progress for {} s", ATTEMPT_MAX.as_secs()));
-            let result = attempt.await.unwrap_or_else(|_| Err(late()));
+            let result = self.upload(tail.clone()).await;
             drop(turn);
             let Err(status) = result else {
                 return Ok(());
@@ -110,10 +118,9 @@ impl<R: Runtime> WholeOutputUploader<R> {
     }
 
     /// If the output breaks off, the last piece is missing, and the server discards the upload.
-    async fn upload(&self, tail: Tail, traffic: &Traffic) -> Result<(), Status> {
-        let mut client = self.client(traffic).await?;
-        let unavailable = |error: StreamError| Status::unavailable(error.to_string());
-        let mut output = self.runtime.logs(request(&tail)).await.map_err(unavailable)?;
+    async fn upload(&self, tail: Tail) -> Result<(), Status> {
+        let mut client = self.client().await?;
+        let mut output = read_in_time(self.runtime.logs(request(&tail))).await?;
         let (pieces, sent) = mpsc::channel(PIECES_MAX);
         let feed = async move {
             let mut piece = WholeOutput {
@@ -127,7 +134,7 @@ impl<R: Runtime> WholeOutputUploader<R> {
                 if pieces.send(piece).await.is_err() || is_last {
                     break;
                 }
-                let data = output.recv().await.transpose().map_err(unavailable)?;
+                let data = read_in_time(async { output.recv().await.transpose() }).await?;
                 piece = WholeOutput {
                     tail: None,
                     last: data.is_none(),
@@ -141,13 +148,21 @@ impl<R: Runtime> WholeOutputUploader<R> {
     }
 
     /// Opens a connection to the server of the current session. Waits for a session if there is none.
-    async fn client(&self, traffic: &Traffic) -> Result<TailsClient<Channel>, Status> {
+    async fn client(&self) -> Result<TailsClient<Channel>, Status> {
         let session = next_session(&mut self.sessions.clone()).await;
         let session = session.ok_or_else(|| Status::unavailable("the agent stops"))?;
-        session
-            .open_for_uploads(&self.host, traffic)
+        let network = Arc::clone(&self.host.network);
+        channel_with(network, &[session.server.to_string()], TIMEOUTS)
             .map(TailsClient::new)
+            .map_err(|error| Status::invalid_argument(error.to_string()))
     }
+}
+
+/// The result of a call to the runtime, or an error after [`READ_MAX`].
+async fn read_in_time<T>(read: impl Future<Output = Result<T, StreamError>>) -> Result<T, Status> {
+    let late = |_| Status::deadline_exceeded("the runtime does not return the output");
+    let read = timeout(READ_MAX, read).await.map_err(late)?;
+    read.map_err(|error| Status::unavailable(error.to_string()))
 }
 
 /// Requests the whole output of a container from the runtime.

@@ -11,14 +11,14 @@ use bosun_proto::node::session_event::Event;
 use bosun_proto::{Key, Kind, Resource as _, api, node};
 use bytes::Bytes;
 use futures::stream::BoxStream;
-use futures::{StreamExt, stream};
+use futures::{FutureExt as _, StreamExt, future, stream};
 use tonic::Status;
 
 use super::requested_pod::RequestedPod;
 use crate::nodes::{AgentRequests, LogRelays};
 use crate::refusals::status_of;
 use crate::replica::Replica;
-use crate::retained_logs::RetainedLogs;
+use crate::retained_logs::{PendingLines, RetainedLogs};
 
 /// Output in chunks.
 pub(crate) type Chunks = BoxStream<'static, Result<api::LogChunk, Status>>;
@@ -105,8 +105,8 @@ impl Logs {
                 None => {
                     let run = requested.run(&container, request.previous);
                     let kept = self.retained.read(&request, &requested.uid(), run).await;
-                    let data = kept.ok().flatten().unwrap_or_default();
-                    return Ok(stream::iter([Ok(api::LogChunk { data })]).boxed());
+                    let empty = || future::ok(Bytes::new()).boxed();
+                    return Ok(one_chunk(kept.ok().flatten().unwrap_or_else(empty)));
                 }
             }
         }
@@ -166,8 +166,8 @@ impl Logs {
     }
 
     /// The retained output of ended containers.
-    pub(crate) async fn find_retained(&self, request: api::FindTailsRequest) -> api::FindTailsResponse {
-        self.retained.find(request).await
+    pub(super) fn retained_logs(&self) -> &RetainedLogs {
+        &self.retained
     }
 
     /// The retained output or, if there is none, the refusal.
@@ -182,9 +182,15 @@ impl Logs {
             Err(_) if !pod_uid.is_empty() => None,
             kept => kept?,
         };
-        let data = kept.ok_or(refusal)?;
-        Ok(stream::iter([Ok(api::LogChunk { data })]).boxed())
+        kept.map(one_chunk).ok_or(refusal)
     }
+}
+
+fn one_chunk(lines: PendingLines) -> Chunks {
+    let chunk = |data| api::LogChunk { data };
+    stream::once(lines)
+        .map(move |data| data.map(chunk).map_err(status_of))
+        .boxed()
 }
 
 /// Source: Kubernetes' `ValidatePodLogOptions`.

@@ -135,7 +135,7 @@ impl Operations {
 
     /// The retained output of ended containers.
     pub(crate) async fn retained_logs(&self, request: api::FindTailsRequest) -> api::FindTailsResponse {
-        self.parts.logs.find_retained(request).await
+        self.parts.logs.retained_logs().find(request).await
     }
 
     /// The records of Jobs that have ended, also without a leader.

@@ -12,7 +12,8 @@ use bosun_client::with_causes;
 use bosun_host::WallTime;
 use bosun_proto::api::Tail as RetainedLog;
 use bytes::Bytes;
-use futures::{StreamExt, TryStreamExt, stream};
+use futures::future::BoxFuture;
+use futures::{FutureExt, StreamExt, TryStreamExt, stream};
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt};
 use tokio::time::timeout;
@@ -30,6 +31,9 @@ const WRITE_BYTES_PER_SECOND_MIN: u64 = 8 << 10;
 /// An object that each server writes when it starts. No namespace can have this name.
 const ABOUT: &str = "about.txt";
 const ABOUT_TEXT: &str = "Output of containers, written by Bosun: NAMESPACE/POD/UID/CONTAINER.RUN.log\n";
+
+/// Receives the whole output of a run, as long as bytes arrive. An error is for people.
+pub(super) type Download = BoxFuture<'static, Result<Bytes, String>>;
 
 /// An object store for the whole output of ended containers. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -138,36 +142,36 @@ impl Archive {
         retained_log: &RetainedLog,
         bytes_max: usize,
     ) -> Result<Option<Bytes>, String> {
+        let Some(download) = self.open(retained_log, bytes_max).await? else {
+            return Ok(None);
+        };
+        download.await.map(Some)
+    }
+
+    /// Like [`Self::read`], but returns as soon as the store begins to answer.
+    pub(super) async fn open(
+        &self,
+        retained_log: &RetainedLog,
+        bytes_max: usize,
+    ) -> Result<Option<Download>, String> {
         let path = self.path(retained_log);
-        let stalled = |_| None::<object_store::Error>;
-        let read = async {
-            let object = timeout(ARCHIVE_TIMEOUT, self.store.get(&path))
-                .await
-                .map_err(stalled)??;
-            if object.meta.size > bytes_max as u64 {
-                return Ok(None);
-            }
-            let (mut pieces, mut lines) = (object.into_stream(), Vec::new());
-            while let Some(piece) = timeout(ARCHIVE_TIMEOUT, pieces.try_next())
-                .await
-                .map_err(stalled)??
-            {
+        let get = self.store.get(&path).map(|object| match object {
+            Err(object_store::Error::NotFound { .. }) => Ok(None),
+            object => object.map(Some),
+        });
+        let object = read_in_time(&path, get).await?;
+        let Some(object) = object.filter(|object| object.meta.size <= bytes_max as u64) else {
+            return Ok(None);
+        };
+        let mut pieces = object.into_stream();
+        let download = async move {
+            let mut lines = Vec::new();
+            while let Some(piece) = read_in_time(&path, pieces.try_next()).await? {
                 lines.extend_from_slice(&piece);
             }
-            Ok(Some(lines.into()))
+            Ok::<_, String>(Bytes::from(lines))
         };
-        match read.await {
-            Ok(lines) => Ok(lines),
-            Err(Some(object_store::Error::NotFound { .. })) => Ok(None),
-            Err(Some(error)) => Err(format!(
-                "{path} in the object store cannot be read: {}",
-                reason(&error)
-            )),
-            Err(None) => Err(format!(
-                "{path} in the object store cannot be read within {} s",
-                ARCHIVE_TIMEOUT.as_secs()
-            )),
-        }
+        Ok(Some(download.boxed()))
     }
 
     /// All runs of the pod with this uid or, without a uid, of the latest pod with this name. Used when the servers no
@@ -215,6 +219,17 @@ impl Archive {
     }
 }
 
+/// The result of one step of a read, or an error after [`ARCHIVE_TIMEOUT`].
+async fn read_in_time<T>(
+    path: &Path,
+    step: impl Future<Output = object_store::Result<T>>,
+) -> Result<T, String> {
+    let seconds = ARCHIVE_TIMEOUT.as_secs();
+    let late = |_| format!("{path} in the object store cannot be read within {seconds} s");
+    let read = timeout(ARCHIVE_TIMEOUT, step).await.map_err(late)?;
+    read.map_err(|error| format!("{path} in the object store cannot be read: {}", reason(&error)))
+}
+
 /// The error with its causes. The first message only says that a request failed, the last one says why.
 fn reason(error: &object_store::Error) -> String {
     with_causes(&error.to_string(), error)
@@ -222,6 +237,7 @@ fn reason(error: &object_store::Error) -> String {
 
 #[cfg(test)]
 mod tests {
+    use object_store::chunked::ChunkedStore;
     use object_store::memory::InMemory;
     use object_store::throttle::{ThrottleConfig, ThrottledStore};
 
@@ -252,6 +268,26 @@ mod tests {
         archive.write(&run, vec![0_u8; 1 << 20].into()).await.unwrap();
         let problem = archive.write(&run, "short".into()).await.unwrap_err();
         assert!(problem.contains("within 60 s"), "{problem}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_read_opens_at_once_and_lasts_while_bytes_arrive() {
+        for (wait_get_per_byte, expected) in [
+            (ARCHIVE_TIMEOUT / 2, Some("all and the end")),
+            (ARCHIVE_TIMEOUT * 2, None),
+        ] {
+            let config = ThrottleConfig {
+                wait_get_per_byte,
+                ..ThrottleConfig::default()
+            };
+            let store = ThrottledStore::new(ChunkedStore::new(Arc::new(InMemory::new()), 1), config);
+            let archive = Archive::new(Arc::new(store), Path::from("logs"));
+            let run = retained_log("u", 0, "end", true);
+            archive.write(&run, "all and the end".into()).await.unwrap();
+            let opened = timeout(Duration::from_secs(1), archive.open(&run, 99)).await;
+            let download = opened.unwrap().unwrap().unwrap();
+            assert_eq!(download.await.ok(), expected.map(Bytes::from));
+        }
     }
 
     #[tokio::test]

@@ -19,6 +19,8 @@ use bosun_core::refusal::Refusal;
 use bosun_host::Host;
 use bosun_proto::api::{FindTailsRequest, FindTailsResponse, LogsRequest, Tail as RetainedLog};
 use bytes::Bytes;
+use futures::FutureExt as _;
+use futures::future::{self, BoxFuture};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
@@ -33,6 +35,9 @@ use crate::record_files::{RecordStore, Retention};
 const SWEEP_INTERVAL: Duration = Duration::from_mins(10);
 /// How many whole outputs a server receives at once. Each is in memory until the object store has it.
 const WHOLE_MAX: usize = 4;
+
+/// Selected lines, which may still be on their way from the archive.
+pub(crate) type PendingLines = BoxFuture<'static, Result<Bytes, Refusal>>;
 
 /// The retained logs of the cluster, from the point of view of one server. Cheap to clone.
 #[derive(Clone)]
@@ -110,53 +115,49 @@ impl RetainedLogs {
             .map_err(Status::unavailable)
     }
 
-    /// Replaces the last lines by the whole output, as far as the answer has room and the object store is fast enough.
-    async fn complete(&self, retained_logs: &mut [RetainedLog]) {
+    /// Replaces the last lines by the whole output, as far as the answer has room. Lasts as long as bytes arrive.
+    pub(crate) async fn complete(&self, retained_logs: &mut [RetainedLog]) {
         let Some(archive) = &self.archive else { return };
         let taken: usize = retained_logs
             .iter()
             .map(|retained_log| retained_log.lines.len())
             .sum();
         let mut room = FOUND_BYTES_MAX.saturating_sub(taken);
-        let completed = async {
-            for retained_log in retained_logs
-                .iter_mut()
-                .rev()
-                .filter(|retained_log| retained_log.cut)
-            {
-                match archive.read(retained_log, room).await {
-                    Ok(Some(whole)) => {
-                        room = (room + retained_log.lines.len()).saturating_sub(whole.len());
-                        retained_log.lines = whole;
-                        retained_log.cut = false;
-                    }
-                    Ok(None) => {}
-                    // The other runs would fail, too.
-                    Err(problem) => {
-                        return tracing::warn!(problem, "cannot read output from the object store");
-                    }
+        for retained_log in retained_logs
+            .iter_mut()
+            .rev()
+            .filter(|retained_log| retained_log.cut)
+        {
+            match archive.read(retained_log, room).await {
+                Ok(Some(whole)) => {
+                    room = (room + retained_log.lines.len()).saturating_sub(whole.len());
+                    retained_log.lines = whole;
+                    retained_log.cut = false;
+                }
+                Ok(None) => {}
+                // The other runs would fail, too.
+                Err(problem) => {
+                    return tracing::warn!(problem, "cannot read output from the object store");
                 }
             }
-        };
-        if tokio::time::timeout(archive::ARCHIVE_TIMEOUT, completed)
-            .await
-            .is_err()
-        {
-            tracing::warn!("the object store did not return all the requested output in time");
         }
     }
 
-    /// The retained logs of a pod, or of all pods of an owner.
+    /// The retained logs of a pod, or of all pods of an owner, for one message. The client sees no progress until then and
+    /// would give up, so runs that the object store does not return in time stay cut.
     pub(crate) async fn find(&self, request: FindTailsRequest) -> FindTailsResponse {
         let mut found = self.find_ends(&request).await;
         if !request.local {
-            self.complete(&mut found.tails).await;
+            let completed = tokio::time::timeout(archive::ARCHIVE_TIMEOUT, self.complete(&mut found.tails));
+            if completed.await.is_err() {
+                tracing::warn!("the object store did not return all the requested output in time");
+            }
         }
         found
     }
 
     /// The last lines of each run. Runs that are only in the archive have no lines.
-    async fn find_ends(&self, request: &FindTailsRequest) -> FindTailsResponse {
+    pub(crate) async fn find_ends(&self, request: &FindTailsRequest) -> FindTailsResponse {
         let wanted = request.clone();
         let own = self
             .store
@@ -180,13 +181,13 @@ impl RetainedLogs {
     }
 
     /// The retained output that a request selects; `None` if no such pod is known. Reads the given `run` or, without
-    /// one, the latest.
+    /// one, the latest. Returns before a download has ended, because clients wait only 30 s for a response to begin.
     pub(crate) async fn read(
         &self,
         request: &LogsRequest,
         pod_uid: &str,
         run: Option<u32>,
-    ) -> Result<Option<Bytes>, Refusal> {
+    ) -> Result<Option<PendingLines>, Refusal> {
         let namespace = match request.namespace.as_str() {
             "" => "default",
             name => name,
@@ -202,20 +203,26 @@ impl RetainedLogs {
             return Ok(None);
         }
         let Some(retained_log) = selection::choose_run(&retained_logs, request, run)? else {
-            return Ok(Some(Bytes::new()));
+            return Ok(Some(future::ok(Bytes::new()).boxed()));
         };
-        let lines = match &self.archive {
-            Some(archive) if retained_log.cut => match archive.read(retained_log, FOUND_BYTES_MAX).await {
-                Ok(Some(whole)) => whole,
-                Err(problem) if retained_log.lines.is_empty() => return Err(Refusal::Unavailable(problem)),
-                Ok(None) | Err(_) => retained_log.lines.clone(),
+        let last_lines = retained_log.lines.clone();
+        let download = match &self.archive {
+            Some(archive) if retained_log.cut => match archive.open(retained_log, FOUND_BYTES_MAX).await {
+                Err(problem) if last_lines.is_empty() => return Err(Refusal::Unavailable(problem)),
+                opened => opened.ok().flatten(),
             },
-            _ => retained_log.lines.clone(),
+            _ => None,
         };
-        Ok(Some(selection::select_lines(
-            &lines,
-            request,
-            self.host.clock.wall(),
-        )))
+        let download = download.unwrap_or_else(|| future::ok(last_lines.clone()).boxed());
+        let (request, now) = (request.clone(), self.host.clock.wall());
+        let selected = download.map(move |whole| match whole {
+            Err(problem) if last_lines.is_empty() => Err(Refusal::Unavailable(problem)),
+            whole => Ok(selection::select_lines(
+                &whole.unwrap_or(last_lines),
+                &request,
+                now,
+            )),
+        });
+        Ok(Some(selected.boxed()))
     }
 }

@@ -152,7 +152,8 @@ impl Follower {
             uid,
             ..FindTailsRequest::default()
         };
-        let retained = self.operations.retained_logs(wanted).await;
+        let logs = self.operations.run_logs().retained_logs();
+        let retained = logs.find_ends(&wanted).await;
         // The retained logs may be newer than the state.
         let newest = self.operations.replica().snapshot();
         let is_deleted = |pod: &Pod| stored(snapshot, pod).or(stored(&newest, pod)).is_none();

@@ -186,10 +186,12 @@ impl ContainerOutput<'_> {
         if is_told && matches!(delivered, Delivered::Everything) {
             return None;
         }
-        let retained_log = self.retained(&pod).await;
-        match (delivered, &retained_log) {
+        let mut retained_log = self.retained(&pod).await;
+        match (delivered, &mut retained_log) {
             (Delivered::Everything, _) => {}
             (Delivered::Nothing | Delivered::Failed(_), Some(retained_log)) => {
+                let logs = self.of_pod.operations.run_logs().retained_logs();
+                logs.complete(std::slice::from_mut(retained_log)).await;
                 self.read_retained(retained_log).await;
             }
             (Delivered::Nothing, None) if self.position.lines == 0 => {}
@@ -273,13 +275,8 @@ impl ContainerOutput<'_> {
             uid: pod.metadata().uid.clone(),
             ..FindTailsRequest::default()
         };
-        let mut retained_logs = self
-            .of_pod
-            .operations
-            .retained_logs(wanted)
-            .await
-            .tails
-            .into_iter();
+        let logs = self.of_pod.operations.run_logs().retained_logs();
+        let mut retained_logs = logs.find_ends(&wanted).await.tails.into_iter();
         retained_logs
             .find(|retained_log| retained_log.container == self.name && retained_log.run == self.position.run)
     }

@@ -22,7 +22,8 @@ use crate::failure::within;
 const WHITEOUT: &[u8] = b".wh.";
 /// The name that removes all that lower layers have in its directory.
 const OPAQUE: &[u8] = b".wh..wh..opq";
-/// A large file goes to the disk in pieces of this size while it is written, so that the sync at the end is short.
+/// Each file goes to the disk while it is written, in pieces of at most this size. One large sync at the end would stall the
+/// fsyncs of a server on the same disk.
 const WRITEBACK_BYTES: usize = 4 << 20;
 
 /// Applies a whole layer to the tree at `root`, which no other process may change meanwhile.
@@ -204,17 +205,17 @@ impl Tree {
         let mut dirty_bytes = 0;
         loop {
             let count = content.read(&mut self.buffer)?;
-            if count == 0 {
-                return Ok(());
-            }
             // Other processes write to this disk too.
             self.reserve.make_sure_of(count as u64)?;
             file.write_all(&self.buffer[..count])?;
             dirty_bytes += count;
-            if dirty_bytes >= WRITEBACK_BYTES {
+            if dirty_bytes >= WRITEBACK_BYTES || (count == 0 && dirty_bytes > 0) {
                 // This starts the writeback. The pages stay cached, because they are still dirty.
                 fs::fadvise(file, fs::tell(file)? - dirty_bytes as u64, None, Advice::DontNeed)?;
                 dirty_bytes = 0;
+            }
+            if count == 0 {
+                return Ok(());
             }
         }
     }

@@ -75,6 +75,8 @@ pub(crate) struct Endpoint {
     /// The same with plain HTTP, if that may be tried when TLS fails.
     pub(super) fallback: Option<Url>,
     is_mirror: bool,
+    /// Whether it may see a pod's login for the registry. A mirror for all registries would collect the passwords of them all.
+    pub(crate) gets_pod_logins: bool,
 }
 
 impl Registries {
@@ -90,6 +92,7 @@ impl Registries {
                 let urls = mirrors.filter_map(|mirror| mirror.url.clone());
                 return Ok(urls
                     .map(|base| Endpoint {
+                        gets_pod_logins: scope.is_some() || canonical_registry(authority(&base)) == registry,
                         base,
                         fallback: None,
                         is_mirror: true,
@@ -110,6 +113,7 @@ impl Registries {
             base: url("https")?,
             fallback,
             is_mirror: false,
+            gets_pod_logins: true,
         }])
     }
 

@@ -122,7 +122,12 @@ impl Pull {
             }
             result => Some(result),
         };
-        for login in &self.wanted.credentials {
+        for login in self
+            .wanted
+            .credentials
+            .iter()
+            .filter(|_| endpoint.gets_pod_logins)
+        {
             let grant = Grant::login(&self.wanted.name, login);
             if let Some(result) = unless_refused(self.ask_as(endpoint, Some(login), grant, stored).await) {
                 return result;
@@ -144,6 +149,12 @@ impl Pull {
             return result;
         }
         refusals.truncate(1);
+        if !endpoint.gets_pod_logins && !self.wanted.credentials.is_empty() {
+            refusals.push(format!(
+                "the pod's login was not sent, because this mirror is for all registries; to send it, add --registry-mirror {}=URL",
+                self.wanted.name.registry
+            ));
+        }
         refusals.extend(own.err().map(|failure| failure.message));
         Err(Failure::other(refusals.join("; ")))
     }

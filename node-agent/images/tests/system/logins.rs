@@ -20,7 +20,9 @@ fn with(passwords: &[&str], name: &str, policy: PullPolicy) -> Request {
 }
 
 fn rig() -> Rig {
-    let rig = Rig::new();
+    let mut rig = Rig::new();
+    let mirror = format!("docker.io={}", rig.registry.url());
+    rig.restart(|settings| settings.registries.mirrors.push(mirror.parse().unwrap()));
     rig.registry.push("red/app", &image(&["secret"]));
     rig.registry.require_login("red/app", "u", "red");
     rig
@@ -58,6 +60,13 @@ async fn a_stored_image_needs_the_login() {
     rig.ask(with(&["red"], "red/app", Never)).await.unwrap();
     assert_eq!(rig.downloads(&image(&["secret"]).blobs()[0]), 1);
     assert_eq!(rig.shell("grep -r rotated store || true"), "");
+}
+
+#[tokio::test]
+async fn a_mirror_for_all_registries_gets_no_login_of_a_pod() {
+    let rig = rig();
+    let refused = rig.ask(with(&["red"], "other.invalid/red/app", IfMissing)).await;
+    assert_fails(refused, "add --registry-mirror other.invalid=URL");
 }
 
 #[tokio::test]

@@ -2,10 +2,13 @@
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4};
+use std::pin::pin;
 use std::time::Duration;
 
+use futures::future::select;
 use rustix::net::sockopt::{set_socket_keepalive, set_socket_linger, set_tcp_keepidle};
-use tokio::io::copy_bidirectional_with_sizes;
+use tokio::io::{AsyncWriteExt as _, BufReader, Interest, copy_buf};
+use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::net::{TcpSocket, TcpStream, UdpSocket};
 use tokio::time::timeout;
 
@@ -85,12 +88,59 @@ pub(super) async fn relay(mut pod: TcpStream, mut target: TcpStream) {
             .and_then(|()| set_socket_keepalive(stream, true))
             .unwrap_or_default();
     }
-    if copy_bidirectional_with_sizes(&mut pod, &mut target, BUFFER_BYTES, BUFFER_BYTES)
-        .await
-        .is_err()
-    {
+    if copy_both_ways(&mut pod, &mut target).await.is_err() {
         for stream in [pod, target] {
             set_socket_linger(stream, Some(Duration::ZERO)).unwrap_or_default();
         }
+    }
+}
+
+/// Also ends if a side vanishes after its FIN. tokio's `copy_bidirectional` no longer reads that side, and so would miss the error of
+/// its keepalive.
+async fn copy_both_ways(pod: &mut TcpStream, target: &mut TcpStream) -> io::Result<()> {
+    let ((from_pod, to_pod), (from_target, to_target)) = (pod.split(), target.split());
+    let outgoing = pin!(copy_to_end(from_pod, to_target));
+    let incoming = pin!(copy_to_end(from_target, to_pod));
+    let (ended, remaining) = select(outgoing, incoming).await.factor_first();
+    let ended = ended?;
+    tokio::select! {
+        copied = remaining => copied.map(drop),
+        // That side's data is complete, and a reset would discard its end.
+        _ = ended.ready(Interest::ERROR) => Ok(()),
+    }
+}
+
+async fn copy_to_end<'a>(from: ReadHalf<'a>, mut to: WriteHalf<'a>) -> io::Result<ReadHalf<'a>> {
+    let mut from = BufReader::with_capacity(BUFFER_BYTES, from);
+    copy_buf(&mut from, &mut to).await?;
+    to.shutdown().await?;
+    Ok(from.into_inner())
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::AsyncReadExt as _;
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    async fn connection() -> (TcpStream, TcpStream) {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.unwrap();
+        let client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        (client, listener.accept().await.unwrap().0)
+    }
+
+    #[tokio::test]
+    async fn a_half_closed_connection_lasts_until_the_closed_side_is_gone() {
+        let ((mut pod, to_pod), (mut target, to_target)) = (connection().await, connection().await);
+        let relaying = tokio::spawn(relay(to_pod, to_target));
+        pod.shutdown().await.unwrap();
+        assert_eq!(target.read(&mut [0]).await.unwrap(), 0);
+        target.write_u8(7).await.unwrap();
+        assert_eq!(pod.read_u8().await.unwrap(), 7);
+        // Sends the reset that a keepalive would get.
+        set_socket_linger(&pod, Some(Duration::ZERO)).unwrap();
+        drop(pod);
+        timeout(Duration::from_secs(10), relaying).await.unwrap().unwrap();
     }
 }

@@ -68,20 +68,12 @@ impl Gateway {
         })??;
         listener.bind((address, 0).into())?;
         let (routes, mut task) = (watch::Sender::default(), JoinSet::new());
-        let translator = Translator {
-            device: Arc::new(Readable::register(device)?),
-            listener: SocketAddrV4::new(address, listener.local_addr()?.port()),
+        let translator = Translator::new(
+            Readable::register(device)?,
+            SocketAddrV4::new(address, listener.local_addr()?.port()),
             loopback_source,
-            routes: routes.subscribe(),
-            turn: 0,
-            open_by_pod: BTreeMap::new(),
-            labels: BTreeMap::new(),
-            connections: BTreeMap::new(),
-            closed: VecDeque::new(),
-            connecting: JoinSet::new(),
-            relaying: JoinSet::new(),
-            flows: BTreeMap::new(),
-        };
+            routes.subscribe(),
+        );
         task.spawn(translator.serve(listener.listen(CONNECTIONS_MAX)?));
         Ok(Self {
             namespace,
@@ -149,6 +141,28 @@ impl Drop for Flow {
 }
 
 impl Translator {
+    fn new(
+        device: Readable,
+        listener: SocketAddrV4,
+        loopback_source: Ipv4Addr,
+        routes: watch::Receiver<Routes>,
+    ) -> Self {
+        Self {
+            device: Arc::new(device),
+            listener,
+            loopback_source,
+            routes,
+            turn: 0,
+            open_by_pod: BTreeMap::new(),
+            labels: BTreeMap::new(),
+            connections: BTreeMap::new(),
+            closed: VecDeque::new(),
+            connecting: JoinSet::new(),
+            relaying: JoinSet::new(),
+            flows: BTreeMap::new(),
+        }
+    }
+
     async fn serve(mut self, listener: TcpListener) {
         let (device, mut buffer) = (Arc::clone(&self.device), vec![0; MTU as usize]);
         loop {
@@ -358,4 +372,43 @@ impl Translator {
 /// An error loses the packet, as any network may.
 fn write(device: &Readable, packet: &[u8]) {
     rustix::io::write(device.get_ref(), packet).unwrap_or_default();
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns whether the translator has taken the connection on. Its target is on loopback, to which no route leads.
+    fn opens(translator: &mut Translator, pod: u8, port: u16) -> bool {
+        let ends = Ends {
+            source: SocketAddrV4::new(Ipv4Addr::new(10, 191, 0, pod), port),
+            destination: SocketAddrV4::new(Ipv4Addr::LOCALHOST, 1),
+        };
+        let mut syn = packet::datagram(ends, &[0; 12]).unwrap();
+        // The protocol TCP, and its flag SYN.
+        (syn[9], syn[33]) = (6, 2);
+        translator.take_packet(&mut syn);
+        translator.labels.contains_key(&ends)
+    }
+
+    #[tokio::test]
+    async fn a_pod_at_its_limit_leaves_connections_for_others() {
+        let (device, _pods) = std::os::unix::net::UnixStream::pair().unwrap();
+        let mut translator = Translator::new(
+            Readable::register(device.into()).unwrap(),
+            SocketAddrV4::new(Ipv4Addr::LOCALHOST, 2),
+            Ipv4Addr::LOCALHOST,
+            watch::channel(Routes::default()).1,
+        );
+        let limit = u16::try_from(POD_CONNECTIONS_MAX).unwrap();
+        assert!((0..limit).all(|port| opens(&mut translator, 2, port)));
+        assert!(!opens(&mut translator, 2, limit));
+
+        // The end of one connection makes room for one.
+        let (label, syn, target) = translator.connecting.join_next().await.unwrap().unwrap();
+        translator.answer(label, syn, target);
+        assert!(opens(&mut translator, 2, limit));
+        assert!(!opens(&mut translator, 2, limit + 1));
+        assert!(opens(&mut translator, 3, 1));
+    }
 }

@@ -149,6 +149,11 @@ pub trait DiskFile: Send + Sync {
     /// Extends the file with zeroes to `length` and reserves the space, so that writing there later cannot run into
     /// a full disk where the file system is able to promise that.
     fn allocate(&self, length: u64) -> io::Result<()>;
+
+    /// Lets every user of the machine read the file, whatever the umask is. A disk without permissions makes no difference.
+    fn let_everyone_read(&self) -> io::Result<()> {
+        Ok(())
+    }
 }
 
 /// Proof that a lock is held; dropping it gives the lock back.

@@ -4,7 +4,6 @@ use std::io;
 use std::path::Path;
 
 use bosun_host::{Disk, OpenMode};
-use rustix::fs::{Mode, chmod};
 
 /// The file with host names that programs read first.
 pub const HOSTS: &str = "/etc/hosts";
@@ -58,9 +57,5 @@ pub fn write_in_place(disk: &dyn Disk, path: &Path, text: &str) -> io::Result<()
     // Shortened afterwards, so that a reader never finds it empty.
     file.write_at(0, text.as_bytes())?;
     file.set_length(text.len() as u64)?;
-    match chmod(path, Mode::from_raw_mode(0o644)) {
-        // A file that the kernel does not have has no readers.
-        Ok(()) | Err(rustix::io::Errno::NOENT) => Ok(()),
-        Err(error) => Err(error.into()),
-    }
+    file.let_everyone_read()
 }

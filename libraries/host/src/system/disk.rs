@@ -5,7 +5,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
 use std::path::Path;
 
-use rustix::fs::{FallocateFlags, FlockOperation, Mode, chmod, fallocate, flock, statvfs};
+use rustix::fs::{FallocateFlags, FlockOperation, Mode, chmod, fallocate, fchmod, flock, statvfs};
 use rustix::io::Errno;
 
 use crate::disk::draft_of;
@@ -182,6 +182,10 @@ impl DiskFile for SystemFile {
 
     fn set_length(&self, length: u64) -> io::Result<()> {
         self.0.set_len(length)
+    }
+
+    fn let_everyone_read(&self) -> io::Result<()> {
+        Ok(fchmod(&self.0, Mode::from_raw_mode(0o644))?)
     }
 
     fn allocate(&self, length: u64) -> io::Result<()> {

@@ -44,6 +44,9 @@ pub(crate) struct Received<T> {
     pub(crate) sender: Option<Pid>,
 }
 
+/// Called regularly while the other side is silent. An error ends the wait, and says why.
+pub type KeepWaiting<'a> = &'a dyn Fn() -> Result<(), String>;
+
 /// One end of the socket.
 pub(crate) struct Channel(pub(crate) UnixStream);
 
@@ -62,23 +65,27 @@ impl Channel {
         (&self.0).write_all(&[END])
     }
 
-    /// Fails with `UnexpectedEof` if the other side has closed the socket.
-    pub(crate) fn receive<T: DeserializeOwned>(&self) -> io::Result<Received<T>> {
+    /// Fails with `UnexpectedEof` if the other side has closed the socket. Calls `keep_waiting` after each read timeout of the
+    /// socket, and returns its error as `TimedOut`.
+    pub(crate) fn receive<T: DeserializeOwned>(
+        &self,
+        keep_waiting: KeepWaiting<'_>,
+    ) -> io::Result<Received<T>> {
         let mut length = [0; size_of::<usize>()];
-        (&self.0).read_exact(&mut length)?;
+        self.read_exact(&mut length, keep_waiting)?;
         let length = usize::from_le_bytes(length);
         if length > MESSAGE_BYTES_MAX {
             return Err(io::ErrorKind::ArgumentListTooLong.into());
         }
         let mut text = vec![0; length];
-        (&self.0).read_exact(&mut text)?;
+        self.read_exact(&mut text, keep_waiting)?;
         let mut received = Received {
             message: serde_json::from_slice(&text)?,
             descriptors: Vec::new(),
             sender: None,
         };
         let mut count = 0;
-        while self.receive_byte(&mut received)? == DESCRIPTOR {
+        while retry(keep_waiting, || self.receive_byte(&mut received))? == DESCRIPTOR {
             count += 1;
         }
         // The kernel drops descriptors for which the receiver has no room.
@@ -89,12 +96,23 @@ impl Channel {
         }
     }
 
+    fn read_exact(&self, buffer: &mut [u8], keep_waiting: KeepWaiting<'_>) -> io::Result<()> {
+        let mut filled = 0;
+        while filled < buffer.len() {
+            match retry(keep_waiting, || (&self.0).read(&mut buffer[filled..]))? {
+                0 => return Err(io::ErrorKind::UnexpectedEof.into()),
+                count => filled += count,
+            }
+        }
+        Ok(())
+    }
+
     fn receive_byte<T>(&self, received: &mut Received<T>) -> io::Result<u8> {
         let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1), ScmCredentials(1))];
         let mut control = RecvAncillaryBuffer::new(&mut space);
         let mut byte = [END];
         let flags = RecvFlags::CMSG_CLOEXEC;
-        retry_on_intr(|| recvmsg(&self.0, &mut [IoSliceMut::new(&mut byte)], &mut control, flags))?;
+        recvmsg(&self.0, &mut [IoSliceMut::new(&mut byte)], &mut control, flags)?;
         for message in control.drain() {
             match message {
                 RecvAncillaryMessage::ScmRights(rights) => received.descriptors.extend(rights),
@@ -103,5 +121,21 @@ impl Channel {
             }
         }
         Ok(byte[0])
+    }
+}
+
+fn retry<T>(keep_waiting: KeepWaiting<'_>, mut read: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+    loop {
+        match read() {
+            Err(error)
+                if matches!(
+                    error.kind(),
+                    io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted
+                ) =>
+            {
+                keep_waiting().map_err(|reason| io::Error::new(io::ErrorKind::TimedOut, reason))?;
+            }
+            result => return result,
+        }
     }
 }

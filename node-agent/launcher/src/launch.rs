@@ -7,20 +7,26 @@ use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 
 use rustix::fs::{Mode, OFlags, fstat, open, readlink};
 use rustix::io::retry_on_intr;
 use rustix::mount::mount_bind;
 use rustix::net::sockopt::set_socket_passcred;
-use rustix::process::{Pid, Signal, WaitOptions, getgid, getuid, kill_process, waitpid};
+use rustix::process::{
+    Pid, Signal, WaitOptions, getgid, getuid, kill_process, kill_process_group, waitpgid, waitpid,
+};
 use rustix::thread::{CapabilitySets, capabilities, set_capabilities};
 
 use crate::COMMAND;
-use crate::channel::{Channel, Received, Report};
+use crate::channel::{Channel, KeepWaiting, Received, Report};
 use crate::mount_points::{make_read_only, path_of, write_file};
 use crate::plan::{IdMapping, Identity, Plan};
 use crate::step::Step;
 use crate::streams::Streams;
+
+/// How often a [`KeepWaiting`] is called.
+const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The program that calls [`main`](crate::main), on a read-only mount. A container can reach the file as /proc/self/exe, and would
 /// otherwise overwrite it (CVE-2019-5736).
@@ -46,10 +52,12 @@ impl Launcher {
     pub fn spawn(&self) -> io::Result<Launch> {
         let (near, far) = UnixStream::pair()?;
         set_socket_passcred(&near, true)?;
+        near.set_read_timeout(Some(CHECK_INTERVAL))?;
         let launcher = Command::new(format!("/proc/self/fd/{}", self.0.as_raw_fd()))
             .arg0("bosun")
             .arg(COMMAND)
             .env_clear()
+            .process_group(0)
             .stdin(OwnedFd::from(far))
             .stdout(Stdio::null())
             .stderr(Stdio::null())
@@ -58,6 +66,7 @@ impl Launcher {
             channel: Channel(near),
             launcher,
             process: None,
+            may_execute: false,
         })
     }
 }
@@ -68,6 +77,8 @@ pub struct Launch {
     launcher: Child,
     /// What the launcher has forked, as a child of this process.
     process: Option<Pid>,
+    /// Until this is set, all processes of the launch are in the launcher's process group.
+    may_execute: bool,
 }
 
 /// A process that has done everything but execute its program.
@@ -85,12 +96,20 @@ pub struct Ready {
 impl Launch {
     /// Has the launcher carry out `plan`. [`Target`](crate::Target) says which descriptors that needs. Must be called in the mount
     /// namespace of the node.
-    pub fn prepare(&mut self, plan: &Plan, descriptors: Vec<OwnedFd>) -> Result<Ready, String> {
+    pub fn prepare(
+        &mut self,
+        plan: &Plan,
+        descriptors: Vec<OwnedFd>,
+        keep_waiting: KeepWaiting<'_>,
+    ) -> Result<Ready, String> {
         self.channel
             .send(plan, descriptors)
             .or_cannot("write to the launcher")?;
         loop {
-            let received = self.channel.receive().map_err(|error| {
+            let received = self.channel.receive(keep_waiting).map_err(|error| {
+                if error.kind() == ErrorKind::TimedOut {
+                    return error.to_string();
+                }
                 format!("the container was killed while it was starting ({error}); its memory limit may be too low")
             })?;
             match (received.message, self.process) {
@@ -123,13 +142,15 @@ impl Launch {
     }
 
     /// Lets the process execute its program. After a success, the caller has to reap it.
-    pub fn execute(mut self) -> Result<(), String> {
+    pub fn execute(mut self, keep_waiting: KeepWaiting<'_>) -> Result<(), String> {
+        self.may_execute = true;
         self.go_on()?;
-        match self.channel.receive() {
+        match self.channel.receive(keep_waiting) {
             Err(error) if error.kind() == ErrorKind::UnexpectedEof => {
                 self.process = None;
                 Ok(())
             }
+            Err(error) if error.kind() == ErrorKind::TimedOut => Err(error.to_string()),
             Err(error) => Err(error).or_cannot("read from the launcher"),
             Ok(Received {
                 message: Report::Failed(problem),
@@ -149,6 +170,13 @@ impl Launch {
 impl Drop for Launch {
     fn drop(&mut self) {
         // Errors mean that a process was reaped as an orphan.
+        if !self.may_execute {
+            // The group also has the hooks, and a forked process that has not reported yet.
+            let group = Pid::from_child(&self.launcher);
+            kill_process_group(group, Signal::KILL).unwrap_or_default();
+            while retry_on_intr(|| waitpgid(group, WaitOptions::empty())).is_ok() {}
+            return;
+        }
         if let Ok(None) = self.launcher.try_wait() {
             drop(self.launcher.kill().and_then(|()| self.launcher.wait()));
         }

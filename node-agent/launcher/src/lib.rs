@@ -19,6 +19,7 @@ mod step;
 pub mod streams;
 mod user;
 
+pub use self::channel::KeepWaiting;
 pub use self::kernel_files::{MASKED, READ_ONLY};
 pub use self::launch::{Launch, Launcher, Ready};
 pub use self::mount_points::make_read_only;

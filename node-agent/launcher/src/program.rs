@@ -41,7 +41,7 @@ pub fn main() -> ExitCode {
 
 /// Returns `Ok` only in the launcher itself, not in the process that it forks.
 fn run(channel: &Channel) -> Result<(), String> {
-    let received = channel.receive::<Plan>().or_cannot("read the plan")?;
+    let received = channel.receive::<Plan>(&|| Ok(())).or_cannot("read the plan")?;
     let (plan, mut descriptors) = (received.message, received.descriptors);
     for file in &plan.control_groups {
         write_file(file, "0").or_cannot(format_args!("join the control group {}", file.display()))?;
@@ -82,7 +82,7 @@ fn run(channel: &Channel) -> Result<(), String> {
 fn ask(channel: &Channel, report: &Report, descriptors: Vec<OwnedFd>) -> Result<(), String> {
     let answer = channel
         .send(report, descriptors)
-        .and_then(|()| channel.receive::<()>());
+        .and_then(|()| channel.receive::<()>(&|| Ok(())));
     answer.map(drop).or_cannot("report")
 }
 

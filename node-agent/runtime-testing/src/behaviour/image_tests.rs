@@ -2,6 +2,7 @@
 #![expect(clippy::disallowed_methods, reason = "looks at the real files")]
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use bosun_images_testing::{Layer, TestImage};
 use bosun_runtime::{
@@ -316,4 +317,28 @@ pub async fn a_device_brings_its_mounts_and_hooks(rig: &mut Rig) {
     };
     rig.run(&spec).await;
     assert_eq!(rig.output(logs("p")).await, "driver\n");
+}
+
+pub async fn a_start_that_hangs_is_given_up(rig: &mut Rig) {
+    let begun = rig.supervisor.path().join("begun");
+    let hook = DeviceHook {
+        path: "/bin/sh".to_owned(),
+        args: ["sh", "-c", ": >$BEGUN; exec sleep 1000"]
+            .map(str::to_owned)
+            .to_vec(),
+        env: vec![format!("BEGUN={}", begun.display())],
+    };
+    let mut spec = rig.shell("p", "true");
+    spec.devices.push(ContainerDevice {
+        edits: Some(DeviceEdits {
+            mounts: Vec::new(),
+            hooks: vec![hook],
+        }),
+        ..ContainerDevice::default()
+    });
+    rig.start(&spec).await;
+    until("the hook runs", || begun.exists()).await;
+    rig.clock.go_ahead(Duration::from_mins(2));
+    let ended = rig.ended().await;
+    assert!(ended.message.contains("did not start within"), "{ended:?}");
 }

@@ -103,6 +103,7 @@ mod builtin {
         pause_tests::a_paused_container_ends_although_the_client_of_a_command_has_left,
         pause_tests::a_container_may_move_into_control_groups_of_its_own,
         image_tests::a_device_brings_its_mounts_and_hooks,
+        image_tests::a_start_that_hangs_is_given_up,
     );
 }
 

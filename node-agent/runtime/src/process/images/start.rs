@@ -4,8 +4,9 @@ use std::io;
 use std::os::fd::OwnedFd;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
-use bosun_launcher::{IdMapping, Launch, Launcher, Plan, Ready, Target};
+use bosun_launcher::{IdMapping, KeepWaiting, Launch, Launcher, Plan, Ready, Target};
 use rustix::fs::{Mode, mkdir};
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
@@ -23,6 +24,9 @@ use crate::linux::user_namespace;
 use crate::process::launch::{Launched, Spawned};
 use crate::process::lifecycle::cgroup_name;
 use crate::process::{Recovered, Shared};
+
+/// How long the launcher may take. Source: the kubelet's timeout for requests to its runtime.
+const START_MAX: Duration = Duration::from_mins(2);
 
 /// Starts a container. Adds to `group` what it needs besides its limits. The caller removes that, and the scratch directory.
 pub(in crate::process) fn start_container(
@@ -63,17 +67,19 @@ pub(in crate::process) fn start_container(
     let (launch, pid_namespace) = spawn_for_container(shared, recovered, spec)?;
     let start = || {
         let mut launch = launch;
-        let ready = launch.prepare(&plan, descriptors)?;
+        let in_time = time_limit(shared);
+        let ready = launch.prepare(&plan, descriptors, &in_time);
         // Mounts may have taken long.
         if !lease_enforcement::may_start(shared, &spec.id) {
             return Err(StartError::no_lease());
         }
+        let ready = ready?;
         let target = Target::Running {
             identity: ready.identity.clone(),
             own_network: sandbox.address().is_some(),
         };
         let first = watch(&ready)?;
-        let launched = execute(shared, launch, ready, pid_namespace.clone())?;
+        let launched = execute(shared, launch, ready, pid_namespace.clone(), &in_time)?;
         Ok((
             launched,
             ImageContainer {
@@ -104,8 +110,10 @@ pub(in crate::process) fn start_command(
         follow_into_subgroup(&*shared.host.disk, file, first);
     }
     let mut launch = spawn(images.launcher.as_ref()?)?;
-    let ready = launch.prepare(&plan, vec![container.first.try_clone().map_err(no_descriptor)?])?;
-    execute(shared, launch, ready, None)
+    let keep_waiting = time_limit(shared);
+    let descriptors = vec![container.first.try_clone().map_err(no_descriptor)?];
+    let ready = launch.prepare(&plan, descriptors, &keep_waiting)?;
+    execute(shared, launch, ready, None, &keep_waiting)
 }
 
 /// Takes an empty container up to the execution of its program. Returns what its isolation has lacked.
@@ -126,7 +134,7 @@ pub(super) fn trial(shared: &Shared, recovered: &Recovered) -> Result<Option<Str
     let confined = confine(shared, recovered, &spec, &container, &mut group);
     let plan = new_plan(&spec, container, &group);
     let ready = spawn_for_container(shared, recovered, &spec).and_then(|(mut launch, pid_namespace)| {
-        let ready = launch.prepare(&plan, Vec::new());
+        let ready = launch.prepare(&plan, Vec::new(), &time_limit(shared));
         drop(launch);
         pid_namespace.inspect(|namespace| namespace.discard());
         ready
@@ -209,11 +217,26 @@ fn spawn(launcher: &Launcher) -> Result<Launch, String> {
         .map_err(|error| format!("cannot start the launcher of containers: {error}"))
 }
 
+/// A [`KeepWaiting`] that fails after [`START_MAX`] from now.
+fn time_limit(shared: &Shared) -> impl Fn() -> Result<(), String> {
+    let deadline = shared.host.clock.instant() + START_MAX;
+    move || {
+        if shared.host.clock.instant() < deadline {
+            return Ok(());
+        }
+        Err(format!(
+            "the process did not start within {} s; check the NFS servers of its volumes and the hooks of its devices",
+            START_MAX.as_secs()
+        ))
+    }
+}
+
 fn execute(
     shared: &Shared,
     launch: Launch,
     ready: Ready,
     pid_namespace: Option<Arc<PidNamespace>>,
+    keep_waiting: KeepWaiting<'_>,
 ) -> Result<Launched, String> {
     let spawned = Spawned {
         pid: ready.pid,
@@ -221,7 +244,7 @@ fn execute(
         start_ticks: None,
     };
     let started_at = shared.host.clock.wall();
-    launch.execute()?;
+    launch.execute(keep_waiting)?;
     Ok(Launched::new(
         &shared.host,
         spawned,

@@ -271,6 +271,32 @@ pub async fn a_paused_container_ends_although_the_client_of_a_command_has_left(r
     assert_eq!(rig.ended().await.exit_code, 137);
 }
 
+/// The pause waited for the command, and killed the container when its time was over.
+pub async fn a_pause_cancels_a_command_that_starts_slowly(rig: &mut Rig) {
+    // Searching this PATH takes many seconds, once /l is a long link to itself.
+    let path = format!("/bin{}", ":/l".repeat(30_000));
+    let link = format!("{}l", "bin/../".repeat(140));
+    let spec = ContainerSpec {
+        fenced: true,
+        pause_limit: LIMIT,
+        environment: vec![("PATH".to_owned(), path.into())],
+        ..rig.shell("p", "sleep 1000")
+    };
+    rig.extend_lease();
+    rig.start(&spec).await;
+    rig.started().await;
+    rig.exec(&spec.id, &["ln", "-s", &link, "/l"]).await.unwrap();
+    let slow = async { rig.exec(&spec.id, &["missing"]).await.unwrap_err() };
+    let expire = async {
+        let until_starting = "until ps | grep -q 'launch-[c]ontainer'; do :; done";
+        rig.exec(&spec.id, &["sh", "-c", until_starting]).await.unwrap();
+        rig.clock.go_ahead(LEASE);
+    };
+    let (refusal, ()) = tokio::join!(slow, expire);
+    assert!(refusal.contains("paused"), "{refusal}");
+    rig.paused().await;
+}
+
 /// As systemd and Docker do in a container.
 pub async fn a_container_may_move_into_control_groups_of_its_own(rig: &mut Rig) {
     let moving = "cd /sys/fs/cgroup; [ ! -d cpu ] || cd cpu; mkdir own && echo 1 >own/cgroup.procs || exit; \

@@ -59,7 +59,7 @@ pub(super) async fn run(shared: &Arc<Shared>, request: ExecRequest) -> Result<Ex
     Ok(Exec { input, output })
 }
 
-fn refuse_if_paused(shared: &Shared, id: &ContainerId) -> Result<(), StreamError> {
+pub(super) fn refuse_if_paused(shared: &Shared, id: &ContainerId) -> Result<(), StreamError> {
     match shared.runs.with_fence(id, Fence::is_frozen) {
         Some(true) => Err(StreamError::Paused),
         Some(false) | None => Ok(()),
@@ -119,6 +119,10 @@ fn begin(shared: &Shared, recovered: &Recovered, request: ExecRequest) -> Result
                 .launch(&shared.host, &shared.volumes, &spec, group.as_ref(), Some(leader))
         }
     };
+    if launched.is_err() {
+        // A probe that a pause has cancelled has not failed.
+        refuse_if_paused(shared, &id)?;
+    }
     let launched = launched.map_err(StreamError::Failed)?;
     // Ending the container kills its process group while it holds this lock, and then the sessions that it knows.
     // So a command that joins here ends with it.

@@ -57,10 +57,6 @@ impl Fenced for Shared {
         self.prepare_pause(container);
         // Such a command is not among the container's commands yet.
         let is_command_starting = container.exec_starts.available_permits() < EXEC_STARTS_MAX;
-        // With cgroup v2, its launcher is in the container's group already. Frozen there, it would never finish.
-        if is_command_starting && container.image.is_some() {
-            return Ok(false);
-        }
         let entered = container.entered_processes(disk);
         let (Some(namespace), Some(pause)) = (&container.pid_namespace, &mut container.pause) else {
             return Err("it has no PID namespace of its own".to_owned());

@@ -101,6 +101,7 @@ mod builtin {
         image_tests::a_client_that_does_not_read_delays_no_exit,
         image_tests::a_command_gets_no_descriptor_of_the_launcher,
         pause_tests::a_paused_container_ends_although_the_client_of_a_command_has_left,
+        pause_tests::a_pause_cancels_a_command_that_starts_slowly,
         pause_tests::a_container_may_move_into_control_groups_of_its_own,
         image_tests::a_device_brings_its_mounts_and_hooks,
         image_tests::a_start_that_hangs_is_given_up,

@@ -21,6 +21,7 @@ use crate::linux::init_process::with_ambient_capabilities;
 use crate::linux::pid_namespace::PidNamespace;
 use crate::linux::tree_removal::remove_tree;
 use crate::linux::user_namespace;
+use crate::process::exec::refuse_if_paused;
 use crate::process::launch::{Launched, Spawned};
 use crate::process::lifecycle::cgroup_name;
 use crate::process::{Recovered, Shared};
@@ -110,7 +111,12 @@ pub(in crate::process) fn start_command(
         follow_into_subgroup(&*shared.host.disk, file, first);
     }
     let mut launch = spawn(images.launcher.as_ref()?)?;
-    let keep_waiting = time_limit(shared);
+    let in_time = time_limit(shared);
+    // A pause waits for this start, and kills the container if that takes long.
+    let keep_waiting = || {
+        refuse_if_paused(shared, &spec.id).map_err(|error| error.to_string())?;
+        in_time()
+    };
     let descriptors = vec![container.first.try_clone().map_err(no_descriptor)?];
     let ready = launch.prepare(&plan, descriptors, &keep_waiting)?;
     execute(shared, launch, ready, None, &keep_waiting)

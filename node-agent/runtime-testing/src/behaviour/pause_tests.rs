@@ -334,11 +334,15 @@ pub async fn a_frozen_container_without_a_record_is_killed(rig: &mut Rig) {
     ticks.assert_stopped_at(count);
 }
 
-/// An engine can pause it all the same.
+/// A container from an image is paused all the same.
 pub async fn a_process_without_a_pid_namespace_is_killed_and_says_why(rig: &mut Rig) {
     let (spec, ticks) = rig.ticking(|spec| spec.host_pid = true).await;
     rig.clock.go_ahead(LEASE);
-    if rig.kind.is_engine() {
+    if rig.has_images() {
+        rig.paused().await;
+        rig.resume(&spec).await;
+        ticks.go_on().await;
+        rig.clock.go_ahead(LEASE);
         rig.paused().await;
         let count = ticks.count();
         rig.runtime().signal(&spec.id, StopSignal::Kill);

@@ -224,7 +224,7 @@ impl ControlGroup {
         set.is_ok()
     }
 
-    fn create(&mut self, disk: &dyn Disk, directory: &Path) -> io::Result<()> {
+    pub(super) fn create(&mut self, disk: &dyn Disk, directory: &Path) -> io::Result<()> {
         if !self.directories.iter().any(|known| known == directory) {
             disk.create_directory(directory)?;
             self.directories.push(directory.to_owned());

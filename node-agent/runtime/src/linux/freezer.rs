@@ -9,7 +9,7 @@ use bosun_host::{Disk, OpenMode, read_fully};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::cgroups::{PARENT, Version, group_in, mount_of, remove_group, write};
+use super::cgroups::{ControlGroup, PARENT, Version, group_in, mount_of, remove_group, write};
 use super::proc::{process_stat, read_proc};
 
 /// The file with the processes of a group.
@@ -43,6 +43,13 @@ impl Freezer {
             disk.create_directory(&directory).ok()?;
             Some(Self { directory, version })
         })
+    }
+
+    /// Creates a group, and adds it to those that each process of a container joins at its start.
+    pub(crate) fn create_in(disk: &dyn Disk, name: &str, group: &mut ControlGroup) -> Option<Self> {
+        let freezer = Self::create(disk, name)?;
+        group.create(disk, &freezer.directory).ok()?;
+        Some(freezer)
     }
 
     /// Removes the groups that the previous run created, and kills the processes in them. Their names end with `owner`.

@@ -13,6 +13,7 @@ use crate::container::{ContainerId, ContainerSpec, RuntimeEvent, StopSignal};
 use crate::exit::{Ended, StartError};
 use crate::lease_enforcement;
 use crate::linux::cgroups::ControlGroup;
+use crate::linux::freezer::Freezer;
 use crate::linux::user_namespace;
 use crate::logs::writer::LogWriter;
 use crate::mount::TerminationMessage;
@@ -102,9 +103,13 @@ fn start(
         return Err(StartError::no_lease());
     }
     let disk = &*shared.host.disk;
-    let mut group = recovered
-        .cgroups
-        .create(disk, &cgroup_name(&spec.id, &recovered.owner), spec.limits);
+    let name = cgroup_name(&spec.id, &recovered.owner);
+    let mut group = recovered.cgroups.create(disk, &name, spec.limits);
+    let freezer = if spec.root.is_some() && spec.host_pid && !spec.pause_limit.is_zero() {
+        Freezer::create_in(disk, &name, group.get_or_insert_default())
+    } else {
+        None
+    };
     let launched = match &spec.root {
         Some(root) => images::start_container(shared, recovered, spec, root, group.get_or_insert_default())
             .map(|(launched, image)| (launched, Some(Arc::new(image)))),
@@ -137,7 +142,7 @@ fn start(
         input: input_sender,
         commands: Vec::new(),
         pause: None,
-        freezer: None,
+        freezer,
     };
     let kill = |container: &mut ProcessContainer| container.signal(disk, StopSignal::Kill);
     shared.runs.add_running(&spec.id, container, kill);

@@ -116,7 +116,7 @@ struct ProcessContainer {
     commands: Vec<ProcessMark>,
     /// Its pause, from its preparation until the container is resumed.
     pause: Option<NamespacePause>,
-    /// The control group of its latest pause, which is removed at its end.
+    /// The control group of its latest pause, which is removed at its end. An image with `hostPID` starts in that group.
     freezer: Option<Freezer>,
 }
 
@@ -141,8 +141,11 @@ impl ProcessContainer {
         }
     }
 
-    /// Returns false if no pause has been prepared or begun.
+    /// Returns false if no pause of a PID namespace has been prepared or begun.
     fn kill_if_paused(&self, disk: &dyn Disk) -> bool {
+        if let (None, Some(freezer)) = (&self.pid_namespace, &self.freezer) {
+            freezer.kill(disk);
+        }
         let paused = self.pause.as_ref().zip(self.pid_namespace.as_ref());
         paused
             .inspect(|(pause, namespace)| pause.kill(disk, namespace))

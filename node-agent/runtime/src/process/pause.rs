@@ -1,5 +1,5 @@
-//! Pauses and resumes host processes for the lease. Only a container with a PID namespace can be paused: without one, a process
-//! could be missed.
+//! Pauses and resumes containers for the lease. A container needs a PID namespace for that, or must have started in its freezer:
+//! otherwise a process could be missed.
 
 use std::sync::Arc;
 
@@ -57,18 +57,27 @@ impl Fenced for Shared {
         self.prepare_pause(container);
         // Such a command is not among the container's commands yet.
         let is_command_starting = container.exec_starts.available_permits() < EXEC_STARTS_MAX;
+        let not_stopped = |error: std::io::Error| format!("its processes cannot be stopped ({error})");
+        if let (None, Some(freezer)) = (&container.pid_namespace, &container.freezer) {
+            // With cgroup v1, the frozen launcher of a command could not be killed.
+            if is_command_starting {
+                return Ok(false);
+            }
+            return freezer.freeze(disk).map(|()| true).map_err(not_stopped);
+        }
         let entered = container.entered_processes(disk);
         let (Some(namespace), Some(pause)) = (&container.pid_namespace, &mut container.pause) else {
             return Err("it has no PID namespace of its own".to_owned());
         };
-        let is_paused = pause.advance(disk, namespace, &entered);
-        let is_paused = is_paused.map_err(|error| format!("its processes cannot be stopped ({error})"))?;
+        let is_paused = pause.advance(disk, namespace, &entered).map_err(not_stopped)?;
         Ok(is_paused && !is_command_starting)
     }
 
     fn resume(&self, container: &mut ProcessContainer) -> std::io::Result<()> {
         if let Some(pause) = &container.pause {
             pause.resume(&*self.host.disk)?;
+        } else if let Some(freezer) = &container.freezer {
+            freezer.thaw(&*self.host.disk)?;
         }
         container.pause = None;
         Ok(())

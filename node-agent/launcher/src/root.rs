@@ -3,7 +3,9 @@
 use std::ffi::CString;
 use std::os::fd::OwnedFd;
 
-use rustix::fs::{FileType, Mode, PROC_SUPER_MAGIC, fstat, fstatfs, mkdirat};
+use rustix::fs::{
+    Dir, FileType, Gid, Mode, OFlags, PROC_SUPER_MAGIC, Uid, chmod, chown, fstat, fstatfs, mkdirat, openat,
+};
 use rustix::io::Errno;
 use rustix::mount::{
     MountFlags, MountPropagationFlags, MoveMountFlags, UnmountFlags, mount, mount_change, mount_move,
@@ -106,12 +108,31 @@ fn mount_overlay(overlay: &Overlay) -> Result<Root, Errno> {
 /// Each becomes a mount of its own, which stays writable when the root becomes read-only.
 fn mount_image_volumes(root: &Root, container: &Container) -> Result<(), String> {
     let is_free = |path: &&String| container.binds.iter().all(|bind| bind.target != **path);
-    for path in container.image_volumes.iter().filter(is_free) {
-        let mounted = mount_point(root, path, FileType::Directory)
-            .and_then(|directory| Ok(root.bind(&path_of(&directory), path, FileType::Directory)?));
+    for (index, path) in container.image_volumes.iter().filter(is_free).enumerate() {
+        let mounted = mount_point(root, path, FileType::Directory).and_then(|directory| {
+            let source = image_volume_source(directory, &container.overlay, index)?;
+            Ok(root.bind(&path_of(&source), path, FileType::Directory)?)
+        });
         mounted.or_cannot(format_args!("create the image's volume {path:?}"))?;
     }
     Ok(())
+}
+
+/// Replaces an empty directory by one on the node's file system, because Docker in a container cannot keep its layers on overlayfs.
+/// A directory with files stays, which saves copying them at each start.
+fn image_volume_source(directory: OwnedFd, overlay: &Overlay, index: usize) -> Result<OwnedFd, Errno> {
+    let flags = OFlags::DIRECTORY | OFlags::CLOEXEC;
+    let mut entries = Dir::new(openat(&directory, ".", flags, Mode::empty())?)?;
+    // Two entries are `.` and `..`.
+    if entries.nth(2).is_some() {
+        return Ok(directory);
+    }
+    let source = Root::open(&overlay.scratch)?.create(format!("volumes/{index}"), FileType::Directory)?;
+    let of_image = fstat(&directory)?;
+    let (owner, group) = (Uid::from_raw(of_image.st_uid), Gid::from_raw(of_image.st_gid));
+    chown(path_of(&source), Some(owner), Some(group))?;
+    chmod(path_of(&source), Mode::from_raw_mode(of_image.st_mode))?;
+    Ok(source)
 }
 
 fn attach(root: &Root, bind: &Bind, source: &OwnedFd) -> std::io::Result<()> {

@@ -10,6 +10,7 @@ mod hooks;
 mod kernel_files;
 mod launch;
 mod mount_points;
+mod path_search;
 mod plan;
 mod privileges;
 mod program;
@@ -22,7 +23,8 @@ mod user;
 pub use self::channel::KeepWaiting;
 pub use self::kernel_files::{MASKED, READ_ONLY};
 pub use self::launch::{Launch, Launcher, Ready};
-pub use self::mount_points::make_read_only;
+pub use self::mount_points::{make_read_only, path_of, write_file};
+pub use self::path_search::{find_program, is_program};
 pub use self::plan::{
     Bind, Container, Device, Hook, IdMapping, Identity, Overlay, Plan, Process, Propagation, Target,
 };

@@ -115,7 +115,7 @@ pub fn make_read_only(target: &str) -> Result<()> {
 }
 
 /// A path that leads to an open file. Only valid before the root is changed: the container's /proc is not to be trusted.
-pub(crate) fn path_of(file: &OwnedFd) -> String {
+pub fn path_of(file: &OwnedFd) -> String {
     format!("/proc/self/fd/{}", file.as_raw_fd())
 }
 
@@ -124,7 +124,7 @@ pub(crate) fn kind_of(file: &OwnedFd) -> Result<FileType> {
 }
 
 /// Writes to a file of the kernel, in one call.
-pub(crate) fn write_file(path: impl AsRef<Path>, text: &str) -> Result<()> {
+pub fn write_file(path: impl AsRef<Path>, text: &str) -> Result<()> {
     let file = open(path.as_ref(), OFlags::WRONLY | OFlags::CLOEXEC, Mode::empty())?;
     rustix::io::write(file, text.as_bytes()).map(drop)
 }

@@ -1,16 +1,15 @@
 //! The launcher's side: enters the namespaces of a container, forks, and executes the container's program.
 
 use std::convert::Infallible;
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::io;
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::process::CommandExt;
-use std::path::PathBuf;
 use std::process::{Command, ExitCode};
 
 use bosun_linux::{Forked, before_exec, fork_sibling, join_new_keyring, unshare};
-use rustix::fs::{FileType, Mode, OFlags, open, stat};
+use rustix::fs::{Mode, OFlags, open};
 use rustix::process::{DumpableBehavior, fchdir, set_dumpable_behavior, setsid, umask};
 use rustix::system::sethostname;
 use rustix::thread::{
@@ -19,6 +18,7 @@ use rustix::thread::{
 
 use crate::channel::{Channel, Report};
 use crate::mount_points::{Root, write_file};
+use crate::path_search::find_program;
 use crate::plan::{Container, IdMapping, Identity, Plan, Process, Target};
 use crate::step::Step;
 use crate::{privileges, root, streams};
@@ -154,7 +154,7 @@ fn execute(
         .command
         .split_first()
         .ok_or("neither the container nor its image has a command; set command in its spec")?;
-    let mut command = Command::new(find_program(name, process)?);
+    let mut command = Command::new(program_of(name, process)?);
     command.arg0(name).args(arguments).env_clear().env("HOME", home);
     command.envs(process.environment.iter().map(|(name, value)| (name, value)));
     far.connect(&mut command);
@@ -178,18 +178,13 @@ fn execute(
     })
 }
 
-fn find_program(name: &OsStr, process: &Process) -> Result<PathBuf, String> {
+fn program_of(name: &OsStr, process: &Process) -> Result<OsString, String> {
     if name.as_bytes().contains(&b'/') {
         return Ok(name.into());
     }
     let path = process.environment.iter().rfind(|(name, _)| name == "PATH");
     let path = path.map_or(OsStr::new(""), |(_, value)| value);
-    let is_program = |candidate: &PathBuf| {
-        stat(candidate)
-            .is_ok_and(|file| FileType::from_raw_mode(file.st_mode).is_file() && file.st_mode & 0o111 != 0)
-    };
-    let mut candidates = std::env::split_paths(path).map(|directory| directory.join(name));
-    candidates.find(is_program).ok_or_else(|| {
+    find_program(name, path).ok_or_else(|| {
         let (name, path) = (name.to_string_lossy(), path.display());
         format!("command {name:?} was not found in the image (PATH is {path})")
     })

@@ -4,11 +4,12 @@ use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 
 use bosun_host::Disk;
+use bosun_launcher::path_of;
 use rustix::fs::{FileType, fstat, readlink, rmdir, unlink};
 use rustix::mount::{UnmountFlags, mount_bind_recursive, unmount};
 
 use crate::container::ContainerSpec;
-use crate::linux::mounts::{create_target, path_of};
+use crate::linux::mounts::create_target;
 use crate::linux::propagation::is_private;
 use crate::mount::Propagation;
 use crate::volumes::{VolumeMount, Volumes, open_source};

@@ -8,6 +8,7 @@ use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
+use bosun_launcher::path_of;
 use rustix::fs::{
     AtFlags, Dir, FileType, Mode, OFlags, mkdirat, open, openat, readlinkat, statat, symlinkat,
 };
@@ -17,8 +18,6 @@ use rustix::mount::{
     open_tree,
 };
 use rustix::process::{chroot, fchdir};
-
-use super::mounts::path_of;
 
 const FLAGS: MountFlags = MountFlags::NOSUID.union(MountFlags::NODEV);
 const MODE: Mode = Mode::from_raw_mode(0o755);

@@ -1,9 +1,10 @@
 //! Bind mounts in the mount namespace of this thread, and the mount points that they need.
 
 use std::io;
-use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 
+use bosun_launcher::path_of;
 use rustix::fs::{CWD, FileType, Mode, OFlags, ResolveFlags, chmod, fstat, mkdirat, open, openat2, stat};
 use rustix::io::Errno;
 use rustix::mount::{MoveMountFlags, UnmountFlags, mount_bind_recursive, move_mount, unmount};
@@ -58,11 +59,6 @@ fn put(mount: &OpenedMount, mirrors: &mut Vec<PathBuf>) -> Result<(), String> {
         mount_bind_recursive(path_of(source), path)
     };
     mounted.map_err(|error| error.to_string())
-}
-
-/// A path that leads to an open file, even after it was renamed.
-pub(crate) fn path_of(file: &OwnedFd) -> String {
-    format!("/proc/thread-self/fd/{}", file.as_raw_fd())
 }
 
 /// Opens `path` below the directory `root`. Creates a directory if there is nothing. Symbolic links cannot lead out of

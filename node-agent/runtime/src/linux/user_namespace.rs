@@ -11,7 +11,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::OnceLock;
 
 use bosun_images::SubordinateIds;
-use bosun_launcher::IdMapping;
+use bosun_launcher::{IdMapping, write_file};
 use rustix::fs::{Mode, OFlags, open};
 use rustix::mount::{MountPropagationFlags, mount_change};
 use rustix::process::{getgid, getuid};
@@ -128,7 +128,7 @@ fn map_own(uid: u32, gid: u32) -> Result<(), String> {
         ("uid_map", format!("{uid} {uid} 1")),
         ("gid_map", format!("{gid} {gid} 1")),
     ] {
-        write(&format!("/proc/self/{file}"), &text).map_err(|error| format!("{file}: {error}"))?;
+        write_file(format!("/proc/self/{file}"), &text).map_err(|error| format!("{file}: {error}"))?;
     }
     Ok(())
 }
@@ -144,10 +144,4 @@ fn drop_useless_capabilities() -> Result<(), String> {
         inheritable: own.inheritable - useless,
     };
     set_capabilities(None, kept).map_err(|error| format!("capset: {error}"))
-}
-
-fn write(path: &str, text: &str) -> io::Result<()> {
-    let file = open(path, OFlags::WRONLY | OFlags::CLOEXEC, Mode::empty())?;
-    rustix::io::write(&file, text.as_bytes())?;
-    Ok(())
 }

@@ -4,15 +4,16 @@
 //! Most processes need no code between fork and exec, so the standard library takes its fast way (posix_spawn), whose
 //! cost does not grow with the memory of the agent. A process with a terminal is forked.
 
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsStr;
 use std::io;
 use std::os::fd::OwnedFd;
-use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::os::unix::ffi::OsStrExt;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command};
 use std::sync::Arc;
 
 use bosun_host::{Clock, Host, WallTime};
+use bosun_launcher::{find_program, is_program};
 use bosun_linux::before_exec;
 use rustix::fs::FileType;
 use rustix::io::Errno;
@@ -223,28 +224,6 @@ fn home(spec: &ContainerSpec) -> &'static str {
     let uid = spec.user.and_then(|user| user.uid);
     let uid = uid.unwrap_or_else(|| getuid().as_raw());
     if uid == 0 { "/root" } else { "/" }
-}
-
-/// Searches PATH as execvp(3) does. If PATH is set, Rust's `Command` can use posix_spawn, which is faster, only for a
-/// path.
-fn find_program(name: &OsStr, path: &OsStr) -> Option<OsString> {
-    let directories = path.as_bytes().split(|byte| *byte == b':');
-    directories
-        .map(|directory| {
-            let directory = if directory.is_empty() {
-                &b"."[..]
-            } else {
-                directory
-            };
-            OsString::from_vec([directory, name.as_bytes()].join(&b'/'))
-        })
-        .find(|candidate| is_program(candidate))
-}
-
-fn is_program(path: &OsStr) -> bool {
-    rustix::fs::stat(path).is_ok_and(|stat| {
-        FileType::from_raw_mode(stat.st_mode) == FileType::RegularFile && stat.st_mode & 0o111 != 0
-    })
 }
 
 fn is_directory(path: &str) -> bool {

@@ -79,7 +79,7 @@ impl Images {
     }
 }
 
-/// Finds out by trying, at the first call: most embedded clusters never need it.
+/// Finds out by trying, until a trial has succeeded.
 pub(super) async fn support(shared: &Arc<Shared>) -> ImageSupport {
     let known = shared
         .recovered

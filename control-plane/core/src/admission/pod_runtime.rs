@@ -8,7 +8,7 @@ use super::{NODES_MAX, pod_security};
 use crate::kinds::{self, node};
 use crate::state::Snapshot;
 
-/// The warnings about a pod, or an object with a pod template. Without nodes, they are those for the process runtime.
+/// The warnings about a pod, or an object with a pod template. Without nodes, they are those for the default runtime, `mixed`.
 pub(super) fn warnings(snapshot: &Snapshot, object: &Object) -> Vec<String> {
     let Some((spec, path)) = kinds::pod_spec_and_path(object) else {
         return Vec::new();
@@ -17,8 +17,17 @@ pub(super) fn warnings(snapshot: &Snapshot, object: &Object) -> Vec<String> {
         spec,
         pod_security::needs_isolation(snapshot, &object.metadata().namespace),
     );
-    let runtimes = || snapshot.all::<Node>(None).map(|node| node::runtime(node));
-    let is_unknown = runtimes().next().is_none();
+    let assumed = snapshot
+        .all::<Node>(None)
+        .next()
+        .is_none()
+        .then_some(NodeRuntime::Mixed);
+    let runtimes = || {
+        snapshot
+            .all::<Node>(None)
+            .map(|node| node::runtime(node))
+            .chain(assumed)
+    };
     let may_get_host = || {
         runtimes()
             .take(NODES_MAX)
@@ -28,9 +37,7 @@ pub(super) fn warnings(snapshot: &Snapshot, object: &Object) -> Vec<String> {
         ImageNeed::Isolation if spec.runtime_class_name.as_deref() == Some(HOST_CLASS) => vec![format!(
             "{path}.runtimeClassName is ignored: the namespace's label pod-security.kubernetes.io/enforce allows no host processes"
         )],
-        ImageNeed::ImageClass | ImageNeed::HostClass
-            if !is_unknown && !runtimes().any(|runtime| need.allows(runtime)) =>
-        {
+        ImageNeed::ImageClass | ImageNeed::HostClass if !runtimes().any(|runtime| need.allows(runtime)) => {
             vec![format!(
                 "{path}.runtimeClassName fits no node: the pod waits for one with --runtime mixed or builtin"
             )]
@@ -38,10 +45,9 @@ pub(super) fn warnings(snapshot: &Snapshot, object: &Object) -> Vec<String> {
         ImageNeed::Isolation | ImageNeed::ImageClass => Vec::new(),
         ImageNeed::HostClass | ImageNeed::NoImage => kinds::process_warnings(object),
         ImageNeed::Entrypoint | ImageNeed::Optional => {
-            if is_unknown
-                || runtimes()
-                    .take(NODES_MAX)
-                    .any(|runtime| runtime == NodeRuntime::Process)
+            if runtimes()
+                .take(NODES_MAX)
+                .any(|runtime| runtime == NodeRuntime::Process)
             {
                 kinds::process_warnings(object)
             } else if may_get_host() {

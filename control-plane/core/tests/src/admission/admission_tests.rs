@@ -426,7 +426,7 @@ fn images_are_not_ignored_where_all_nodes_have_them() {
         let warnings = warnings(&fixture.snapshot(), &fixture.create(object(POD)));
         warnings.iter().any(|text| text.contains("image is ignored"))
     };
-    assert!(check(&[]), "nothing is known yet");
+    assert!(!check(&[]), "the default runtime has images");
     assert!(check(&["docker://20.10", "process://0.1"]));
     assert!(!check(&["docker://20.10", "containerd://1.6"]));
 }

@@ -119,10 +119,6 @@ fn begin(shared: &Shared, recovered: &Recovered, request: ExecRequest) -> Result
                 .launch(&shared.host, &shared.volumes, &spec, group.as_ref(), Some(leader))
         }
     };
-    if launched.is_err() {
-        // A probe that a pause has cancelled has not failed.
-        refuse_if_paused(shared, &id)?;
-    }
     let launched = launched.map_err(StreamError::Failed)?;
     // Ending the container kills its process group while it holds this lock, and then the sessions that it knows.
     // So a command that joins here ends with it.

@@ -2,9 +2,14 @@
 
 use std::time::Duration;
 
+use tokio::time::timeout;
+
 use crate::container::{ContainerId, Inventory};
 use crate::interface::Runtime;
 use crate::journal::Journal;
+
+/// How long an agent that connects waits for containers that are just starting. A slower start is reported later.
+const STARTS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A runtime that a supervisor can run. Agents come and go, the runtime stays.
 pub(crate) trait Backend: Runtime + Clone {
@@ -41,7 +46,7 @@ pub(crate) trait Backend: Runtime + Clone {
     /// All recorded containers, for an agent that has just connected.
     fn inventory(&self) -> impl Future<Output = Inventory> + Send {
         async {
-            self.wait_for_starts().await;
+            drop(timeout(STARTS_TIMEOUT, self.wait_for_starts()).await);
             self.containers()
         }
     }

@@ -339,6 +339,8 @@ pub async fn a_start_that_hangs_is_given_up(rig: &mut Rig) {
     });
     rig.start(&spec).await;
     until("the hook runs", || begun.exists()).await;
+    // The next agent does not wait for it.
+    rig.connect().await;
     rig.clock.go_ahead(Duration::from_mins(2));
     let ended = rig.ended().await;
     assert!(ended.message.contains("did not start within"), "{ended:?}");

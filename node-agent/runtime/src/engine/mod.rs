@@ -26,7 +26,7 @@ use std::time::Duration;
 use bosun_host::Host;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{RwLock, Semaphore, mpsc};
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 pub(crate) use self::attach::join_attached;
 pub(crate) use self::bind_mounts::BindMount;
@@ -54,9 +54,6 @@ use crate::volumes::Volumes;
 /// How many sandboxes, and how many containers, are created at the same time. More would not be faster: for each one,
 /// an engine runs several programs.
 const AT_ONCE_MAX: usize = 8;
-/// How long an agent that connects waits for containers that are just starting. A start that the engine does not answer
-/// is reported later.
-const STARTS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The containers of one data directory in an engine.
 pub(crate) struct EngineRuntime<E> {
@@ -122,7 +119,7 @@ impl<E: Engine> Backend for EngineRuntime<E> {
     }
 
     async fn wait_for_starts(&self) {
-        drop(timeout(STARTS_TIMEOUT, self.shared.runs.wait_for_starts()).await);
+        self.shared.runs.wait_for_starts().await;
     }
 
     fn is_idle(&self) -> bool {

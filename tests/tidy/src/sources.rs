@@ -1,7 +1,7 @@
 //! Rules about Rust sources.
 
 use crate::expect_none;
-use crate::repository::{TextFile, files};
+use crate::repository::{TextFile, files, read};
 
 /// Lines a file may have, its tests not counted.
 const LINES_MAX: usize = 500;
@@ -138,6 +138,12 @@ fn production_code_does_not_know_its_tests() {
         }));
     }
     expect_none("Law 15 of ARCHITECTURE.md", &found);
+}
+
+#[test]
+fn a_clone_on_windows_keeps_the_line_endings_of_scripts() {
+    let attributes = read(".gitattributes");
+    assert!(attributes.lines().any(|line| line == "* text=auto eol=lf"));
 }
 
 #[test]

@@ -258,3 +258,28 @@ fn name_part(text: &str, length_max: usize) -> Option<String> {
     name.truncate(length_max);
     (!name.is_empty()).then(|| name.trim_end_matches('-').to_ascii_lowercase())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Otherwise the time would grow with the square of the number of equal lines.
+    #[test]
+    fn the_search_for_a_name_tries_no_number_twice() {
+        let options = Options {
+            files: Vec::new(),
+            system: false,
+            user: None,
+            time_zone: None,
+            node: None,
+            image: None,
+            name: None,
+        };
+        let machine = Machine::read();
+        let mut converter = Converter::new(&options, &machine, "UTC");
+        assert_eq!(converter.unused_name("a"), "a");
+        assert_eq!(converter.unused_name("a"), "a-2");
+        converter.names.remove("a-2");
+        assert_eq!(converter.unused_name("a"), "a-3");
+    }
+}

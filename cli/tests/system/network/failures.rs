@@ -236,33 +236,46 @@ fn the_check_names_the_rule_that_a_firewall_lacks_and_a_hanging_daemon_is_replac
     assert!(stopped_at.elapsed() < Duration::from_secs(40));
 }
 
-#[test]
-fn a_new_containerd_node_takes_pods_with_a_security_level_and_they_outlive_their_bridge() {
-    let mut lab = lab(&["containerd"]);
-    lab.hub
-        .run("bosun label namespace default pod-security.kubernetes.io/enforce=baseline");
+/// Starts the pod `p` with a web server, and waits until it is ready.
+fn start_web_pod(lab: &Lab) {
+    let server = web_server(80);
     lab.apply(
         "default",
-        &format!(
-            "{{apiVersion: v1, kind: Pod, metadata: {{name: p}}, spec: {{{}}}}}",
-            web_server(80)
-        ),
+        &format!("{{apiVersion: v1, kind: Pod, metadata: {{name: p}}, spec: {{{server}}}}}"),
     );
     lab.hub
         .run("bosun wait --for condition=Ready --timeout 60s pod/p");
+}
+
+#[test]
+fn a_new_containerd_node_takes_pods_with_a_security_level() {
+    let lab = lab(&["containerd"]);
+    lab.hub
+        .run("bosun label namespace default pod-security.kubernetes.io/enforce=baseline");
+    start_web_pod(&lab);
+}
+
+#[test]
+fn pods_outlive_their_bridge() {
+    let lab = lab(&["containerd"]);
+    start_web_pod(&lab);
     lab.nodes[0].run("ip link delete bosun0");
     lab.nodes[0].until(&format!(
         "timeout 1 busybox wget -qO- http://{}",
         lab.field("pod/p", ".status.podIP")
     ));
+}
 
+#[test]
+fn a_node_warns_of_the_cni_file_of_podman() {
+    let mut lab = lab(&[]);
     let podman = r#"{"cniVersion": "0.4.0", "name": "podman", "plugins": [{"type": "bridge", "ipam": {"type": "host-local", "subnet": "10.88.0.0/16"}}]}"#;
     lab.add_node(
         "containerd",
         &format!("mkdir -p /run/cni; echo '{podman}' >/run/cni/87-podman-bridge.conflist"),
     );
     lab.hub
-        .until("bosun describe node node-1 | grep 'Degraded.*87-podman-bridge.conflist'");
+        .until("bosun describe node node-0 | grep 'Degraded.*87-podman-bridge.conflist'");
 }
 
 #[test]

@@ -28,6 +28,7 @@ async fn a_job_is_made_of_raw_messages() {
                 metadata: None,
                 spec: Some(Shared::from(PodSpec {
                     restart_policy: "Never".into(),
+                    hostname: "raw".into(),
                     containers: vec![container].into(),
                     ..PodSpec::default()
                 })),
@@ -58,7 +59,7 @@ async fn a_job_is_made_of_raw_messages() {
         .expect("it does")
         .into_inner();
     assert!(
-        written.warnings.iter().any(|warning| warning.contains("image")),
+        written.warnings.iter().any(|text| text.contains("hostname")),
         "{:?}",
         written.warnings
     );

@@ -11,6 +11,7 @@ use std::time::Duration;
 use bosun_proto::core_v1::{ContainerStatus, NodeCondition};
 use bosun_proto::node::{EventReport, NetworkWarning, PodReport, VolumeReport};
 use parking_lot::{Mutex, MutexGuard};
+use prost::Message;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
@@ -20,6 +21,9 @@ use crate::pod::status::CONTAINER_CREATING;
 const PODS_MAX: usize = 256;
 /// How many events fit in one report.
 const EVENTS_MAX: usize = 100;
+/// A report takes no more pods once they have this size, and likewise events: half a second at 1 Mbit/s. Heartbeats wait behind a
+/// report, and a report that misses its timeout is sent again from the start.
+const LIST_BYTES_MAX: usize = 64 << 10;
 /// How many events may wait. Beyond that, the oldest are dropped.
 const EVENTS_WAITING_MAX: usize = 1000;
 /// How long a change waits for others at least, unless it is the end of a pod. A pod that runs for less than this time is
@@ -272,12 +276,14 @@ impl Waiting {
         // An end cannot become outdated, so it goes with any report.
         let is_sent = |stage: &Stage| *stage == Stage::Ended || self.held_until(*stage) <= Some(now);
         let sent: Vec<Stage> = STAGES.into_iter().filter(is_sent).collect();
+        let due = self.pods.values().filter(|status| sent.contains(&status.stage));
+        let count = count_fitting(due.map(|status| &status.report).take(PODS_MAX));
         let pods = self.pods.extract_if(.., |_, status| sent.contains(&status.stage));
         let pods = pods
-            .take(PODS_MAX)
+            .take(count)
             .map(|(uid, status)| (uid, status.report))
             .collect();
-        let count = self.events.len().min(EVENTS_MAX);
+        let count = count_fitting(self.events.iter().take(EVENTS_MAX));
         let events = self.events.drain(..count).collect();
         if self.events.is_empty() {
             self.since = None;
@@ -322,6 +328,17 @@ impl Waiting {
             self.since.get_or_insert(now);
         }
     }
+}
+
+/// How many of these messages begin within [`LIST_BYTES_MAX`]. The first one does, however large it is.
+fn count_fitting<'a, M: Message + 'a>(messages: impl Iterator<Item = &'a M>) -> usize {
+    let mut bytes = 0;
+    let fitting = messages.map(M::encoded_len).take_while(|size| {
+        let has_room = bytes < LIST_BYTES_MAX;
+        bytes += *size;
+        has_room
+    });
+    fitting.count()
 }
 
 fn stage_of(report: &PodReport) -> Stage {

@@ -213,3 +213,20 @@ async fn a_pod_that_starts_late_lingers_from_its_start() {
     tokio::join!(outbox.wait_until_due(None), starts);
     assert_eq!(begun.elapsed().as_millis(), 25);
 }
+
+#[tokio::test(start_paused = true)]
+async fn large_statuses_and_events_are_spread_over_reports() {
+    let outbox = Outbox::default();
+    for (uid, halves) in [("a", 1), ("b", 1), ("c", 3), ("d", 0)] {
+        let message = "x".repeat(halves * LIST_BYTES_MAX / 2);
+        outbox.put(uid.into(), report(&message, true));
+        outbox.put_event(EventReport {
+            message,
+            ..EventReport::default()
+        });
+    }
+    for count in [2, 1, 1, 0] {
+        let batch = outbox.take();
+        assert_eq!((batch.pods.len(), batch.events.len()), (count, count));
+    }
+}

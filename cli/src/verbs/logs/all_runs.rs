@@ -15,8 +15,9 @@ use bosun_proto::core_v1::{ContainerStatus, Pod};
 use bosun_proto::{Key, Kind, Object, Resource as _};
 use bytes::{Bytes, BytesMut};
 use futures::{StreamExt as _, stream};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::search::Search;
 use super::{Args, past_run};
@@ -24,6 +25,8 @@ use crate::verbs::ownership::{parse_pod_or_owner, pod_controllers, pods_of};
 
 /// How many containers are read at once.
 const READERS_MAX: usize = 32;
+/// How many runs are read from the archive at once. They share its link, and the server holds each in memory.
+const ARCHIVE_READERS_MAX: usize = 4;
 /// How much output can be put in order, in bytes.
 const BYTES_MAX: usize = 512 << 20;
 /// How much is printed at once, in bytes.
@@ -75,7 +78,7 @@ pub(super) async fn show(context: &CommandContext, client: &Client, args: &Args)
             reference(key.kind, &key.name)
         );
     }
-    let (outputs, failures) = gather(client, kept, &pods, args).await?;
+    let (outputs, failures) = gather(context, client, kept, &pods, args).await?;
     for failure in &failures {
         context.terminal.error(failure);
     }
@@ -117,6 +120,7 @@ async fn kept(
 
 /// What is kept, and from the nodes what is not, or not in full. Second: what could not be had.
 async fn gather(
+    context: &CommandContext,
     client: &Client,
     kept: Vec<Tail>,
     pods: &[Arc<Pod>],
@@ -130,6 +134,11 @@ async fn gather(
     let runs = pods
         .iter()
         .flat_map(|pod| last_runs(pod).map(move |run| (pod, run)));
+    let known: BTreeSet<Run> = pods
+        .iter()
+        .flat_map(|pod| last_runs(pod))
+        .chain(kept.keys().cloned())
+        .collect();
     let missing: Vec<(Run, LogOptions)> = runs
         .filter(|(_, run)| is_wanted(&run.1) && kept.get(run).is_none_or(|tail| tail.cut))
         .map(|(pod, run)| {
@@ -165,11 +174,77 @@ async fn gather(
             Err(error) => failures.push(format!("{pod}: {}", render_api(&error))),
         }
     }
-    let kept = kept.into_values();
-    outputs.extend(kept.map(|tail| Output::from((tail.pod, tail.container, tail.lines))));
+    let now = context.host.clock.wall();
+    let (cut, mut kept): (Vec<Tail>, Vec<Tail>) = kept
+        .into_values()
+        .partition(|tail| lacks_wanted_lines(tail, args.since, now));
+    kept.extend(complete(context, client, cut, &known, BYTES_MAX - bytes).await);
+    outputs.extend(
+        kept.into_iter()
+            .map(|tail| Output::from((tail.pod, tail.container, tail.lines))),
+    );
     // Lines of one moment stay in this order.
     outputs.sort_by(|a, b| (&a.pod, &a.container).cmp(&(&b.pod, &b.container)));
     Ok((outputs, failures))
+}
+
+/// Whether lines were cut off a run that may be younger than `since`.
+fn lacks_wanted_lines(tail: &Tail, since: Option<Duration>, now: WallTime) -> bool {
+    let first_word = tail.lines.split(u8::is_ascii_whitespace).next();
+    let begin = first_word.and_then(|word| std::str::from_utf8(word).ok()?.parse::<WallTime>().ok());
+    let age = begin.and_then(|begin| (now - begin).to_std().ok());
+    tail.cut && since.is_none_or(|since| age.unwrap_or_default() <= since)
+}
+
+/// Reads cut runs again, up to `room` bytes in all, and warns of each run that stays cut. The call for logs waits for a slow archive,
+/// while the call for retained logs does not.
+async fn complete(
+    context: &CommandContext,
+    client: &Client,
+    cut: Vec<Tail>,
+    known: &BTreeSet<Run>,
+    mut room: usize,
+) -> Vec<Tail> {
+    let reading = cut.into_iter().map(|tail| async move {
+        let lines = match options_for_run(&tail, known) {
+            Some(options) => read(client, options).await.ok(),
+            None => None,
+        };
+        (tail, lines)
+    });
+    let mut reading = stream::iter(reading).buffered(ARCHIVE_READERS_MAX);
+    let mut tails = Vec::new();
+    while let Some((mut tail, lines)) = reading.next().await {
+        if let Some(lines) = lines.filter(|lines| lines.len() <= room && extends(lines, &tail)) {
+            room -= lines.len();
+            (tail.lines, tail.cut) = (lines, false);
+        } else {
+            context.terminal.warning(&format!(
+                "{}/{}: only the last lines of run {} are included: the rest was not archived, is too large or did not arrive",
+                tail.pod, tail.container, tail.run
+            ));
+        }
+        tails.push(tail);
+    }
+    tails
+}
+
+/// The request for the whole output of a run. Only the last two runs of a container can be requested.
+fn options_for_run(tail: &Tail, known: &BTreeSet<Run>) -> Option<LogOptions> {
+    let run = |number: u32| (tail.pod_uid.clone(), tail.container.clone(), number);
+    let later_runs = known
+        .range(run(tail.run.saturating_add(1))..=run(u32::MAX))
+        .count();
+    (later_runs <= 1).then(|| LogOptions {
+        previous: later_runs == 1,
+        timestamps: true,
+        ..LogOptions::of(&tail.namespace, &tail.pod, &tail.container)
+    })
+}
+
+/// Whether `lines` are more of the same run. A request names no uid, so a newer pod of that name may have answered.
+fn extends(lines: &[u8], tail: &Tail) -> bool {
+    lines.len() > tail.lines.len() && lines.ends_with(&tail.lines)
 }
 
 /// Why there is no output of some of a pod's containers.
@@ -289,6 +364,27 @@ fn print(context: &CommandContext, args: &Args, outputs: &[Output]) -> Result<()
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_cut_run_is_requested_again_and_only_its_own_output_is_accepted() {
+        let tail = |run| Tail {
+            pod_uid: "u".into(),
+            run,
+            lines: "2026-01-01T00:00:00Z end\n".into(),
+            cut: true,
+            ..Tail::default()
+        };
+        let now: WallTime = "2026-01-01T00:00:10Z".parse().unwrap();
+        let lacks = |since: Option<u64>| lacks_wanted_lines(&tail(0), since.map(Duration::from_secs), now);
+        assert_eq!([None, Some(11), Some(9)].map(lacks), [true, true, false]);
+        let runs = [("u", 0), ("u", 1), ("u", 2), ("v", 3)];
+        let known = BTreeSet::from(runs.map(|(uid, run)| (uid.to_owned(), String::new(), run)));
+        let previous = |run| options_for_run(&tail(run), &known).map(|options| options.previous);
+        assert_eq!([0, 1, 2].map(previous), [None, Some(true), Some(false)]);
+        assert!(extends(b"more\n2026-01-01T00:00:00Z end\n", &tail(0)));
+        assert!(!extends(b"more\n2026-01-02T00:00:00Z end\n", &tail(0)));
+        assert!(!extends(&tail(0).lines, &tail(0)));
+    }
 
     #[test]
     fn lines_of_several_pods_are_put_in_the_order_of_their_times() {

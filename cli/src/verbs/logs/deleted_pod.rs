@@ -39,7 +39,7 @@ fn last_runs(retained_logs: &[Tail]) -> BTreeMap<&str, &Tail> {
 pub(super) fn describe_end(name: &str, retained_logs: &[Tail]) -> String {
     let ends = last_runs(retained_logs).into_iter().map(|(container, tail)| {
         let cut = if tail.cut {
-            ", and only its last lines were kept"
+            ", and only its last lines are shown unless an archive returns the rest"
         } else {
             ""
         };
@@ -111,7 +111,7 @@ mod tests {
         ];
         assert_eq!(
             describe_end("x", &retained_logs),
-            "pod x is gone; a ended with exit code 3 (Error), and only its last lines were kept; b ended with exit code 4 (Error)"
+            "pod x is gone; a ended with exit code 3 (Error), and only its last lines are shown unless an archive returns the rest; b ended with exit code 4 (Error)"
         );
         let spec = pod_from_logs(&retained_logs).spec.unwrap();
         let names: Vec<_> = spec.containers.iter().map(|container| &*container.name).collect();

@@ -3,7 +3,7 @@
 import {learnTime} from './format.js';
 
 const SESSION = 'bosun-session';
-/** How long a server may take to answer, in milliseconds. An election takes less. */
+/** How long a server may send no byte of its answer, in milliseconds. An election takes less. */
 const ANSWER_TIMEOUT = 15_000;
 
 /** What the server has refused, or why it could not be asked. */
@@ -37,17 +37,37 @@ export const forgetSession = () => localStorage.removeItem(SESSION);
 
 export const hasSession = () => token() !== null;
 
-export const get = (path) => send('GET', path).then((response) => response.json());
-export const getText = (path) => send('GET', path).then((response) => response.text());
-export const post = (path, body) => send('POST', path, body).then((response) => response.json());
+export const get = (path) => send('GET', path).then(JSON.parse);
+export const getText = (path) => send('GET', path);
+export const post = (path, body) => send('POST', path, body).then(JSON.parse);
 export const patch = (path, body) => send('PATCH', path, body, 'application/merge-patch+json');
 /** Changes an object by a list of operations (RFC 6902). */
 export const operate = (path, operations) => send('PATCH', path, operations, 'application/json-patch+json');
 export const remove = (path) => send('DELETE', path, {propagationPolicy: 'Background'});
 
+/** The text of the answer, however long it takes while bytes arrive. */
 async function send(method, path, body, type = 'application/json') {
-  const signal = AbortSignal.timeout(ANSWER_TIMEOUT);
-  return answer(path, {method, signal, headers: body && {'content-type': type}, body: body && JSON.stringify(body)});
+  const request = new AbortController();
+  const giveUp = () => request.abort(new DOMException('the server has not answered in time', 'TimeoutError'));
+  let timer = setTimeout(giveUp, ANSWER_TIMEOUT);
+  const restartTimer = () => {
+    clearTimeout(timer);
+    timer = setTimeout(giveUp, ANSWER_TIMEOUT);
+  };
+  try {
+    const headers = body && {'content-type': type};
+    const response = await answer(path, {method, signal: request.signal, headers, body: body && JSON.stringify(body)});
+    if (!response.body) return '';
+    restartTimer();
+    let text = '';
+    for await (const piece of textOf(response)) {
+      restartTimer();
+      text += piece;
+    }
+    return text;
+  } finally {
+    clearTimeout(timer);
+  }
 }
 
 async function answer(path, options) {

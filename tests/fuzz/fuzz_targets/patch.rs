@@ -4,10 +4,10 @@
 use std::sync::LazyLock;
 
 use bosun_core::admission::{Patch, PatchType, ServerSideApply, patched, server_side_apply};
-use bosun_core::unknown_fields::UnknownFields;
 use bosun_core::managed_fields::FieldManager;
 use bosun_core::stamp::Stamp;
 use bosun_core::state::{Command, Machine, NO_REQUEST, Snapshot, Write};
+use bosun_core::unknown_fields::UnknownFields;
 use bosun_proto::{Object, Time};
 use libfuzzer_sys::fuzz_target;
 use serde_json::json;

@@ -51,7 +51,7 @@ const ALLOWED: [(&str, &str); 33] = [
 const BELOW_CLI: &str = "chaos client control-plane controllers core features host identity images images-testing local-cluster network node-agent \
                          proto raft runtime scheduler yaml";
 const UNSAFE: &str = "node-agent/linux";
-/// A workspace of its own, with versions of its own.
+/// The macro of libFuzzer exports functions, which counts as unsafe code.
 const FUZZ: &str = "tests/fuzz";
 /// Any crate may use these, but only for its tests.
 const FOR_TESTS: [&str; 4] = [
@@ -219,7 +219,7 @@ fn the_core_stays_pure() {
 #[test]
 fn versions_are_named_in_one_place() {
     let mut found = Vec::new();
-    for (folder, _) in ALLOWED.into_iter().filter(|(folder, _)| *folder != FUZZ) {
+    for (folder, _) in ALLOWED {
         let path = format!("{folder}/Cargo.toml");
         for other in dependencies(&read(&path)) {
             if !other.text.contains("workspace = true") && !other.text.starts_with('[') {

@@ -14,7 +14,7 @@ use bosun_proto::api::Tail;
 use bosun_proto::core_v1::{ContainerStatus, Pod};
 use bosun_proto::{Key, Kind, Object, Resource as _};
 use bytes::{Bytes, BytesMut};
-use futures::{StreamExt as _, stream};
+use futures::{Stream, StreamExt as _, stream};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,6 +27,10 @@ use crate::verbs::ownership::{parse_pod_or_owner, pod_controllers, pods_of};
 const READERS_MAX: usize = 32;
 /// How many runs are read from the archive at once. They share its link, and the server holds each in memory.
 const ARCHIVE_READERS_MAX: usize = 4;
+/// A read that lasts this long in vain shows that the archive hangs. The server waits 8 s for it, and then sends the last lines.
+const ARCHIVE_STALL: Duration = Duration::from_secs(7);
+/// How many cut runs the warning names.
+const RUNS_NAMED_MAX: usize = 3;
 /// How much output can be put in order, in bytes.
 const BYTES_MAX: usize = 512 << 20;
 /// How much is printed at once, in bytes.
@@ -196,37 +200,64 @@ fn lacks_wanted_lines(tail: &Tail, since: Option<Duration>, now: WallTime) -> bo
     tail.cut && since.is_none_or(|since| age.unwrap_or_default() <= since)
 }
 
-/// Reads cut runs again, up to `room` bytes in all, and warns of each run that stays cut. The call for logs waits for a slow archive,
+/// Reads cut runs again, up to `room` bytes in all, and warns if any stay cut. The call for logs waits for a slow archive,
 /// while the call for retained logs does not.
 async fn complete(
     context: &CommandContext,
     client: &Client,
-    cut: Vec<Tail>,
+    mut tails: Vec<Tail>,
     known: &BTreeSet<Run>,
-    mut room: usize,
+    room: usize,
 ) -> Vec<Tail> {
-    let reading = cut.into_iter().map(|tail| async move {
-        let lines = match options_for_run(&tail, known) {
-            Some(options) => read(client, options).await.ok(),
-            None => None,
+    let requests: Vec<_> = tails.iter().map(|tail| options_for_run(tail, known)).collect();
+    let reading = stream::iter(requests).map(|options| async move {
+        let began = context.host.clock.instant();
+        let lines = match options {
+            Some(options) => read(client, options).await.unwrap_or_default(),
+            None => Bytes::new(),
         };
-        (tail, lines)
+        (lines, context.host.clock.instant() - began)
     });
-    let mut reading = stream::iter(reading).buffered(ARCHIVE_READERS_MAX);
-    let mut tails = Vec::new();
-    while let Some((mut tail, lines)) = reading.next().await {
-        if let Some(lines) = lines.filter(|lines| lines.len() <= room && extends(lines, &tail)) {
-            room -= lines.len();
-            (tail.lines, tail.cut) = (lines, false);
-        } else {
-            context.terminal.warning(&format!(
-                "{}/{}: only the last lines of run {} are included: the rest was not archived, is too large or did not arrive",
-                tail.pod, tail.container, tail.run
-            ));
-        }
-        tails.push(tail);
+    fill_in(&mut tails, reading.buffered(ARCHIVE_READERS_MAX), room).await;
+    if let Some(warning) = cut_warning(&tails) {
+        context.terminal.warning(&warning);
     }
     tails
+}
+
+/// Gives each run its whole output, until one does not fit or the archive hangs. `reads` has the lines and the duration of each read.
+async fn fill_in(
+    tails: &mut [Tail],
+    mut reads: impl Stream<Item = (Bytes, Duration)> + Unpin,
+    mut room: usize,
+) {
+    for tail in tails {
+        let (lines, duration) = reads.next().await.unwrap_or_default();
+        let is_whole = extends(&lines, tail);
+        if is_whole && lines.len() <= room {
+            room -= lines.len();
+            (tail.lines, tail.cut) = (lines, false);
+        } else if is_whole || duration >= ARCHIVE_STALL {
+            break;
+        }
+    }
+}
+
+/// One warning for all runs that are cut, because a wide Job has thousands.
+fn cut_warning(tails: &[Tail]) -> Option<String> {
+    let cut = tails.iter().filter(|tail| tail.cut);
+    let more = cut.clone().count().saturating_sub(RUNS_NAMED_MAX);
+    let mut names: Vec<String> = cut
+        .take(RUNS_NAMED_MAX)
+        .map(|tail| format!("{}/{} run {}", tail.pod, tail.container, tail.run))
+        .collect();
+    names.extend((more > 0).then(|| format!("and {more} more")));
+    (!names.is_empty()).then(|| {
+        format!(
+            "only the last lines are included of {}: the rest was not archived, is too large or did not arrive",
+            names.join(", ")
+        )
+    })
 }
 
 /// The request for the whole output of a run. Only the last two runs of a container can be requested.
@@ -384,6 +415,32 @@ mod tests {
         assert!(extends(b"more\n2026-01-01T00:00:00Z end\n", &tail(0)));
         assert!(!extends(b"more\n2026-01-02T00:00:00Z end\n", &tail(0)));
         assert!(!extends(&tail(0).lines, &tail(0)));
+    }
+
+    #[tokio::test]
+    async fn reading_ends_at_a_run_that_does_not_fit_or_hangs() {
+        for last in [("more than there is room for, end", 0), ("end", 8)] {
+            let mut tails = [0, 1, 2, 3, 4].map(|run| Tail {
+                pod: "p".into(),
+                container: "c".into(),
+                run,
+                lines: "end".into(),
+                cut: true,
+                ..Tail::default()
+            });
+            // Neither a run that was not archived nor a slow download ends the reading.
+            let reads = [("end", 0), ("the end", 60), last, ("the end", 0), ("the end", 0)];
+            let reads = reads.map(|(lines, seconds)| (Bytes::from(lines), Duration::from_secs(seconds)));
+            let mut reads = stream::iter(reads);
+            fill_in(&mut tails, &mut reads, 30).await;
+            assert_eq!(reads.count().await, 2, "{last:?}");
+            let warning = cut_warning(&tails).unwrap();
+            assert!(
+                warning.contains("of p/c run 0, p/c run 2, p/c run 3, and 1 more:"),
+                "{warning}"
+            );
+            assert_eq!(cut_warning(&tails[1..2]), None);
+        }
     }
 
     #[test]

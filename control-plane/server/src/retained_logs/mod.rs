@@ -209,7 +209,8 @@ impl RetainedLogs {
         let download = match &self.archive {
             Some(archive) if retained_log.cut => match archive.open(retained_log, FOUND_BYTES_MAX).await {
                 Err(problem) if last_lines.is_empty() => return Err(Refusal::Unavailable(problem)),
-                opened => opened.ok().flatten(),
+                Err(problem) => Some(future::err(problem).boxed()),
+                Ok(download) => download,
             },
             _ => None,
         };
@@ -217,11 +218,14 @@ impl RetainedLogs {
         let (request, now) = (request.clone(), self.host.clock.wall());
         let selected = download.map(move |whole| match whole {
             Err(problem) if last_lines.is_empty() => Err(Refusal::Unavailable(problem)),
-            whole => Ok(selection::select_lines(
-                &whole.unwrap_or(last_lines),
-                &request,
-                now,
-            )),
+            Err(problem) => {
+                tracing::warn!(
+                    problem,
+                    "cannot read output from the object store; the client gets only the last lines"
+                );
+                Ok(selection::select_lines(&last_lines, &request, now))
+            }
+            Ok(whole) => Ok(selection::select_lines(&whole, &request, now)),
         });
         Ok(Some(selected.boxed()))
     }

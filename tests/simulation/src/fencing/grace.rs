@@ -5,6 +5,7 @@ use std::time::Duration;
 use bosun_control_plane::heartbeats::{CHECK_INTERVAL, Sessions};
 use bosun_control_plane::{NodeTimeouts, SharedValue, TimeoutSettings};
 use bosun_core::kinds::node;
+use bosun_core::plan::Note;
 use bosun_proto::core_v1::Node;
 use bosun_raft::QuorumContact;
 use tokio::time::Instant;
@@ -12,15 +13,18 @@ use tokio::time::Instant;
 use super::leader::Leader;
 use super::state::{self, NODE, State};
 
-/// Lets the monitor check so many times, and commits what it proposes.
-fn check(leader: &mut Leader, state: &mut State, times: u32) {
+/// Lets the monitor check so many times, and commits what it proposes. Returns its Events.
+fn check(leader: &mut Leader, state: &mut State, times: u32) -> Vec<Note> {
+    let mut notes = Vec::new();
     for _ in 0..times {
         leader.view.0.lock().state = SharedValue::new(state.snapshot());
-        for (writes, outcome) in leader.run_monitor() {
-            outcome.send(state.apply(writes)).expect("the monitor waits");
+        for (plan, outcome) in leader.run_monitor() {
+            notes.extend(plan.notes);
+            outcome.send(state.apply(plan.writes)).expect("the monitor waits");
         }
         leader.view.0.lock().instant += CHECK_INTERVAL;
     }
+    notes
 }
 
 fn regain_contact(leader: &Leader, gap: Duration) {
@@ -82,4 +86,34 @@ fn a_node_that_joins_just_before_a_gap_gets_the_grace_period() {
             );
         }
     }
+}
+
+#[test]
+fn an_event_says_why_the_pods_of_a_silent_node_wait() {
+    let mut state = State::new();
+    let mut leader = Leader::new(
+        state.snapshot(),
+        Sessions::default(),
+        TimeoutSettings::default(),
+        Instant::now(),
+    );
+    regain_contact(&leader, Duration::ZERO);
+    check(&mut leader, &mut state, 1);
+    join(&leader, &mut state, 0);
+    for _ in 0..8 {
+        // Without a second node, all nodes would be silent.
+        leader
+            .leases
+            .begin_session("other", "boot", String::new())
+            .unwrap();
+        check(&mut leader, &mut state, 5);
+    }
+
+    regain_contact(&leader, Duration::from_secs(5));
+    let notes = check(&mut leader, &mut state, 3);
+    let [note] = notes.as_slice() else {
+        panic!("{notes:?}")
+    };
+    assert_eq!((&*note.about.name, &*note.reason), (NODE, "ReplacementDelayed"));
+    assert!(note.message.contains("had lost contact"), "{note:?}");
 }

@@ -11,7 +11,7 @@ use bosun_control_plane::heartbeats::{
     CHECK_INTERVAL, Leases, NodeMonitor, RaftView, Sessions, TimeoutSettings, leader_answer,
 };
 use bosun_core::plan::Plan;
-use bosun_core::state::{Snapshot, Write};
+use bosun_core::state::Snapshot;
 use bosun_host::{Clock, WallTime};
 use bosun_node_agent::session::heartbeat_protocol::Failure;
 use bosun_proto::Time;
@@ -23,8 +23,8 @@ use futures::future::LocalBoxFuture;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// Writes of the monitor, and where to say whether they were applied.
-pub(crate) type Proposal = (Vec<Write>, oneshot::Sender<bool>);
+/// A plan of the monitor, and where to say whether it was applied.
+pub(crate) type Proposal = (Plan, oneshot::Sender<bool>);
 
 /// The code that runs in one term of a leader.
 pub(crate) struct Leader {
@@ -85,7 +85,7 @@ async fn monitor(
 ) {
     let execute = |plan: Plan| {
         let (sender, is_applied) = oneshot::channel();
-        proposals.lock().push((plan.writes, sender));
+        proposals.lock().push((plan, sender));
         is_applied.map(Result::unwrap_or_default).boxed()
     };
     let mut monitor = NodeMonitor::new(&*view, &sessions, &*view, &execute);

@@ -344,8 +344,8 @@ fn monitor(world: &mut World, place: usize) {
     let proposals = &mut world.servers[place].office.as_mut().expect("it leads").proposals;
     proposals.extend(proposed);
     let due: Vec<_> = proposals.extract_if(.., |(_, at)| *at <= now).collect();
-    for ((writes, outcome), _) in due {
-        let is_applied = can_commit(world, place) && commit(world, place, writes);
+    for ((plan, outcome), _) in due {
+        let is_applied = can_commit(world, place) && commit(world, place, plan.writes);
         outcome.send(is_applied).expect("the monitor waits");
     }
 }

@@ -98,7 +98,7 @@ pub(super) fn warning(snapshot: &Snapshot, object: &Object) -> Option<String> {
         return None;
     }
     let subject = if spec.host_pid && may_run_processes(snapshot) {
-        "a host process with hostPID".to_owned()
+        "a pod with hostPID that runs as a host process, or without a writable cgroup freezer,".to_owned()
     } else {
         let unable = snapshot
             .all::<Node>(None)

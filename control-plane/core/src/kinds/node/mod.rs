@@ -274,7 +274,8 @@ pub fn follows_node_loss_policies(node: &Node) -> bool {
     declares(node, NODE_LOSS_POLICIES)
 }
 
-/// Whether the node could pause a pod with this spec. Host processes need a PID namespace of their own for that.
+/// Whether the node is known to be able to pause a pod with this spec. Host processes need a PID namespace of their own for that.
+/// Without an engine, an image with `hostPID` needs a writable cgroup freezer, and no node declares whether it has one.
 pub fn can_pause(node: &Node, spec: &bosun_proto::core_v1::PodSpec) -> bool {
     !(declares(node, CANNOT_PAUSE) || (spec.host_pid && runs_processes(node)))
 }

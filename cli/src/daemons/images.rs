@@ -131,3 +131,56 @@ impl RegistryOptions {
         mirrors.map_err(|problem| UsageError::new(format!("BOSUN_REGISTRY_MIRROR: {problem}")))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use bosun_host_testing::SimulatedDisk;
+    use clap::FromArgMatches as _;
+
+    fn parse(line: &str) -> RegistryOptions {
+        let command = RegistryOptions::augment_args(clap::Command::new("agent").no_binary_name(true));
+        let matches = command.try_get_matches_from(line.split_whitespace()).unwrap();
+        RegistryOptions::from_arg_matches(&matches).unwrap()
+    }
+
+    #[test]
+    fn by_default_only_clusters_on_loopback_take_images_from_docker() {
+        let up = |line: &str, listen: &str| parse(line).for_cluster_at(listen.parse().unwrap());
+        let temporary = |line: &str| parse(line).for_temporary_cluster(&Environment::default());
+        let usual = Some(DOCKER_SOCKET);
+        for (options, docker_host, expected) in [
+            (parse(""), None, None),
+            (temporary(""), None, usual),
+            (temporary("--local-images=false"), None, None),
+            (temporary(""), Some("unix:///own.sock"), Some("/own.sock")),
+            (temporary(""), Some("tcp://192.0.2.1:2375"), None),
+            (up("", "127.0.0.1:7600"), None, usual),
+            (up("", "[::1]:7600"), None, usual),
+            (up("", "0.0.0.0:7600"), None, None),
+            (up("", "192.0.2.1:7600"), None, None),
+            (up("--local-images", "0.0.0.0:7600"), None, usual),
+        ] {
+            let environment = Environment {
+                docker_host: docker_host.map(str::to_owned),
+                ..Environment::default()
+            };
+            let settings = options.settings(&environment, &SimulatedDisk::new(), Path::new("/data"));
+            assert_eq!(
+                settings.unwrap().local_docker,
+                expected.map(PathBuf::from),
+                "{options:?} {docker_host:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn every_option_is_passed_on_to_agents() {
+        let all = "--registry-mirror=https://mirror.example --registry-mirror=private.example=none \
+                   --insecure-registry=plain.example:5000 --registry-ca=/first.pem --registry-ca=/second.pem \
+                   --image-dir=/images --local-images=false";
+        for line in ["", all] {
+            assert_eq!(parse(line).words().join(" "), line);
+        }
+    }
+}

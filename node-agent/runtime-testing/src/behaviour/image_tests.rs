@@ -5,13 +5,14 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bosun_images_testing::{Layer, TestImage};
+use bosun_runtime::images::{Progress, Request};
 use bosun_runtime::{
-    ContainerDevice, ContainerSpec, DeviceEdits, DeviceHook, ExecRequest, HostPathKind, LogRequest, Mount,
-    MountSource, Propagation, Runtime, Seccomp, StopSignal, StreamRequest, User,
+    Cleanup, ContainerDevice, ContainerSpec, DeviceEdits, DeviceHook, ExecRequest, HostPathKind, LogRequest,
+    Mount, MountSource, Propagation, Runtime, Seccomp, StopSignal, StreamRequest, User,
 };
 
 use super::ticks::until;
-use super::{Rig, logs};
+use super::{Rig, id, logs};
 
 /// Prints what a process is and sees. Leaves out what depends on how the image is stored, and on the version of containerd, and
 /// the two signals that glibc reserves.
@@ -175,6 +176,35 @@ pub async fn without_a_device_filter_the_node_isolates_no_pods(rig: &mut Rig) {
             .exit_code,
         1
     );
+}
+
+pub async fn an_image_is_collected_only_after_its_pod_is_gone(rig: &mut Rig) {
+    // No container starts, so only the pod holds the image.
+    rig.prepare(&id("p", 0)).await;
+    let store = rig.runtime().image_store().unwrap();
+    let request = Request {
+        name: rig.image.to_owned(),
+        ..Request::default()
+    };
+    let image = store.get(request, &Progress::default()).await.unwrap();
+    let layer = image.layers_directory.join(&image.layers[0]);
+    let lock = std::fs::File::open(&image.lock).unwrap();
+    let forget_last_use = || lock.set_modified(std::time::UNIX_EPOCH).unwrap();
+    forget_last_use();
+    store.collect(Duration::ZERO).await;
+    assert!(layer.exists());
+
+    rig.runtime().clean_up(Cleanup::Pod("p".into()));
+    // One collection may not be enough: a process that another check has just forked shares the lock until its exec.
+    until("the image is collected", || {
+        let is_present = layer.exists();
+        if is_present {
+            forget_last_use();
+            rig.runtime().clean_up(Cleanup::UnusedImages);
+        }
+        !is_present
+    })
+    .await;
 }
 
 pub async fn a_command_gets_no_descriptor_of_the_launcher(rig: &mut Rig) {

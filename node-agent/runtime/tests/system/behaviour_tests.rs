@@ -95,6 +95,7 @@ mod builtin {
         image_tests::containers_are_as_with_containerd,
         image_tests::the_node_says_that_it_isolates_pods_that_have_a_network,
         image_tests::only_its_own_devices_can_be_opened,
+        image_tests::an_image_is_collected_only_after_its_pod_is_gone,
         image_tests::an_image_that_points_at_the_node_does_not_start,
         image_tests::a_container_whose_image_was_not_prepared_does_not_run_on_the_host,
         image_tests::each_run_begins_with_the_files_of_its_image,

@@ -2,6 +2,7 @@
 
 use std::process::Command;
 
+use bosun_proto::pod_runtime::{FROM_IMAGE, PULLING};
 use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
@@ -175,7 +176,7 @@ fn a_pod_shows_its_usage_and_has_a_terminal_in_a_browser_with_a_link() {
 }
 
 #[test]
-fn a_silent_container_is_not_loading() {
+fn a_silent_container_is_not_loading_and_a_pull_shows_its_progress() {
     let browser = browser();
     let cluster = Cluster::up();
     cluster.apply(pod("silent", WAIT));
@@ -183,6 +184,28 @@ fn a_silent_container_is_not_loading() {
     let mut tab = overview(browser, &cluster);
     tab.go("#/pods/default/silent")
         .shows(&["It has written nothing yet."]);
+
+    // No agent has this pod, so the test reports its status.
+    let mut large = job("large", "true");
+    large["spec"]["template"]["spec"]["nodeName"] = json!("absent");
+    cluster.apply(large);
+    cluster.wait_field("job/large", ".status.active", "1");
+    let name = cluster.ok("get pods -l job-name=large -o jsonpath={.items[0].metadata.name}");
+    let name = name.trim();
+    let progress = format!("{PULLING} busybox: 1 of 5 MB");
+    let waiting = json!({"reason": "ContainerCreating", "message": progress});
+    let report = json!({"status": {
+        "conditions": [{"type": FROM_IMAGE, "status": "True"}],
+        "containerStatuses": [{"name": "main", "state": {"waiting": waiting}}],
+    }});
+    let path = format!("/api/v1/namespaces/default/pods/{name}/status");
+    tab.evaluate(&format!(
+        "import('/ui/api.js').then((api) => api.patch('{path}', {report}))"
+    ));
+    tab.go("#/jobs/default/large")
+        .shows(&[&format!("Starting {progress}")]);
+    tab.go(&format!("#/pods/default/{name}"))
+        .shows(&[&format!("Pending {progress}"), "from its image"]);
 }
 
 #[test]

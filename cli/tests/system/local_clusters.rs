@@ -38,6 +38,13 @@ fn only_host_processes_are_the_owner(start: fn(&TestDirectory, &str) -> Program)
     for said in [run("logs stays"), in_exec] {
         assert!(said.contains("403 Forbidden"), "{said}");
     }
+    // `bosun cp` reaches the files of the image, in both directions.
+    let content = b"\0\xff\r\n";
+    run(&format!("cp {} stays:/tmp/copied", place.file("sent", content)));
+    let received = place.path("received");
+    run(&format!("cp stays:/tmp {}", received.display()));
+    assert_eq!(std::fs::read(received.join("copied")).expect("a copy"), content);
+    assert!(received.join("asked").exists());
     let mut on_host = job("host", &ask);
     on_host["spec"]["template"]["spec"]["runtimeClassName"] = json!("bosun-host");
     let said = run(&format!("run {}", place.file("job.yaml", on_host.to_string())));

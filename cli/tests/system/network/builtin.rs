@@ -227,7 +227,11 @@ fn a_private_network_changes_nothing_on_the_machine_and_outlasts_agent_and_super
         "0"
     );
     team.lab.hub.run("kill -KILL $(cat /run/up/agent/supervisor.pid)");
-    team.pods(&[("b", 1)], IMAGE);
+    // The machine has no route to the pod, yet the agent's HTTP probe has to reach it.
+    let server = web_server(team.port).replace("tcpSocket: {", "httpGet: {path: /index.html, ");
+    assert!(server.contains("httpGet"), "{server}");
+    team.apply("v1", "Pod", "b", &format!("spec: {{{IMAGE}, {server}}}"));
+    team.bosun("wait --for condition=Ready --timeout 90s pods --all");
     team.service("");
     team.expect_answers("a", "web", "a b");
 }

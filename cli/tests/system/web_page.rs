@@ -187,7 +187,7 @@ fn a_silent_container_is_not_loading_and_a_pull_shows_its_progress() {
 
     // No agent has this pod, so the test reports its status.
     let mut large = job("large", "true");
-    large["spec"]["template"]["spec"]["nodeName"] = json!("absent");
+    large["spec"]["template"]["spec"]["schedulerName"] = json!("absent");
     cluster.apply(large);
     cluster.wait_field("job/large", ".status.active", "1");
     let name = cluster.ok("get pods -l job-name=large -o jsonpath={.items[0].metadata.name}");

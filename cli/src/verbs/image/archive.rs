@@ -28,11 +28,12 @@ impl Archive {
     pub(super) fn open(context: &CommandContext, path: &Path) -> Result<Self> {
         let unreadable = || format!("cannot read {}", path.display());
         let file = if path != Path::new("-") {
+            let advice = "for an image of Docker, try: docker save IMAGE | bosun image load -";
             context
                 .host
                 .disk
                 .open(path, OpenMode::Read)
-                .with_context(unreadable)?
+                .with_context(|| format!("{} ({advice})", unreadable()))?
         } else if io::stdin().is_terminal() {
             return Err(UsageError::new(
                 "standard input is a terminal; try: docker save IMAGE | bosun image load -",

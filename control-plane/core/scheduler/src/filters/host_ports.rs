@@ -1,5 +1,7 @@
 //! Are the pod's host ports free on the node?
 
+use bosun_core::kinds::node;
+
 use super::super::node_info::NodeInfo;
 use super::super::pod_requirements::{HostPort, PodRequirements};
 use super::Objection;
@@ -7,7 +9,10 @@ use super::Objection;
 /// One reason, however many ports collide.
 pub(super) fn explain(requirements: &PodRequirements<'_>, node_info: &NodeInfo<'_>) -> Option<Objection> {
     let port = taken_port(requirements, node_info)?;
-    Some(Objection::Borrowed(if port.is_of_process() {
+    let gets_image = requirements.image_need.gets_image(node::runtime(node_info.node)) == Some(true);
+    Some(Objection::Borrowed(if port.is_of_process() && gets_image {
+        "node(s) had no network for pods, which needs root, and another pod had one of the containerPorts"
+    } else if port.is_of_process() {
         "node(s) ran pods as processes, and another pod had one of the containerPorts"
     } else {
         "node(s) didn't have free ports for the requested pod ports"

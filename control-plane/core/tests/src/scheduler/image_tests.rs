@@ -78,6 +78,19 @@ fn placement_and_warnings_follow_from_how_the_node_would_run_the_pod() {
 }
 
 #[test]
+fn a_pod_says_why_it_shares_the_ports_of_its_node() {
+    for (of_container, reason) in [("", "needs root"), ("command: [x],", "as processes")] {
+        let mut fixture = with_node("process", &[MIXED_RUNTIME]);
+        deploy(&mut fixture, of_container, "");
+        fixture.settle();
+        let pods = fixture.pods();
+        let waiting = pods.iter().find(|pod| pod::needs_node(pod)).unwrap();
+        let message = &waiting.status.as_ref().unwrap().conditions[0].message;
+        assert!(message.contains(reason), "{message}");
+    }
+}
+
+#[test]
 fn a_pod_frees_its_ports_when_the_agent_gives_it_its_image() {
     let mut fixture = with_node("process", &[MIXED_RUNTIME, IMAGE_ADDRESSES]);
     deploy(&mut fixture, "command: [nginx],", "");

@@ -286,11 +286,14 @@ pub async fn a_pause_cancels_a_command_that_starts_slowly(rig: &mut Rig) {
     rig.start(&spec).await;
     rig.started().await;
     rig.exec(&spec.id, &["ln", "-s", &link, "/l"]).await.unwrap();
+    // The lease must expire before the time limit of the command's start.
+    let rest = Duration::from_mins(1);
+    rig.clock.go_ahead(LEASE.saturating_sub(rest));
     let slow = async { rig.exec(&spec.id, &["missing"]).await.unwrap_err() };
     let expire = async {
         let until_starting = "until ps | grep -q 'launch-[c]ontainer'; do :; done";
         rig.exec(&spec.id, &["sh", "-c", until_starting]).await.unwrap();
-        rig.clock.go_ahead(LEASE);
+        rig.clock.go_ahead(rest);
     };
     let (refusal, ()) = tokio::join!(slow, expire);
     assert!(refusal.contains("paused"), "{refusal}");

@@ -23,7 +23,7 @@ echo open $(ls /proc/self/fd); echo host $(hostname)
 grep -E '^(Uid|Gid|Cap|NoNewPrivs|Seccomp:|SigBlk)' /proc/self/status
 echo ignores $((0x$(awk '/SigIgn/ {print $2}' /proc/self/status) & 0x7fffffff))
 env
-awk '$5 != "/" && $5 !~ "^/sys/fs/cgroup(/unified)?$" {print "mount", $5, $6}' /proc/self/mountinfo | sed 's/,relatime//; /data/s/,no[a-z]*//g'
+awk '$5 != "/" && $5 !~ "^/sys/fs/cgroup(/unified)?$" {print "mount", $5, $6}' /proc/self/mountinfo | sed 's/,relatime//; /data/s/,nodev//'
 stat -c '%N %F %a %u %g %t %T' /dev/* / | grep -v /dev/core
 for path in /file /tmp/file /data/file /dev/shm/file /dev/stdout; do (: >>$path) && echo may write $path; done
 grep -q ' /data .* - overlay ' /proc/self/mountinfo && echo the volume is on overlayfs

@@ -9,17 +9,23 @@ use bosun_local_cluster::lab::{Lab, under_load, web_deployment, web_server};
 use crate::network::lab;
 
 /// Host processes, with the Deployment and the Service `web`. Also returns the address of the Service.
+///
+/// The first two nodes have a backend each. Further nodes join afterwards, because the scheduler chooses at random among equal nodes.
 fn lab_with_web(nodes: usize) -> (Lab, String) {
-    let lab = lab(&vec!["process"; nodes]);
+    let backends = nodes.min(2);
+    let mut lab = lab(&vec!["process"; backends]);
     assert_eq!(
         lab.nodes[0].run("nft list tables; ip -o link | grep -c bosun || true"),
         "0",
         "the network is not needed yet"
     );
     // Two host processes of one node cannot share the port.
-    let replicas = format!("replicas: {}", nodes.min(2));
+    let replicas = format!("replicas: {backends}");
     lab.apply("default", &web_deployment().replace("replicas: 2", &replicas));
     lab.hub.run("bosun rollout status deployment/web --timeout 60s");
+    for _ in backends..nodes {
+        lab.add_node("process", "true");
+    }
     lab.hub.until("bosun network check");
     let address = lab.field("service/web", ".spec.clusterIP") + ":80";
     (lab, address)

@@ -93,12 +93,18 @@ services:
     <<: *node
     hostname: node-3
     volumes: ["node-3:/var/lib/bosun", "invitation:/invitation:ro"]
-  # More nodes: docker compose up --scale node=5. They are named after their containers.
+  # More nodes: docker compose up --scale node=5. They are called node-4 and so on, and return with their data.
   node:
     <<: *node
     deploy: {replicas: 0}
-    # The overlay of a pod cannot be stored on the overlay of this container, so each gets a volume.
-    volumes: ["/var/lib/bosun", "invitation:/invitation:ro"]
+    # Compose tells a replica its number only by the name that Docker's DNS has for its address.
+    command:
+      - >-
+        number=$$(nslookup "$$(hostname -i)" | sed -n 's/.*[-_]node[-_]\([0-9]*\)\..*/\1/p' | head -n 1);
+        if [ -n "$$number" ]; then name=node-$$((number + 3)); else name=$$(hostname); fi;
+        export BOSUN_INVITATION="$$(cat /invitation/nodes)";
+        exec bosun agent --runtime ${BOSUN_RUNTIME:-mixed} --node-name "$$name" --data-dir "/var/lib/bosun/$$name"
+    volumes: ["more-nodes:/var/lib/bosun", "invitation:/invitation:ro"]
 
   # At the first start, invites the client. A server takes programs on its own loopback address for its owner.
   invitation:
@@ -147,3 +153,4 @@ volumes:
   node-1:
   node-2:
   node-3:
+  more-nodes:

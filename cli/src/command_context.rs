@@ -112,9 +112,7 @@ impl CommandContext {
     /// Says which cluster a command is about to change, if the user may expect another one.
     async fn tell_choice(&self) {
         if let Some(login) = &self.login {
-            let name = &login.name;
-            let message = format!("no server of yours runs on this machine; using the context {name}");
-            self.terminal.note(&message);
+            self.terminal.note(&format!("Using the context {}.", login.name));
         } else if !self.names_servers()
             && let LocalServer::OfOtherUser(uid) = self.local_server().await
         {
@@ -249,7 +247,17 @@ impl CommandContext {
         )?)
     }
 
-    /// A client for those addresses, with the key of the login. Nothing is dialled yet. If a request takes long because the cluster has no
+    /// Where an invited person or program reaches the servers: where the inviter's login does, because behind a port mapping the
+    /// `advertised` addresses lead nowhere.
+    pub(crate) fn addresses_for_clients(&self, advertised: Vec<String>) -> Result<Vec<String>> {
+        if self.login.is_some() {
+            self.addresses()
+        } else {
+            Ok(advertised)
+        }
+    }
+
+    /// A client for [`Self::addresses`], with the key of the login. Nothing is dialled yet. If a request takes long because the cluster has no
     /// leader, for example, it says so on standard error.
     pub(crate) fn client(&self) -> Result<Client> {
         let terminal = self.terminal;

@@ -51,8 +51,8 @@ enum Who {
 
 #[derive(Debug, ClapArgs)]
 struct Options {
-    /// Where the invited machine reaches the servers, HOST:PORT, several separated by commas [default: the addresses by which the servers
-    /// know each other]
+    /// Where the invited machine reaches the servers, HOST:PORT, several separated by commas [default: those of your login; for nodes, or
+    /// without a login, those by which the servers know each other]
     #[arg(long, global = true, value_name = "ADDRESSES")]
     address: Option<String>,
     /// How long the invitation is valid [default: 24h, and 365d for a program]
@@ -156,9 +156,11 @@ async fn invite(
 ) -> Result<(InvitationText, String)> {
     let client = context.client()?;
     let connection = client.describe_connection().await?;
-    let addresses = match &args.address {
-        Some(text) => parse_addresses(text)?,
-        None => connection.servers,
+    let addresses = match (&args.address, invited) {
+        (Some(text), _) => parse_addresses(text)?,
+        (None, Invited::User { .. }) => context.addresses_for_clients(connection.servers)?,
+        // An agent has to reach each server directly.
+        (None, Invited::Node { .. }) => connection.servers,
     };
     let secret = Secret::generate(&*context.host.entropy);
     let mut invitation = Invitation {

@@ -36,11 +36,9 @@ pub(super) async fn invite(context: &CommandContext, program: Program<'_>) -> Re
     }
     let (client, namespace) = (context.client()?, context.namespace());
     let connection = client.describe_connection().await?;
-    let servers = match (address, &context.login) {
-        (Some(text), _) => parse_addresses(text)?,
-        // Behind a port mapping, the addresses by which the servers know each other lead nowhere.
-        (None, Some(_)) => context.addresses()?,
-        (None, None) => connection.servers,
+    let servers = match address {
+        Some(text) => parse_addresses(text)?,
+        None => context.addresses_for_clients(connection.servers)?,
     };
     let role = person_roles::checked(context, &client, name, role, namespace).await?;
     let mut account = ServiceAccount::default();

@@ -92,6 +92,23 @@ fn a_person_logs_in_and_out() {
 }
 
 #[test]
+fn a_person_is_invited_to_the_address_that_the_inviter_uses() {
+    let cluster = Cluster::of_server_alone();
+    let advertised = cluster.address();
+    let mapped = advertised.replace("127.0.0.1", "localhost");
+    let run = |line: &str| cluster.place.bosun(line).succeeded();
+    let first = cluster.ok(&format!(
+        "invite user admin --role cluster-admin --quiet --address {mapped}"
+    ));
+    run(&format!("login --context admin {first}"));
+    let person = run("invite user alice --quiet --context admin");
+    assert!(person.trim().ends_with(&format!("@{mapped}")), "{person}");
+    run(&format!("login {person}"));
+    let node = run("invite node --quiet --context admin");
+    assert!(node.trim().ends_with(&format!("@{advertised}")), "{node}");
+}
+
+#[test]
 fn a_login_that_cannot_work_says_why_and_nothing_else() {
     let cluster = Cluster::of_server_alone();
     let invite =

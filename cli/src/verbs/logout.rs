@@ -19,6 +19,18 @@ pub(crate) struct Args {
 
 /// Ends the access by the key of a context, and removes both.
 pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
+    let name = log_out(context, args, |warning| context.terminal.warning(warning)).await?;
+    print_line(&format!("Removed context {name}."))?;
+    if let Some(next) = context.contexts()?.current() {
+        print_line(&format!(
+            "If no server runs on this machine, commands use the context {next} now."
+        ))?;
+    }
+    Ok(())
+}
+
+/// Returns the name of the removed context. Calls `warn` if the cluster may still know its key.
+async fn log_out(context: &CommandContext, args: Args, warn: impl FnOnce(&str)) -> Result<String> {
     let contexts = context.contexts()?;
     let named = args.name.as_deref().or(context.global.context.as_deref());
     let name = named.or(contexts.current());
@@ -34,7 +46,7 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     }
     let others = contexts.with_same_key(&name).join(", ");
     if others.is_empty() {
-        end_access(context, &contexts, &name).await;
+        end_access(context, &contexts, &name, warn).await;
     } else {
         context.terminal.note(&format!(
             "You keep your access to the cluster, because other contexts have the same key: {others}"
@@ -49,23 +61,15 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     let mut contexts = context.contexts()?;
     contexts.remove(&name);
     contexts.write(disk)?;
-    print_line(&format!("Removed context {name}."))?;
-    if let Some(next) = contexts.current() {
-        print_line(&format!(
-            "If no server runs on this machine, commands use the context {next} now."
-        ))?;
-    }
-    Ok(())
+    Ok(name)
 }
 
 /// Lets the cluster forget the key of a context. If that fails, says who can do it.
-async fn end_access(context: &CommandContext, contexts: &Contexts, name: &str) {
+async fn end_access(context: &CommandContext, contexts: &Contexts, name: &str, warn: impl FnOnce(&str)) {
     let login = match contexts.login(&context.host, name) {
         Ok(login) => login,
         Err(error) => {
-            context
-                .terminal
-                .warning(&format!("the cluster may still know the key: {error}"));
+            warn(&format!("the cluster may still know the key: {error}"));
             return;
         }
     };
@@ -75,7 +79,7 @@ async fn end_access(context: &CommandContext, contexts: &Contexts, name: &str) {
         ..context.clone()
     };
     if let Err(error) = delete_credential(&context, &key.to_string()).await {
-        context.terminal.warning(&format!(
+        warn(&format!(
             "the cluster still knows the key, which is gone from this machine now: {error}\nSomebody else can end its access: \
              `bosun delete credential {key}`."
         ));
@@ -139,8 +143,11 @@ mod tests {
         let args = Args {
             name: Some("old".to_owned()),
         };
-        let (logged_out, ()) = tokio::join!(run(&context, args), other);
+        let mut warning = String::new();
+        let logout = log_out(&context, args, |text| warning.push_str(text));
+        let (logged_out, ()) = tokio::join!(logout, other);
         logged_out.unwrap();
+        assert!(warning.contains("bosun delete credential"), "{warning}");
         assert_eq!(context.contexts().unwrap().names(), ["new"]);
     }
 }

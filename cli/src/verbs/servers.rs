@@ -152,7 +152,8 @@ fn row(server: &ServerEntry, from_leader: bool) -> Vec<String> {
             None => "unknown",
         }
         .to_owned(),
-        (None, true) => "never".to_owned(),
+        // A new leader does not know when the server has answered earlier leaders.
+        (None, true) => "no".to_owned(),
         (Some(ago), true) if ago.as_secs() == 0 => "now".to_owned(),
         (Some(ago), true) => format!("{} s ago", ago.as_secs()),
     };
@@ -224,7 +225,7 @@ mod tests {
                 "NAME   NUMBER   ADDRESS   ROLE      ANSWERED   BEHIND",
                 "a      1        a:7600    leader    now        0",
                 "b      3        b:7600    voter     7 s ago    120",
-                "c      9        c:7600    learner   never      unknown",
+                "c      9        c:7600    learner   no         unknown",
             ]
         );
         assert!(table(&listed(servers, false)).lines(true)[1].contains("unknown"));

@@ -5,6 +5,7 @@
 //! nothing has to be counted or kept for it. The numbers stay small because servers are taken in when a cluster is young; people use names.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::time::Duration;
 
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
@@ -129,6 +130,23 @@ pub enum MembershipChange {
     },
     /// End a change that an earlier leader left half done.
     Settle,
+}
+
+impl fmt::Display for MembershipChange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Add { server, .. } => write!(f, "add {} at {}", server.name, server.address),
+            Self::Promote { server_id, replacing } => {
+                write!(f, "let server number {server_id} vote")?;
+                replacing
+                    .iter()
+                    .try_for_each(|old| write!(f, ", and remove number {old}"))
+            }
+            Self::Remove { server_id, .. } => write!(f, "remove server number {server_id}"),
+            Self::Update { server_id, .. } => write!(f, "update server number {server_id}"),
+            Self::Settle => f.write_str("finish the change of an earlier leader"),
+        }
+    }
 }
 
 /// Why the membership did not change.

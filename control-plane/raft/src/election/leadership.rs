@@ -181,7 +181,7 @@ pub(crate) async fn follow(
                 elected = seen.elected,
                 leader = seen.leader,
                 term = seen.term,
-                current = ?seen.current,
+                current = seen.current.as_ref().map(|leader| leader.server.name.as_str()),
                 "leadership"
             );
         }

@@ -10,7 +10,7 @@ use bosun_proto::raft::snapshot_part::Part;
 use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
-use openraft::errors::Fatal;
+use openraft::errors::{Fatal, RaftError};
 use openraft::raft::AppendError;
 use openraft::{Raft, Snapshot};
 use tokio::sync::{Mutex, mpsc, oneshot};
@@ -308,7 +308,13 @@ impl RaftCalls for RaftService {
     ) -> Result<Response<wire::ReadIndexResponse>, Status> {
         self.check_target(request.into_inner().target)?;
         let reading = self.raft.get_read_linearizer(confirmed_read()).await;
-        let reading = reading.map_err(|error| Status::unavailable(error.to_string()))?;
+        // Users read this text, and that of the library is a dump of the membership.
+        let reading = reading.map_err(|error| match error {
+            RaftError::APIError(_) => {
+                Status::unavailable("no majority of the servers confirms that it still leads")
+            }
+            RaftError::Fatal(_) => Status::unavailable("it is stopping"),
+        })?;
         Ok(Response::new(wire::ReadIndexResponse {
             index: reading.read_log_id().index(),
         }))

@@ -126,7 +126,7 @@ impl MembershipLoop {
                 if let Some(caught_up_at) = seen_before
                     && let Some(step) = membership_rules::next_change(&members, caught_up_at)
                 {
-                    tracing::info!(?step, "changing the members of the cluster");
+                    tracing::info!(%step, "changing the members of the cluster");
                     if let Err(error) = self.replica.raft().change_members(&members, step).await {
                         tracing::warn!(%error, "cannot change the members of the cluster");
                     }

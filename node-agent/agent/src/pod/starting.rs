@@ -12,7 +12,6 @@ use super::volumes::files;
 use super::{
     ContainerRecord, ContainerState, NodeFacts, PodRecord, api_access, enforcement, image_choice, images,
 };
-use crate::volumes::nfs_exports::is_in_export;
 
 /// The pause before a container that could not be prepared is tried again.
 pub const RETRY_AFTER: TimeDelta = TimeDelta::seconds(2);
@@ -90,13 +89,13 @@ pub(super) fn start(
     }
 }
 
-/// What a container mounts from the node, unless it was checked. Exports of NFS servers were there a moment ago.
+/// What a container mounts from the node, unless it was checked. That includes exports of NFS servers: a pod can be deleted
+/// while its check waits for such a server, but not while its start does.
 fn unchecked_paths(container: &ContainerRecord, spec: &ContainerSpec) -> Vec<Mount> {
     if container.progress.paths_checked {
         return Vec::new();
     }
-    let is_on_node =
-        |mount: &&Mount| matches!(&mount.source, MountSource::Host { path, .. } if !is_in_export(path));
+    let is_on_node = |mount: &&Mount| matches!(&mount.source, MountSource::Host { .. });
     spec.mounts.iter().filter(is_on_node).cloned().collect()
 }
 

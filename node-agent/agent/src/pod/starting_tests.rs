@@ -116,11 +116,13 @@ fn a_container_starts_when_what_it_mounts_from_the_node_is_there() {
 #[test]
 fn a_pod_can_be_deleted_while_its_paths_are_checked() {
     let mounting = r#"{"name": "a", "command": ["run"], "volumeMounts": [{"name": "v", "mountPath": "/v"}]}"#;
-    let volumes = r#", "volumes": [{"name": "v", "hostPath": {"path": "/h"}}]"#;
-    let mut life = life("Never", &[], &[mounting.to_owned()], volumes);
-    assert_eq!(life.step(), "check a/0");
-    assert_eq!(life.delete(30), "");
-    assert_eq!(life.phase(), (Phase::Failed, true));
+    for path in ["/h", "/run/bosun-nfs/export"] {
+        let volumes = format!(r#", "volumes": [{{"name": "v", "hostPath": {{"path": "{path}"}}}}]"#);
+        let mut life = life("Never", &[], &[mounting.to_owned()], &volumes);
+        assert_eq!(life.step(), "check a/0");
+        assert_eq!(life.delete(30), "");
+        assert_eq!(life.phase(), (Phase::Failed, true));
+    }
 }
 
 /// Such a pod never started, since the kernel accepts no longer host names.

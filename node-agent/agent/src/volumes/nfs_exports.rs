@@ -78,11 +78,6 @@ impl Export {
     }
 }
 
-/// Whether a path is in a mounted export. Looking at it may take as long as its server does not answer.
-pub(crate) fn is_in_export(path: &str) -> bool {
-    Path::new(path).starts_with(ROOT)
-}
-
 /// The mount points on this node. All agents of the machine share them, so they stay mounted.
 pub(crate) struct NfsExports {
     disk: Arc<dyn Disk>,

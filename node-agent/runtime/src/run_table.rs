@@ -22,6 +22,8 @@ use crate::linux::leftovers::ProcessMark;
 pub(crate) const STOP_GRACE: Duration = Duration::from_secs(5);
 /// How long a stop waits for killed containers.
 pub(crate) const STOP_KILL_MAX: Duration = Duration::from_secs(3);
+/// How long a stop then waits for an engine to stop the sandboxes. A busy engine needs seconds, and there may be no next start to finish that.
+pub(crate) const STOP_SANDBOXES_MAX: Duration = Duration::from_secs(15);
 
 /// The runs in progress. `C` is what a runtime knows of a running container.
 pub(crate) struct RunTable<C> {

@@ -12,12 +12,11 @@ use super::call::retry_until_answered;
 use super::{Engine, Shared};
 use crate::container::ContainerId;
 use crate::exit::Ended;
+use crate::run_table::STOP_SANDBOXES_MAX;
 
 /// How often to check the size of the containers' output.
 const ROTATE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long stopping the sandboxes may take during a shutdown. It is not worth more: the next start finishes it.
-const STOP_SANDBOXES_MAX: Duration = Duration::from_secs(1);
 /// This file exists while the engine stops sandboxes during a shutdown. If the next start finds it, it waits for
 /// the engine: otherwise containers that it starts in such a sandbox would be stopped as well.
 pub(super) const STOPPING: &str = "leaving";

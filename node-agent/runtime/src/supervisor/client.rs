@@ -37,7 +37,7 @@ use crate::linux::orphans;
 use crate::linux::usage::Usage;
 use crate::logs::{LogRequest, LogStream};
 use crate::prepare::{PodBridge, PodIsolation, Preparation, PrepareError, Prepared};
-use crate::run_table::{STOP_GRACE, STOP_KILL_MAX};
+use crate::run_table::{STOP_GRACE, STOP_KILL_MAX, STOP_SANDBOXES_MAX};
 use crate::selection::RuntimeKind;
 use crate::streams::{Exec, StreamRequest};
 
@@ -336,7 +336,7 @@ impl Runtime for SupervisedRuntime {
         let mut stopped = self.shared.stopped.subscribe();
         self.shared.stopping.store(true, Ordering::SeqCst);
         self.send(Request::StopAll(StopAll {}));
-        let stop_timeout = STOP_GRACE + STOP_KILL_MAX + STOPPED_MAX;
+        let stop_timeout = STOP_GRACE + STOP_KILL_MAX + STOP_SANDBOXES_MAX + STOPPED_MAX;
         if timeout(stop_timeout, stopped.wait_for(|stopped| *stopped))
             .await
             .is_err()

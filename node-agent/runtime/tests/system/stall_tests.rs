@@ -1,4 +1,5 @@
-//! The lease holds while an engine stalls in the middle of a start. The engine is Docker, behind a proxy that holds requests back.
+//! The lease holds while an engine stalls in the middle of a start, and a shutdown waits for it.
+//! The engine is Docker, behind a proxy that holds requests back.
 
 use std::panic::{AssertUnwindSafe, resume_unwind};
 use std::path::Path;
@@ -25,6 +26,8 @@ enum Stall {
     StartResponses,
     /// Requests for the state of a container wait.
     Inspects,
+    /// Requests to remove a container wait.
+    Removals,
 }
 
 #[derive(Default)]
@@ -60,6 +63,9 @@ impl Proxy {
         }
         if is("/json ") {
             drop(stall.wait_for(|stall| *stall != Stall::Inspects).await);
+        }
+        if line.starts_with("DELETE ") {
+            drop(stall.wait_for(|stall| *stall != Stall::Removals).await);
         }
         let network = Host::system().network;
         let mut engine = network.connect_local(Path::new(engines::DOCKER_SOCKET)).await?;
@@ -108,6 +114,21 @@ async fn check(
     proxy.recover();
     rig.clean_up().await;
     result.unwrap_or_else(|panic| resume_unwind(panic));
+}
+
+#[tokio::test]
+async fn a_shutdown_waits_for_an_engine_that_removes_sandboxes_slowly() {
+    check(Stall::Removals, LIMIT, async |rig, proxy, _, spec| {
+        rig.started().await;
+        rig.runtime().signal(&spec.id, StopSignal::Kill);
+        rig.ended().await;
+        let mut stopping = Box::pin(rig.runtime().stop_all());
+        let stopped = tokio::time::timeout(Duration::from_secs(2), &mut stopping).await;
+        assert!(stopped.is_err(), "the sandbox is left behind");
+        proxy.recover();
+        stopping.await;
+    })
+    .await;
 }
 
 #[tokio::test]

@@ -7,7 +7,7 @@
 
 use std::path::PathBuf;
 
-const PROGRAMS: [&str; 3] = ["init", "join", "pause"];
+const PROGRAMS: [&str; 4] = ["init", "join", "pause", "tether"];
 
 /// These flags come after those of the machine (`CFLAGS`), and override them.
 const FLAGS: [&str; 12] = [

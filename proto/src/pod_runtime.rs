@@ -26,6 +26,10 @@ pub const NEEDS_ISOLATION: &str = "bosun.dev/NeedsIsolation";
 /// How the message of a waiting container begins while its image is being pulled.
 pub const PULLING: &str = "pulling image";
 
+/// The word that `bosun run -i` puts before its command. The agent provides this program. An older agent does not, so it never runs
+/// the command without its input.
+pub const TETHER: &str = "bosun-tether";
+
 /// What runs the containers of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NodeRuntime {
@@ -110,7 +114,7 @@ impl ImageNeed {
 /// The program that a container would run as a host process. Without `command`, that is the first of `args`, unless it is an option.
 pub fn program(container: &Container) -> Option<&String> {
     let of_args = container.args.first().filter(|first| !first.starts_with('-'));
-    container.command.first().or(of_args)
+    container.command.iter().find(|word| *word != TETHER).or(of_args)
 }
 
 /// The condition [`FROM_IMAGE`] of a pod.

@@ -73,7 +73,10 @@ fn up_is_mixed_unless_its_directory_has_used_processes() {
 
 #[test]
 fn six_pieces_of_work_are_done_once_each() {
-    let output = TestDirectory::new().bosun("run examples/job-parallel.yaml");
+    let output = TestDirectory::new()
+        .start_with("run examples/job-parallel.yaml", Some("127.0.0.1:1"), "")
+        .end();
+    assert!(output.stderr.contains("not BOSUN_SERVER"), "{output:#?}");
     for piece in 0..6 {
         for what in ["begins", "is done"] {
             let line = format!("piece {piece} {what}");

@@ -1,14 +1,16 @@
 //! Commands without a manifest: `bosun run -- COMMAND` and `bosun create cronjob`.
 
-use std::fs::{Permissions, set_permissions};
+use std::fs::{File, Permissions, set_permissions};
+use std::io::{Read as _, Seek as _};
 use std::os::unix::fs::PermissionsExt as _;
+use std::process::{Child, Stdio};
 
 use rustix::process::Signal;
 use serde_json::json;
 
 use crate::cluster::Cluster;
-use crate::manifests::job;
-use crate::program::{Program, TestDirectory, spin};
+use crate::manifests::{WAIT, job};
+use crate::program::{Program, TestDirectory, finish, spin};
 
 #[test]
 fn a_command_has_its_output_and_exit_code() {
@@ -20,12 +22,6 @@ fn a_command_has_its_output_and_exit_code() {
     assert_eq!(
         (&*output.stdout, &*output.stderr, output.code),
         ("$$$ $(A) /usr\u{fffd}", "", Some(7))
-    );
-    assert!(
-        cluster
-            .bosun("run -- seq 120000")
-            .stderr
-            .contains("may be missing")
     );
     let output = cluster.bosun("run -- no-such-program");
     assert!(
@@ -139,4 +135,77 @@ fn the_pod_of_a_command_is_admitted_to_a_restricted_namespace() {
     }
     let _run = cluster.begin("run --image busybox -- true");
     spin("the pod", || cluster.names("pods").len() == 1);
+}
+
+fn start_run(cluster: &Cluster, words: &str, input: Stdio) -> Child {
+    let line = format!("run --server {} {words}", cluster.address());
+    let mut command = cluster.place.command(env!("CARGO_BIN_EXE_bosun"), &line);
+    command.stdin(input).stdout(Stdio::piped()).stderr(Stdio::piped());
+    command.spawn().expect("bosun starts")
+}
+
+#[test]
+fn input_passes_unchanged_or_stays_unread_with_a_warning() {
+    let cluster = Cluster::up();
+    let script = cluster.place.file("script", "printf remark >&2; cat; exit 7");
+    // More than a log keeps, with a period that no buffer has.
+    let data = (0..251).collect::<Vec<u8>>().repeat(100_000);
+    let run = |words: &str| finish(start_run(&cluster, words, Stdio::piped()), data.clone());
+    let output = run(&format!("-i -- sh {script}"));
+    assert_eq!(
+        (&*String::from_utf8_lossy(&output.stderr), output.status.code()),
+        ("remark", Some(7))
+    );
+    assert!(output.stdout.eq(&data));
+    let output = run("-i -- head -c 2");
+    assert_eq!((output.stdout, output.status.code()), (vec![0, 1], Some(0)));
+    assert_eq!(cluster.bosun("run -i -- no-such-program").code, Some(127));
+    cluster.bosun("run -i --retries 1 -- cat").refused(&["--retries"]);
+
+    let mut file = File::open(script).unwrap();
+    let output = finish(
+        start_run(&cluster, "-- cat", file.try_clone().unwrap().into()),
+        Vec::new(),
+    );
+    assert!(output.status.success() && String::from_utf8_lossy(&output.stderr).contains("add -i"));
+    assert_eq!(file.stream_position().unwrap(), 0);
+}
+
+#[test]
+fn a_command_never_sees_the_end_of_input_that_was_cut() {
+    let mut cluster = Cluster::up();
+    let mark = cluster.place.path("committed");
+    let script = cluster
+        .place
+        .file("script", format!("echo; read line; : >{}", mark.display()));
+    for victim in ["client", "node"] {
+        let mut run = start_run(&cluster, &format!("-i -- sh {script}"), Stdio::piped());
+        let _open = run.stdin.take();
+        run.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+        if victim == "client" {
+            run.kill().unwrap();
+        } else {
+            cluster.kill_9();
+            cluster.start();
+        }
+        assert!(!finish(run, Vec::new()).status.success());
+        cluster.wait("jobs --all", "condition=Failed");
+        assert!(!mark.exists(), "{victim}");
+    }
+}
+
+#[test]
+fn an_interrupted_command_is_followed_to_its_end() {
+    let cluster = Cluster::up();
+    let script = cluster.place.file(
+        "script",
+        format!("trap 'echo saved; exit 7' TERM; echo begun; {WAIT}"),
+    );
+    for option in ["", "-i"] {
+        let mut run = cluster.begin(&format!("run {option} -- sh {script}"));
+        run.until("begun");
+        run.signal(Signal::TERM);
+        let output = run.end();
+        assert_eq!((&*output.stdout, output.code), ("begun\nsaved\n", Some(130)));
+    }
 }

@@ -31,15 +31,6 @@ static void check(long result, const char *failure) {
     }
 }
 
-// Returns the value of the variable that begins with `prefix`, or NULL.
-static const char *variable(char **environment, const char *prefix) {
-    const char *value = NULL;
-    for (; value == NULL && *environment != NULL; environment++) {
-        value = strip_prefix(*environment, prefix);
-    }
-    return value;
-}
-
 static void set_up_signals(void) {
     // The kernel's struct sigaction, which differs from that of the C library.
     static const struct {

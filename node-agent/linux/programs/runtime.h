@@ -67,3 +67,12 @@ static inline const char *strip_prefix(const char *text, const char *prefix) {
     }
     return text;
 }
+
+// Returns the value of the variable that begins with `prefix`, or NULL.
+static inline const char *variable(char **environment, const char *prefix) {
+    const char *value = NULL;
+    for (; value == NULL && *environment != NULL; environment++) {
+        value = strip_prefix(*environment, prefix);
+    }
+    return value;
+}

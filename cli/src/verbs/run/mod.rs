@@ -51,7 +51,7 @@ const REMOVAL_PAUSE: Duration = Duration::from_millis(100);
                   other commands.\n\nEnds when every Job in the files has ended, with 0 only if all of them completed. A Deployment without a \
                   Job runs until Ctrl-C, even if other documents were refused.\n\nA COMMAND runs in the cluster that other commands use. \
                   If there is none, or with --runtime, it gets a temporary one. Its exit code is passed on.\n\nExamples:\n  bosun run job.yaml\n  bosun run --server 127.0.0.1:7600 job.yaml\n  \
-                  bosun run -- uname -a\n  bosun run --array 100 -- ./render.sh\n  bosun run --each-node -l disk=ssd -- df -h"
+                  bosun run -- uname -a\n  bosun run -i -- psql <dump.sql\n  bosun run --array 100 -- ./render.sh\n  bosun run --each-node -l disk=ssd -- df -h"
 )]
 pub(crate) struct Args {
     /// Manifest files, folders of them, or - for standard input
@@ -138,6 +138,11 @@ async fn with_manifests(context: &CommandContext, args: Args) -> Result<()> {
     let ended = if context.global.server.is_some() || context.login.is_some() {
         in_existing(context, &args, &manifests).await
     } else {
+        if let Some(server) = &context.environment.server {
+            context.terminal.note(&format!(
+                "using a temporary cluster, not BOSUN_SERVER; --server {server} runs the files there"
+            ));
+        }
         in_new(context, &args, Work::Manifests(&manifests)).await
     };
     let count = manifests.refused.len();
@@ -166,7 +171,7 @@ async fn in_existing(context: &CommandContext, args: &Args, manifests: &Manifest
     let finish = runner.run(manifests, std::future::pending()).await?;
     let summary = runner.summary();
     runner.print_summary(&summary)?;
-    if finish == Finish::Interrupted {
+    if matches!(finish, Finish::Interrupted | Finish::CannotStart) {
         context
             .terminal
             .note("The objects stay in the cluster; `bosun delete -f FILE` removes them.");
@@ -272,7 +277,7 @@ fn verdict(runner: &Runner<'_>, finish: Finish) -> Result<()> {
     let fine = match finish {
         // Where nothing ends by itself, the interruption is the ordinary end.
         Finish::Done | Finish::Interrupted => runner.has_succeeded(),
-        Finish::Lost => false,
+        Finish::Lost | Finish::CannotStart => false,
     };
     if fine { Ok(()) } else { Err(AlreadyReported.into()) }
 }

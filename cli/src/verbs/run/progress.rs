@@ -4,6 +4,7 @@
 use crate::output::rows::last_seen;
 use crate::verbs::ownership::OWNER_STEPS_MAX;
 use crate::verbs::pod_problems;
+use crate::verbs::run_command::start_failure::start_failure;
 use bosun_client::{Change, ChangeKind};
 use bosun_core::kinds;
 use bosun_proto::batch_v1::{Job, JobCondition};
@@ -191,6 +192,18 @@ impl Progress {
         }
         let has_pods = self.roots().any(|root| FOLLOWED.contains(&root.kind()));
         self.lacks_work || (self.is_incomplete && !has_pods)
+    }
+
+    /// Why the work cannot start. Without any work, all pods of the run count.
+    pub(super) fn start_failure(&self, now: Time) -> Option<String> {
+        let has_work = self.work().next().is_some();
+        let pods = self.objects.iter().filter_map(|(uid, object)| {
+            let pod =
+                Pod::from_object(object).filter(|pod| kinds::pod::is_active(pod) && !self.is_gone(object))?;
+            let root = self.objects.get(&self.root_of(uid)?)?;
+            (!has_work || is_work(root)).then_some(&**pod)
+        });
+        start_failure(pods, now)
     }
 
     /// Whether everything in the files was applied, and all work has ended well.

@@ -36,6 +36,8 @@ pub(super) enum Finish {
     Done,
     /// The user has stopped it.
     Interrupted,
+    /// The containers that the run waits for cannot start.
+    CannotStart,
     /// The cluster no longer answers.
     Lost,
 }
@@ -298,6 +300,13 @@ impl<'a> Runner<'a> {
                 RunEvent::Change(change) => self.take_in(&change),
                 RunEvent::PrintedLines(told) => self.print(told)?,
                 RunEvent::Tick => {
+                    if !self.until_interrupted
+                        && let Some(why) = self.progress.start_failure(self.context.now())
+                    {
+                        self.show.clear();
+                        self.context.terminal.error(&why);
+                        return Ok(Finish::CannotStart);
+                    }
                     self.say_when_cut_off();
                     // Only durations change by themselves, and only the block shows them.
                     if std::mem::take(&mut self.has_news) || self.show.is_live() {

@@ -1,31 +1,38 @@
 //! Starts one Job, prints its output, and cancels it at Ctrl-C. The client resumes the output after a change of leader.
 
+use super::interactive;
+use super::start_failure::start_failure;
 use crate::command_context::CommandContext;
 use crate::failure::Advice;
 use crate::output::line_prefix::Prefixer;
-use crate::output::terminal::{Colour, print_bytes};
+use crate::output::terminal::{Colour, eprint_bytes, print_bytes};
 use crate::signals::Stop;
 use crate::verbs::restricted_container;
-use anyhow::{Result, bail};
+use anyhow::{Result, anyhow, bail};
 use bosun_client::{ApiError, ChangeKind, Client, JobEvent, Query, Step};
 use bosun_core::kinds::pod_security::needs_isolation;
 use bosun_proto::api::job_result::Outcome;
 use bosun_proto::api::run_job_request::Work;
 use bosun_proto::api::{ContainerExit, FollowJobRequest, JobOutput, JobResult, RunJobRequest};
-use bosun_proto::core_v1::Namespace;
+use bosun_proto::core_v1::{Namespace, Pod};
+use bosun_proto::pod_runtime::TETHER;
 use bosun_proto::{Kind, Object};
 use futures::FutureExt as _;
 use serde_json::{Value, json};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
 
 /// The exit code after Ctrl-C, as in a shell.
 const INTERRUPTED: u8 = 130;
-/// The size from which a runtime may rotate a log, and the most that it adds to each line.
-const ROTATION_BYTES: usize = 9_000_000;
-const LINE_OVERHEAD_BYTES: usize = 80;
-const LONG_OUTPUT: &str = "lines may be missing, because a node keeps only the end of long output; write it to a claim, and use `bosun cp`";
+/// How often to check whether a Job's pods can start at all.
+const START_CHECK_INTERVAL: Duration = Duration::from_secs(35);
+/// How long to wait for the reason after a command with `-i` has failed. The Job of an evicted pod may go on.
+const REASON_TIMEOUT: Duration = Duration::from_secs(10);
+const CONNECTION_LOST: &str =
+    "Input and output may be incomplete. The node kills the command, and does not run it again.";
 
 /// The reasons for waiting that the user has seen.
 type Told = RefCell<BTreeSet<String>>;
@@ -38,12 +45,14 @@ pub(super) struct Follower<'a> {
     pub(super) stop: &'a Stop,
     /// The node to name before each line, if the command runs on several.
     pub(super) node: Option<&'a str>,
+    /// The command gets this program's standard streams.
+    pub(super) is_interactive: bool,
 }
 
 impl Follower<'_> {
     /// Runs a Job, of which only the spec is required. Returns the exit code.
     pub(super) async fn run(self, mut job: Value) -> Result<u8> {
-        if self.stop.requested().now_or_never().is_some() {
+        if self.is_interrupted() {
             return Ok(INTERRUPTED);
         }
         job["apiVersion"] = json!("batch/v1");
@@ -72,25 +81,93 @@ impl Follower<'_> {
         };
         let name = &started.name;
         self.context.warn_all(&format!("job/{name}"), &started.warnings);
+        self.finish_or_cancel(name).await
+    }
+
+    fn is_interrupted(self) -> bool {
+        self.stop.requested().now_or_never().is_some()
+    }
+
+    async fn finish_or_cancel(self, name: &str) -> Result<u8> {
         let may_run = || {
             Advice(format!(
                 "The command may still run: see `bosun logs -f job/{name}`."
             ))
         };
         let told = Told::default();
+        let mut following = if self.is_interactive {
+            self.interact(name, &told).boxed_local()
+        } else {
+            self.follow(name, &told).boxed_local()
+        };
         let given_up = tokio::select! {
-            followed = self.follow(name, &told) => match followed {
+            followed = &mut following => match followed {
                 Ok(code) => return Ok(code),
-                Err(error) if error.is::<ApiError>() => return Err(error.context(may_run())),
+                Err(error) if error.is::<ApiError>() && !self.is_interactive => return Err(error.context(may_run())),
                 // The reader of the output has left, as `head` does.
                 Err(error) => Err(error),
             },
             never = self.tell_refusals(name, &told) => match never {},
+            why = self.wait_for_start_failure(name) => Err(anyhow!("job/{name} was cancelled: {why}")),
             () = self.stop.requested() => Ok(INTERRUPTED),
         };
-        match self.client.cancel_job(namespace, name).await {
-            Ok(_) => given_up,
-            Err(error) => Err(anyhow::Error::from(error).context(may_run())),
+        if let Err(error) = self.client.cancel_job(self.context.namespace(), name).await {
+            return Err(anyhow::Error::from(error).context(may_run()));
+        }
+        let code = given_up?;
+        self.context.terminal.note(&format!(
+            "{}: waiting for the command to end; Ctrl-C again returns at once",
+            self.subject(name)
+        ));
+        tokio::select! {
+            _ = following => {}
+            () = self.stop.requested_again() => {}
+        }
+        Ok(code)
+    }
+
+    /// Attaches once, because no input can be sent twice.
+    async fn interact(self, name: &str, told: &Told) -> Result<u8> {
+        let start = tokio::select! {
+            start = interactive::wait_for_pod(self.client, self.placed_pods(name)) => start?,
+            code = self.follow(name, told) => return Ok(code?.max(1)),
+        };
+        if self.is_interrupted() {
+            return Ok(INTERRUPTED);
+        }
+        let stream = self.client.attach(start).await?;
+        match interactive::forward(self.context, self.stop, stream).await {
+            Ok(0) => self.follow(name, told).await,
+            Ok(code) => {
+                drop(timeout(REASON_TIMEOUT, self.follow(name, told)).await);
+                Ok(code)
+            }
+            Err(error) if error.is::<std::io::Error>() => Err(error),
+            // The Job stays, and shows how the command has ended.
+            Err(error) => {
+                self.context.terminal.error(&format!(
+                    "job/{name}: the connection to the command broke: {error}\n{CONNECTION_LOST}"
+                ));
+                Ok(1)
+            }
+        }
+    }
+
+    /// The Job's pods that have a node and have not ended.
+    fn placed_pods(self, name: &str) -> Query {
+        Query::new(Kind::Pod, self.context.namespace())
+            .labels(&format!("job-name={name}"))
+            .fields("spec.nodeName!=,status.phase!=Succeeded,status.phase!=Failed")
+    }
+
+    async fn wait_for_start_failure(self, name: &str) -> String {
+        loop {
+            sleep(START_CHECK_INTERVAL).await;
+            if let Ok(pods) = self.client.list_as::<Pod>(self.placed_pods(name)).await
+                && let Some(why) = start_failure(pods.iter().map(|pod| &**pod), self.context.now())
+            {
+                return why;
+            }
         }
     }
 
@@ -102,7 +179,6 @@ impl Follower<'_> {
             name: name.to_owned(),
             cursor: String::new(),
         });
-        let mut log_sizes = LogSizes::default();
         let mut has_gap = false;
         // The exit code of the last attempt of each index.
         let mut codes = BTreeMap::new();
@@ -113,12 +189,7 @@ impl Follower<'_> {
                         self.tell_wait(name, progress.obstacle, told);
                     }
                 }
-                JobEvent::Output(output) => {
-                    self.print(&output)?;
-                    if log_sizes.reaches_rotation(&output) {
-                        terminal.warning(&format!("{subject}: {LONG_OUTPUT}"));
-                    }
-                }
+                JobEvent::Output(output) => self.print(&output)?,
                 JobEvent::Gap(gap) => {
                     has_gap = true;
                     terminal.error(&format!("{subject}: the output is incomplete: {}", gap.message));
@@ -174,6 +245,7 @@ impl Follower<'_> {
         let why = match (result.outcome(), highest) {
             (Outcome::Complete, _) => return 0,
             (Outcome::Failed, Some(code)) => return u8::try_from(code).unwrap_or(1),
+            (Outcome::Deleted, _) if self.is_interrupted() => return INTERRUPTED,
             (Outcome::Deleted, _) => "the Job was deleted before it ended".to_owned(),
             (Outcome::Failed | Outcome::Unspecified, _) => format!("{}: {}", result.reason, result.message),
         };
@@ -187,6 +259,10 @@ impl Follower<'_> {
         } else {
             &output.raw
         };
+        if self.is_interactive {
+            // The log has only the node's remarks.
+            return eprint_bytes(bytes);
+        }
         let index = output.source.as_ref().and_then(|source| source.index);
         let Some(label) = index
             .map(|index| index.to_string())
@@ -207,7 +283,9 @@ impl Follower<'_> {
         let mut parts = vec![subject.to_owned()];
         parts.extend(index.map(|index| format!("index {index}")));
         parts.push(format!("exit code {}", exit.exit_code));
-        if !is_ordinary {
+        if exit.message.contains(TETHER) {
+            parts.push("the node's agent is too old for -i; upgrade it".to_owned());
+        } else if !is_ordinary {
             parts.extend(
                 [&exit.reason, &exit.message]
                     .into_iter()
@@ -216,22 +294,5 @@ impl Follower<'_> {
             );
         }
         self.context.terminal.error(&parts.join(": "));
-    }
-}
-
-/// About how large the log of each index is. A node does not tell a slow reader that rotation has dropped lines.
-#[derive(Default)]
-struct LogSizes(BTreeMap<Option<i32>, usize>);
-
-impl LogSizes {
-    /// Counts more output. True once for each log, when it reaches [`ROTATION_BYTES`].
-    fn reaches_rotation(&mut self, output: &JobOutput) -> bool {
-        let size = self
-            .0
-            .entry(output.source.as_ref().and_then(|source| source.index))
-            .or_default();
-        let before = *size;
-        *size += output.text.len() + output.text.lines().count() * LINE_OVERHEAD_BYTES;
-        before < ROTATION_BYTES && *size >= ROTATION_BYTES
     }
 }

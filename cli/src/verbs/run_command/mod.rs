@@ -2,6 +2,8 @@
 //! the cluster.
 
 mod follow;
+mod interactive;
+pub(super) mod start_failure;
 
 use super::command_pod::CommandPod;
 use crate::command_context::CommandContext;
@@ -11,13 +13,14 @@ use anyhow::{Result, ensure};
 use bosun_client::{Client, Query};
 use bosun_core::kinds;
 use bosun_proto::core_v1::{Namespace, Node};
-use bosun_proto::pod_runtime::NodeRuntime;
+use bosun_proto::pod_runtime::{NodeRuntime, TETHER};
 use bosun_proto::{Kind, Resource as _};
 use clap::Args as ClapArgs;
 use follow::Follower;
 use futures::StreamExt as _;
 use serde_json::{Value, json};
 use std::ffi::OsString;
+use std::io::IsTerminal as _;
 
 /// The largest array. Source: Kubernetes' limit for the parallelism of an Indexed Job.
 const ARRAY_MAX: i64 = 100_000;
@@ -32,6 +35,9 @@ const KEPT_SECONDS: u32 = 3_600;
 #[derive(Debug, Default, PartialEq, Eq, ClapArgs)]
 #[command(next_help_heading = "Options for a command")]
 pub(crate) struct CommandArgs {
+    /// Pass standard input on, and keep standard error apart, as ssh does. The output is not logged
+    #[arg(short = 'i', long, conflicts_with_all = ["many", "retries"])]
+    stdin: bool,
     /// Run it N times, with JOB_COMPLETION_INDEX from 0 to N-1
     #[arg(long, value_name = "N", group = "many", value_parser = clap::value_parser!(u32).range(1..=ARRAY_MAX))]
     array: Option<u32>,
@@ -71,6 +77,11 @@ impl CommandArgs {
             ..self.pod.clone()
         };
         let mut spec = pod.job_spec(&words)?;
+        if self.stdin
+            && let Some(command) = spec["template"]["spec"]["containers"][0]["command"].as_array_mut()
+        {
+            command.insert(0, json!(TETHER));
+        }
         spec["ttlSecondsAfterFinished"] = json!(KEPT_SECONDS);
         if let Some(count) = self.array {
             spec["completionMode"] = json!("Indexed");
@@ -96,7 +107,9 @@ pub(super) async fn run(
         client,
         stop,
         node: None,
+        is_interactive: args.stdin,
     };
+    let may_drop_input = !args.stdin && !warn_of_input(context);
     if args.pod.image.is_some() {
         warn_of_mixed_nodes(context, client).await;
     }
@@ -118,11 +131,27 @@ pub(super) async fn run(
             .run(json!({"spec": args.job_spec(args.pod.node.as_ref())?}))
             .await?
     };
+    if may_drop_input {
+        // The writer of a pipe may have been slow.
+        warn_of_input(context);
+    }
     if code == 0 {
         Ok(())
     } else {
         Err(ExitWith(code).into())
     }
+}
+
+/// Warns and returns true if standard input has data. Reads none, because the data may be for a loop around this program.
+fn warn_of_input(context: &CommandContext) -> bool {
+    let stdin = std::io::stdin();
+    let has_data = !stdin.is_terminal() && rustix::io::ioctl_fionread(&stdin).is_ok_and(|bytes| bytes > 0);
+    if has_data {
+        context
+            .terminal
+            .warning("the command does not get your standard input; add -i to pass it on, or </dev/null");
+    }
+    has_data
 }
 
 async fn on_each_node(follower: Follower<'_>, args: &CommandArgs) -> Result<u8> {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bosun_host::WallTime;
 use bosun_proto::Resource as _;
 use bosun_proto::node::PodReport;
+use bosun_runtime::process::tether;
 use bosun_runtime::{Cleanup, Runtime};
 use tokio::time::Instant;
 
@@ -75,6 +76,7 @@ impl<R: Runtime> Agent<R> {
                     .clone()
                     .and_then(|()| self.image_marks.note(record))
                     .and_then(|()| self.network.mount_name_files(&self.node, record, &mut spec))
+                    .and_then(|()| tether::install(&*self.host.disk, &self.data_directory, &mut spec))
                 {
                     Ok(()) => self.runtime.start(*spec),
                     Err(problem) => advance.postpone(record, &spec.id, &problem, now),

@@ -405,7 +405,11 @@ impl<R: Runtime> Agent<R> {
         let Some(session) = self.sessions.borrow().clone() else {
             return;
         };
-        let target = target(&open, self.pods.records.get(open.pod_uid.as_str()));
+        let target = target(
+            &open,
+            self.pods.records.get(open.pod_uid.as_str()),
+            &self.data_directory,
+        );
         bosun_host::spawn_in(
             &mut self.request_tasks,
             streams::serve(

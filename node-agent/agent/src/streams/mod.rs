@@ -9,12 +9,15 @@ mod port;
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStringExt;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bosun_host::Host;
 use bosun_proto::api::dialogue_output::Output;
 use bosun_proto::api::{DialogueInput, DialogueOutput};
 use bosun_proto::node::{DialogueRelay, OpenDialogue};
+use bosun_proto::pod_runtime::TETHER;
+use bosun_runtime::process::tether;
 use bosun_runtime::{ContainerId, ExecRequest, Runtime, StreamRequest};
 use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
@@ -40,6 +43,13 @@ pub(crate) enum StreamTarget {
         /// The client also writes to its standard input.
         stdin: bool,
     },
+    /// A container whose command waits for `bosun run -i`.
+    Tethered {
+        /// Its current run.
+        id: ContainerId,
+        /// The agent's data directory.
+        data_directory: PathBuf,
+    },
     /// A container that has ended, and whose client may still see its output.
     EndedContainer {
         /// Its last run.
@@ -57,7 +67,11 @@ pub(crate) enum StreamTarget {
 }
 
 /// What a server wants to connect its client to, given the agent's record of the pod.
-pub(crate) fn target(open: &OpenDialogue, record: Option<&PodRecord>) -> Result<StreamTarget, String> {
+pub(crate) fn target(
+    open: &OpenDialogue,
+    record: Option<&PodRecord>,
+    data_directory: &Path,
+) -> Result<StreamTarget, String> {
     let start = open.start.as_ref().ok_or("the request of the server is empty")?;
     let record = record.filter(|record| !record.stopped);
     let record = record.ok_or("the pod does not run on its node (any more)")?;
@@ -83,6 +97,11 @@ pub(crate) fn target(open: &OpenDialogue, record: Option<&PodRecord>) -> Result<
         return Ok(StreamTarget::EndedContainer { id, exit_code });
     }
     let id = running(container, record)?;
+    let program = record.spec_of(container).and_then(|spec| spec.command.first());
+    if words.is_empty() && start.stdin && program.is_some_and(|program| program == TETHER) {
+        let data_directory = data_directory.to_owned();
+        return Ok(StreamTarget::Tethered { id, data_directory });
+    }
     Ok(if words.is_empty() {
         let stdin = start.stdin;
         StreamTarget::Container { id, stdin }
@@ -210,6 +229,16 @@ async fn forward<R: Runtime>(
                 Err(error) => client.fail(error.to_string()).await,
             }
         }
+        Ok(StreamTarget::Tethered { id, data_directory }) => {
+            match tether::connect(&data_directory, &id).await {
+                Ok(exec) => command::forward(client, exec, true, input).await,
+                Err(error) => {
+                    client
+                        .fail(format!("the container does not wait for a client: {error}"))
+                        .await
+                }
+            }
+        }
         Ok(StreamTarget::EndedContainer { id, exit_code }) => {
             command::replay(client, runtime, id, exit_code).await
         }
@@ -241,7 +270,7 @@ mod tests {
             }),
             ..OpenDialogue::default()
         };
-        let check = |record: Option<&PodRecord>, open| target(&open, record);
+        let check = |record: Option<&PodRecord>, open| target(&open, record, Path::new("/data"));
         let refused = |record: &PodRecord, open| check(Some(record), open).unwrap_err();
         assert!(refused(&record, open("a", 0)).contains("has not started yet"));
         assert!(refused(&record, open("b", 0)).contains("no container \"b\""));

@@ -364,6 +364,7 @@ macro_rules! unprivileged_checks {
             stream_tests::commands_run_in_a_container,
             stream_tests::a_command_gets_input_and_ends_with_its_client,
             stream_tests::a_command_notices_the_end_of_its_input,
+            stream_tests::a_tethered_command_gets_all_its_input_or_is_killed,
             stream_tests::a_terminal_has_a_size,
             stream_tests::clients_can_attach_to_a_container,
             stream_tests::attached_clients_get_output_until_the_container_ends,

@@ -2,6 +2,8 @@
 
 use std::ffi::OsString;
 
+use bosun_host::Host;
+use bosun_runtime::process::tether;
 use bosun_runtime::{
     Exec, ExecInput, ExecOutput, ExecRequest, LogRequest, Runtime, StopSignal, StreamRequest, TerminalSize,
 };
@@ -209,4 +211,35 @@ pub async fn the_client_of_a_container_gets_its_output_from_the_start(rig: &mut 
     );
     assert_eq!(exit_code, Some(4));
     rig.ended().await;
+}
+
+pub async fn a_tethered_command_gets_all_its_input_or_is_killed(rig: &mut Rig) {
+    let directory = rig.supervisor.path().to_owned();
+    for (pod, code) in [("whole", 3), ("cut", 137)] {
+        let mut spec = rig.shell(pod, "echo first >&2; cat /dev/stdin; printf last; exit 3");
+        spec.command.insert(0, "bosun-tether".into());
+        tether::install(&*Host::system().disk, &directory, &mut spec).unwrap();
+        rig.start(&spec).await;
+        rig.started().await;
+        let mut exec = tether::connect(&directory, &spec.id).await.unwrap();
+        assert!(tether::connect(&directory, &spec.id).await.is_err());
+        assert_eq!(
+            exec.output.recv().await.unwrap().unwrap(),
+            ExecOutput::Stderr("first\n".into())
+        );
+        say(&exec, "input").await;
+        hear(&mut exec, "input").await;
+        let mut expected = Vec::new();
+        if pod == "whole" {
+            say(&exec, "").await;
+            expected = vec![ExecOutput::Stdout("last".into()), ExecOutput::Ended(code)];
+        }
+        drop(exec.input);
+        assert_eq!(rig.ended().await.exit_code, code);
+        let mut rest = Vec::new();
+        while let Some(piece) = exec.output.recv().await {
+            rest.push(piece.unwrap());
+        }
+        assert_eq!(rest, expected);
+    }
 }

@@ -11,6 +11,7 @@ use crate::streams::{Exec, ExecOutput, pass_on};
 
 /// Only the end of longer output is kept, in bytes.
 const BYTES_MAX: usize = 1 << 20;
+const CUT_NOTE: &[u8] = b"bosun: the beginning of the output is missing here; see the container's log\n";
 /// Output is kept in chunks of about this size, in bytes.
 const CHUNK_BYTES: usize = 16 << 10;
 /// Two texts that are alike for this many bytes count as the same.
@@ -23,6 +24,8 @@ const PIECES_MAX: usize = 4;
 pub(crate) struct EarlyOutput {
     chunks: VecDeque<(Stream, Vec<u8>)>,
     bytes: usize,
+    /// The oldest output was dropped.
+    is_cut: bool,
 }
 
 impl EarlyOutput {
@@ -39,6 +42,7 @@ impl EarlyOutput {
             && let Some((_, oldest)) = self.chunks.pop_front()
         {
             self.bytes -= oldest.len();
+            self.is_cut = true;
         }
     }
 
@@ -77,7 +81,8 @@ impl EarlyOutput {
 
     /// Sends it to a client. Returns false if the client has disconnected.
     pub(crate) async fn send(self, client: &mpsc::Sender<Result<ExecOutput, StreamError>>) -> bool {
-        for (stream, chunk) in self.chunks {
+        let note = self.is_cut.then(|| (Stream::Stderr, CUT_NOTE.to_vec()));
+        for (stream, chunk) in note.into_iter().chain(self.chunks) {
             let piece = match stream {
                 Stream::Stdout => ExecOutput::Stdout(chunk.into()),
                 Stream::Stderr => ExecOutput::Stderr(chunk.into()),
@@ -109,8 +114,8 @@ impl EarlyOutput {
 mod tests {
     use super::*;
 
-    #[test]
-    fn the_end_of_long_output_is_kept() {
+    #[tokio::test]
+    async fn the_end_of_long_output_is_kept() {
         let mut early = EarlyOutput::default();
         early.push(Stream::Stdout, b"first");
         early.push(Stream::Stdout, b" line");
@@ -122,6 +127,12 @@ mod tests {
         let kept: usize = early.chunks.iter().map(|(_, chunk)| chunk.len()).sum();
         assert_eq!(kept, early.bytes);
         assert!(kept <= BYTES_MAX && kept > BYTES_MAX / 2, "{kept}");
+        let (client, mut received) = mpsc::channel(1000);
+        assert!(early.send(&client).await);
+        assert_eq!(
+            received.recv().await.unwrap().unwrap(),
+            ExecOutput::Stderr(CUT_NOTE.into())
+        );
     }
 
     /// Here, `!` begins a line of stderr.

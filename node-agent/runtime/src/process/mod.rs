@@ -19,6 +19,7 @@ mod pause;
 mod pod_network;
 mod recovery;
 mod standard_streams;
+pub mod tether;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

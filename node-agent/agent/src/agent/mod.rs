@@ -387,7 +387,11 @@ impl<R: Runtime> Agent<R> {
             return;
         };
         let record = self.pods.records.get(open.pod_uid.as_str());
-        let request = log_request(&open, record, now);
+        let request = if self.pods.has_removed_output(&open.pod_uid) {
+            Err(bosun_proto::output_gap::REMOVED.to_owned())
+        } else {
+            log_request(&open, record, now)
+        };
         bosun_host::spawn_in(
             &mut self.request_tasks,
             requests::serve(

@@ -54,6 +54,60 @@ fn the_page_opens_in_the_namespace_of_the_command() {
 }
 
 #[test]
+fn the_link_of_a_member_shows_the_failed_step_and_its_output_on_a_phone() {
+    const OUTPUT: &str = "the database does not answer";
+    let browser = browser();
+    let cluster = Cluster::up();
+    cluster.apply(cron_job("extract", "0 0 29 2 *", "true"));
+    let fails = format!("echo {OUTPUT}; exit 3");
+    for (name, after, script) in [
+        ("transform", "extract", "true"),
+        ("load", "transform", fails.as_str()),
+    ] {
+        let mut step = cron_job(name, "0 0 29 2 *", script);
+        step["spec"]["jobTemplate"]["metadata"] = json!({"annotations": {"bosun.dev/after": after}});
+        cluster.apply(step);
+    }
+    cluster.ok("trigger pipeline/extract");
+    let invitation = cluster.ok("invite user alice --role edit -n default --quiet");
+    cluster
+        .place
+        .bosun(&format!("login --context alice {invitation}"))
+        .succeeded();
+    let link = cluster.place.bosun("ui --link --context alice").succeeded();
+    assert!(link.contains("/ui/?namespace=default#link="), "{link}");
+    let mut tab = Tab::open(browser, &cluster.place, link.trim());
+    tab.set_width(390);
+    tab.shows(&[
+        "1 thing needs attention",
+        "pipeline extract, step 3 of 3",
+        "Claims",
+    ]);
+    assert!(!tab.text().contains("Nodes"));
+    tab.shows_without_scrolling(".what", "load step of the pipeline extract")
+        .shows_without_scrolling(".output", OUTPUT);
+    tab.click("Output").shows_without_scrolling(".lines div", OUTPUT);
+    tab.go("#/cronjobs/default/extract");
+    tab.shows_without_scrolling("section p", "load failed")
+        .shows_without_scrolling(".output", OUTPUT);
+    for width in [390, 1280] {
+        tab.set_width(width);
+        for check in [
+            "document.querySelector('.step.bad').getBoundingClientRect().right <= innerWidth",
+            "document.documentElement.scrollWidth <= innerWidth",
+            "document.querySelector('header').offsetHeight < 100",
+            "new Set([...document.querySelectorAll('nav a')].map((tab) => tab.offsetTop)).size === 1",
+        ] {
+            assert_eq!(tab.evaluate(check), true, "{width} px: {check}");
+        }
+    }
+    cluster.apply("{apiVersion: v1, kind: ResourceQuota, metadata: {name: q}, spec: {hard: {pods: 0}}}");
+    cluster.apply(job("never", "true"));
+    tab.go("#/").shows(&["2 things need attention", "never fits"]);
+    tab.go("#/jobs").shows(&["never OverQuota"]);
+}
+
+#[test]
 fn a_handler_that_returns_false_does_not_cancel_a_key() {
     let browser = browser();
     let dom = include_str!("../../../control-plane/server/src/ui/page/dom.js");

@@ -89,6 +89,24 @@ impl Tab {
         self
     }
 
+    /// Waits until an element that the selector names has this text, and lies within the first screen of a phone.
+    #[track_caller]
+    pub(crate) fn shows_without_scrolling(&mut self, selector: &str, part: &str) -> &mut Self {
+        // The bars of a phone's browser leave about 660 pixels.
+        let script = format!(
+            "[...document.querySelectorAll({})].some((element) => {{
+                const {{left, right, bottom, height}} = element.getBoundingClientRect();
+                return element.textContent.includes({}) && height > 0 && left >= 0 && right <= innerWidth && bottom + scrollY <= 660;
+            }})",
+            json!(selector),
+            json!(part)
+        );
+        spin(&format!("{part:?} in {selector} on the first screen"), || {
+            self.evaluate(&script) == true
+        });
+        self
+    }
+
     /// The text that the page shows now.
     pub(crate) fn text(&mut self) -> String {
         let shown = self.evaluate(r"document.body?.innerText.replace(/\s+/g, ' ')");

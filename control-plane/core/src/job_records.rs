@@ -158,6 +158,7 @@ fn record_of(job: &Job, version: u64, pod: Option<&Arc<Pod>>) -> JobRecord {
     };
     if let Some(run) = step::run_of(metadata) {
         step::mark(&mut kept, run, step::steps_of(metadata));
+        step::mark_blocked(&mut kept, step::blocked_steps(metadata));
     }
     JobRecord {
         metadata: Some(kept),
@@ -205,12 +206,6 @@ fn last_pod<'s>(job: &Job, pods: impl Iterator<Item = &'s Arc<Pod>>) -> Option<&
         Some(JobOutcome::Failed) | None => pod::phase::FAILED,
     };
     pods.max_by_key(|pod| (pod::status(pod).phase == phase, pod::finished_at(pod)))
-}
-
-/// How the container has ended that tells why a Job has failed. `None` if its pod is gone.
-pub fn failed_container<'s>(snapshot: &'s Snapshot, job: &Job) -> Option<&'s ContainerStateTerminated> {
-    let pods = snapshot.open_pods_of(&job.metadata().uid).take(PODS_READ_MAX);
-    decisive_end(last_pod(job, pods)?).filter(|end| end.exit_code != 0)
 }
 
 /// The end of a container that tells how its pod went. Init containers count only if no other container has ended: among them are

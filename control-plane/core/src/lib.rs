@@ -22,6 +22,7 @@ pub mod network;
 pub mod node_health;
 pub mod pipelines;
 pub mod plan;
+pub mod problems;
 pub mod refusal;
 pub mod resource_amounts;
 pub mod root_ca;

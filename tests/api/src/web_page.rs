@@ -15,7 +15,7 @@ use tokio_tungstenite::tungstenite::{Error, Message};
 
 use crate::http::{Answer, Http};
 use crate::invitations;
-use crate::server::{TestServer, soon};
+use crate::server::{TestServer, idle_pod, namespace, soon};
 
 const WHO_AM_I: &str = "/apis/authentication.k8s.io/v1/selfsubjectreviews";
 
@@ -203,6 +203,49 @@ async fn a_terminal_has_the_rights_of_the_session_and_only_on_the_own_page() {
         let headers = [header, ("sec-websocket-protocol", &*protocols)];
         let answer = http.send(Method::GET, path, &headers, "").await;
         assert_eq!(answer.code, code, "{header:?}: {answer:?}");
+    }
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_person_sees_only_the_problems_of_what_they_may_list() {
+    let server = invitations::server().await;
+    let http = server.http();
+    server.create(namespace("other", json!({}))).await;
+    for place in ["default", "other"] {
+        let mut pod = idle_pod(place);
+        pod["metadata"]["namespace"] = json!(place);
+        server.create(pod).await;
+    }
+    let status = json!({"conditions": [{"type": "Ready", "status": "False"}]});
+    server
+        .create(json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n"}, "status": status}))
+        .await;
+    let alice = invitations::person(&server, "alice").await;
+    let binding = json!({
+        "apiVersion": "rbac.authorization.k8s.io/v1", "kind": "RoleBinding", "metadata": {"name": "alice", "namespace": "default"},
+        "roleRef": {"kind": "ClusterRole", "name": "view"}, "subjects": [{"kind": "User", "name": "alice"}],
+    });
+    server.create(binding).await;
+    let owner = Host::system();
+    for (person, place, expected) in [
+        (&owner, "namespaces/default/", Some("n default")),
+        (&alice, "namespaces/default/", Some("default")),
+        (&alice, "namespaces/other/", None),
+        (&alice, "", None),
+    ] {
+        let session = sign_in(http, &link(&server, person).await).await.json();
+        let credential = format!("Bearer {}", session["token"].as_str().expect("a token"));
+        let path = format!("/apis/bosun.dev/v1/{place}problems");
+        let answer = http
+            .send(Method::GET, &path, &[("authorization", &*credential)], "")
+            .await;
+        let names = answer.json()["items"].as_array().map(|items| {
+            let names: Vec<&str> = items.iter().filter_map(|item| item["name"].as_str()).collect();
+            names.join(" ")
+        });
+        assert_eq!(names.as_deref(), expected, "{answer:?}");
+        assert_eq!(answer.code == StatusCode::FORBIDDEN, expected.is_none());
     }
     server.stop().await;
 }

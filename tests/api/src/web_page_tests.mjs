@@ -9,6 +9,7 @@ import {drainPlan} from './drain.js';
 import {bytes, bytesOf, quantity, span, time} from './format.js';
 import {keyInput, pasteInput} from './keys.js';
 import {commandLine} from './manifest.js';
+import {learnProblems} from './problems.js';
 import {requested} from './resources.js';
 import {lastRetry, missingIndexes, retryOf, runNow} from './retry.js';
 import {deploymentRevisions, goingBack, revisionsOf} from './revisions.js';
@@ -24,7 +25,7 @@ import {
   schedule,
   statefulSetState
 } from './state.js';
-import {pipelineRuns, stepsOf} from './steps.js';
+import {byPipeline, pipelineRuns, stepsOf} from './steps.js';
 import {readLine} from './terminal.js';
 import {yaml} from './yaml.js';
 
@@ -124,7 +125,7 @@ assert.equal(lastRetry(failed, [second, failed, first]), second);
 assert.equal(lastRetry(failed, [second]), failed);
 assert.ok(lastRetry(first, [retried('r1', 'r2'), second]));
 
-// A failure needs attention until a later run has succeeded.
+// The overview shows the problems that need attention, each with its Job and its output.
 const pod = {
   metadata: {
     name: 'p',
@@ -143,18 +144,14 @@ const pod = {
     }]
   },
 };
-const all = {
-  nodes: [],
-  deployments: [],
-  replicaSets: [],
-  cronJobs: [cronJob],
-  pods: [pod]
-};
-const [found, ...others] = attention({...all, jobs: [failed]});
+const problem = (uid, severity, reason, more) => ({uid, severity, reason, namespace: 'shop', message: 'why', ...more});
+const all = {problems: [], cronJobs: [cronJob]};
+const lastRun = {kind: 'CronJob', job: 'nightly-1', needsAttention: true, output: {pod: 'p', container: 'main'}};
+const problems = [problem('c', 'Failed', 'Failed', lastRun), problem('nightly-1', 'Failed', 'Failed')];
+const [found, ...others] = attention({...all, problems, jobs: [failed]});
 assert.equal(others.length, 0);
-assert.deepEqual([found.kind, found.text], ['cronjob', 'failed: exit code 3 on n1, in the last of 2 attempts']);
-assert.deepEqual(found.output, {namespace: 'shop', pod: 'p', container: 'main', run: 0});
-assert.equal(attention({...all, jobs: [failed, job('nightly-2', 'Complete', '2026-11-26T03:10:00Z')]}).length, 0);
+assert.deepEqual([found.kind, found.text, found.job], ['cronjob', 'failed: why', failed]);
+assert.deepEqual(found.output, {namespace: 'shop', pod: 'p', container: 'main'});
 const unused = {
   ...cronJob,
   metadata: {...cronJob.metadata, name: 'new', uid: 'new'}
@@ -174,33 +171,19 @@ assert.equal(lastRuns([{...cronJob, status: {lastScheduleTime: 'then'}}], []), '
 assert.equal(schedule(cronJob, [failed]).last, failed);
 assert.equal(jobState(failed).word, 'Failed');
 assert.equal(podState(pod).detail, 'exit code 3');
-assert.equal(jobFailure(failed, []), '');
+assert.equal(jobFailure(failed), '');
 assert.equal(time('an annotation'), undefined);
 
-// A Job is starting only as long as one of its pods is.
-const pending = (status) => ({
-  metadata: {...pod.metadata, ownerReferences: [{kind: 'Job', uid: 'nightly-3', controller: true}]},
-  spec: {},
-  status: {phase: 'Pending', ...status}
-});
-const unschedulable = pending({conditions: [{type: 'PodScheduled', status: 'False', message: 'no room'}]});
-const noImage = pending({containerStatuses: [{state: {waiting: {reason: 'ImagePullBackOff'}}}]});
-assert.deepEqual(
-  [[unschedulable], [noImage], [unschedulable, pending({})], []].map((pods) => jobState(active, pods).word),
-  ['Unschedulable', 'Cannot start', 'Starting', 'Starting']
-);
-assert.match(attention({...all, jobs: [active], pods: [noImage]}).at(-1).text, /1 pod cannot start/);
+// Each state is the problem that the server names, unless the object has ended since.
+learnProblems([problem('nightly-3', 'Stuck', 'OverQuota'), problem('nightly-2', 'Waiting', 'Unschedulable')]);
+for (const stateOf of [jobState, deploymentState, statefulSetState, claimState])
+  assert.deepEqual(stateOf(active), {level: 'warn', word: 'OverQuota', detail: 'why'});
+assert.equal(lastRuns([cronJob], [active]), '1 CronJob: 1 cannot start');
+assert.equal(jobState(succeeded).word, 'Succeeded');
+learnProblems([]);
+assert.equal(jobState(active).word, 'Starting');
 
-// The pods of StatefulSets and DaemonSets say themselves that something is wrong.
-const waiting = (kind) => ({
-  metadata: {name: 'db-0', creationTimestamp: '2026-11-25T03:05:00Z', ownerReferences: [{kind, controller: true}]},
-  spec: {},
-  status: {phase: 'Pending', containerStatuses: [{state: {waiting: {reason: 'ImagePullBackOff'}}}]},
-});
-const needing = (kind) => attention({...all, cronJobs: [], jobs: [], pods: [waiting(kind)]}).map(({kind}) => kind);
-assert.deepEqual(['StatefulSet', 'DaemonSet', 'ReplicaSet'].map(needing), [['pod'], ['pod'], []]);
-
-// A rollout that hangs needs attention at once, and goes back by the template of an earlier revision.
+// A rollout goes back by the template of an earlier revision.
 const revision = (number, labels, annotations) => ({
   metadata: {
     name: `web-${number}`,
@@ -226,28 +209,14 @@ const half = {
   updatedReplicas: 1,
   readyReplicas: 2
 };
-const hung = {
-  type: 'Progressing',
-  status: 'False',
-  message: 'no image',
-  lastTransitionTime: '2026-11-25T03:05:00Z'
-};
 for (const [status, spec, word] of [
        [rolledOut, {}, '2 of 2 ready'],
        [half, {}, 'Rolling out'],
        [{...rolledOut, observedGeneration: 2}, {}, 'Rolling out'],
        [half, {paused: true}, 'Paused'],
-       [{...half, conditions: [hung]}, {}, 'Rollout hangs'],
 ])
-  assert.equal(deploymentState(deployment(status, spec), []).word, word);
+  assert.equal(deploymentState(deployment(status, spec)).word, word);
 const revisions = [revision(1, {app: 'web', 'pod-template-hash': 'x'}), revision(2, {app: 'web'})];
-const deployed = (status) =>
-  attention({...all, cronJobs: [], pods: [], jobs: [], replicaSets: revisions, deployments: [deployment(status)]});
-assert.deepEqual(
-  deployed({...half, conditions: [hung]}).map(({kind, text}) => [kind, text]),
-  [['deployment', 'does not get its new version: no image']]
-);
-assert.deepEqual(deployed(half), []);
 assert.equal(revisionsOf(deployment(half), revisions)[0], revisions[1]);
 assert.deepEqual(goingBack(deployment(half), deploymentRevisions(deployment(half), revisions)[1]), [
   {op: 'replace', path: '/spec/template', value: {metadata: {labels: {app: 'web'}}, spec: {containers: []}}},
@@ -281,10 +250,10 @@ const twoOld = {
 };
 for (const [updateStrategy, word] of
        [[{}, 'Rolling out'], [{type: 'OnDelete'}, '3 of 3 ready'], [{rollingUpdate: {partition: 2}}, '3 of 3 ready']])
-  assert.equal(statefulSetState({spec: {replicas: 3, updateStrategy}, status: twoOld}, []).word, word);
-assert.equal(daemonSetState({spec: {}, status: {}}, []).word, 'No node matches');
+  assert.equal(statefulSetState({spec: {replicas: 3, updateStrategy}, status: twoOld}).word, word);
+assert.equal(daemonSetState({spec: {}, status: {}}).word, 'No node matches');
 assert.deepEqual(
-  [[], [noImage]].map((pods) => claimState({metadata: {}, status: {phase: 'Pending'}}, pods).level), ['quiet', 'warn']
+  [[], [pod]].map((pods) => claimState({metadata: {}, status: {phase: 'Pending'}}, pods).level), ['quiet', 'busy']
 );
 
 // A manifest has quotes wherever YAML would read something else, and hides no character.
@@ -370,18 +339,15 @@ assert.equal(pasteInput('a\x1b[201~\nb', screen.modes), '\x1b[200~a[201~\rb\x1b[
 // The time beside the state of a node is that of this state.
 const day = (number) => `2026-01-0${number}T00:00:00Z`;
 const cordoned = {unschedulable: true, taints: [{key: 'node.kubernetes.io/unschedulable', timeAdded: day(3)}]};
-for (const [spec, ready, pressure, expected] of [
-       [{}, 'True', 'False', day(1)],
-       [cordoned, 'True', 'False', day(3)],
-       [{unschedulable: true}, 'True', 'False', undefined],
-       [cordoned, 'True', 'True', day(2)],
-       [cordoned, 'Unknown', 'True', day(1)],
+learnProblems([problem('full', 'Stuck', 'DiskPressure', {since: day(2)})]);
+for (const [spec, uid, expected] of [
+       [{}, 'well', day(1)],
+       [cordoned, 'well', day(3)],
+       [{unschedulable: true}, 'well', undefined],
+       [cordoned, 'full', day(2)],
 ]) {
-  const conditions = [
-    {type: 'Ready', status: ready, lastTransitionTime: day(1)},
-    {type: 'DiskPressure', status: pressure, lastTransitionTime: day(2)},
-  ];
-  assert.equal(nodeSince({spec, status: {conditions}}), time(expected));
+  const conditions = [{type: 'Ready', status: 'True', lastTransitionTime: day(1)}];
+  assert.equal(nodeSince({metadata: {uid}, spec, status: {conditions}}), time(expected));
 }
 console.log('all done');
 
@@ -392,6 +358,10 @@ console.log('all done');
   const steps = stepsOf('b', [['a'], ['alarm', 'a=failed'], ['b', 'a'], ['c', 'a, b, setup'], ['other']].map(step));
   assert.deepEqual(steps.map(({name, column, row}) => `${name} ${column}/${row}`), ['a 0/0', 'b 1/0', 'alarm 1/1', 'c 2/0']);
   assert.equal(stepsOf('a', [['a', 'b'], ['b', 'a']].map(step)).length, 2);
+  assert.deepEqual(
+    [...byPipeline([['a', 'z'], ['m'], ['z']].map(step))].map(([{metadata}, place]) => `${metadata.name} ${place}`),
+    ['z pipeline z, step 1 of 2', 'a pipeline z, step 2 of 2', 'm ']
+  );
   const job = (name, listed, type, reason, end) => ({
     metadata: {
       labels: {'bosun.dev/pipeline-run': 'a-1'},

@@ -41,7 +41,7 @@ const CORE: Floors = &[
     ],
     &["managed_fields", "pipelines", "root_ca", "stamp"],
     &["access", "event", "network"],
-    &["admission", "job_records"],
+    &["admission", "job_records", "problems"],
     &["traces"],
 ];
 

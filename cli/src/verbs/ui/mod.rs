@@ -81,10 +81,7 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
         return print_link(context, &args).await;
     }
     let place = args.object.as_deref().map(|object| place_of(context, object));
-    let overview = context
-        .chosen_namespace()
-        .map(|name| format!("?namespace={name}"));
-    let place = place.transpose()?.or(overview).unwrap_or_default();
+    let place = place.transpose()?.unwrap_or_else(|| namespace_query(context));
     // The reason for a refusal is easier to read here.
     context.client()?.server_state().await?;
     let (addresses, sudo_user) = (context.addresses()?, context.environment.sudo_user);
@@ -114,6 +111,13 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
         () = proxy.serve() => Ok(()),
         ended = shown => ended,
     }
+}
+
+/// The part of the page's address that selects the namespace of the command. A member of a team may see no other.
+fn namespace_query(context: &CommandContext) -> String {
+    context
+        .chosen_namespace()
+        .map_or_else(String::new, |name| format!("?namespace={name}"))
 }
 
 /// The part of the page's address that names an object.
@@ -188,13 +192,19 @@ async fn print_link(context: &CommandContext, args: &Args) -> Result<()> {
         None if context.login.is_some() => reached,
         None => link.address,
     };
-    // A loopback address that the user names is a tunnel or a published port.
-    if link.certificate_digest.is_empty() || (args.address.is_none() && is_loopback(&address)) {
+    // A loopback address that the user or the login names is a tunnel or a published port.
+    if link.certificate_digest.is_empty()
+        || (args.address.is_none() && context.login.is_none() && is_loopback(&address))
+    {
         let advice = "Start it with --listen 0.0.0.0:7600 --advertise HOST:PORT, or say with --address how they reach it.";
         let error = anyhow!("other machines cannot reach this server, which listens at {address}");
         return Err(error.context(Advice(advice.to_owned())));
     }
-    let url = format!("https://{address}/ui/#link={}", link.secret);
+    let url = format!(
+        "https://{address}/ui/{}#link={}",
+        namespace_query(context),
+        link.secret
+    );
     print_line(&url)?;
     if !context.terminal.out {
         return Ok(());

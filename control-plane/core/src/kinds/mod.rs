@@ -27,6 +27,7 @@ pub(crate) mod pod_count;
 pub mod pod_security;
 mod pod_warnings;
 mod policy_rules;
+pub mod problem;
 pub(crate) mod resource_names;
 mod selector;
 mod tolerated;

@@ -25,6 +25,7 @@ mod network_tests;
 mod notifications;
 mod pipelines;
 mod placement;
+mod problems_tests;
 mod properties;
 mod queries;
 mod scenarios;

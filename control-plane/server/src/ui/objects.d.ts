@@ -23,6 +23,17 @@ interface ApiObject {
   metadata: Metadata;
 }
 
+/** What the server says is wrong with an object. */
+interface Problem {
+  namespace: string;
+  uid: string;
+  severity: 'Failed'|'Stuck'|'Waiting';
+  reason: string;
+  message: string;
+  detail: string;
+  output: {pod: string, container: string, restarts: number}|null;
+}
+
 interface QueueReport {
   namespaces: NamespaceShare[];
   waiting: QueueEntry[];

@@ -7,6 +7,7 @@ use bosun_proto::notifications_v1::{Notification, NotificationStatus, Problem};
 use bosun_proto::scalars::Time;
 use bosun_proto::{Backoff, Resource};
 
+use super::news::CANNOT_START;
 use super::pipeline_news::PIPELINE_RUN;
 use super::servers::DIFFERS;
 use super::subject::SERVER;
@@ -191,6 +192,7 @@ pub(super) fn headline(problem: &Problem) -> String {
         "Node" => ("is not ready", "was not ready"),
         SERVER if problem.reason == DIFFERS => ("differs from the others", "differed from the others"),
         SERVER => ("does not answer", "did not answer"),
+        _ if problem.reason == CANNOT_START => ("cannot start", "could not start"),
         _ if problem.reason == REPLACED_REASON || (is_pipeline && problem.job_name.is_empty()) => {
             ("has not finished a run", "did not finish a run")
         }
@@ -221,6 +223,7 @@ pub(super) fn detail(problem: &Problem) -> String {
         _ if problem.reason == REPLACED_REASON => format!("history cronjob/{name} -n {namespace}"),
         (_, "") if problem.reason == PIPELINE_RUN => format!("history pipeline/{name} -n {namespace}"),
         (_, "") => format!("describe cronjob {name} -n {namespace}"),
+        (_, job) if problem.reason == CANNOT_START => format!("describe job {job} -n {namespace}"),
         (_, job) => format!("logs job/{job} -n {namespace}"),
     };
     match problem.start_time.filter(|_| problem.count > 1) {

@@ -32,6 +32,7 @@ pub use webhook::WebhookRequest;
 
 use bosun_core::kinds::node;
 use bosun_core::kinds::notification::{spec, status};
+use bosun_core::kinds::problem::Severity;
 use bosun_core::plan::Plan;
 use bosun_core::state::{Change, Snapshot, Write};
 use subject::ProblemSubject;
@@ -161,21 +162,23 @@ fn observe_nodes(snapshot: &Snapshot, status: &mut NotificationStatus, now: Time
     // A node that was due before this time is in the list, or had no room in it. It must not be counted again and again. A time that has
     // not come yet is from a leader whose clock was ahead.
     let observed = status.observed_time.filter(|observed| *observed <= now);
-    for found in snapshot.all::<Node>(None) {
+    for found in snapshot.list(Kind::Node, None) {
         // A node that never had an agent is not lost.
-        let Some(ready) = node::condition(found, "Ready") else {
+        let Some(ready) = Node::from_object(found).and_then(|found| node::condition(found, "Ready")) else {
             continue;
         };
         let subject = ProblemSubject::node(&found.metadata().name);
         let since = ready.last_transition_time.unwrap_or(now);
         let due = since.plus_seconds(NODE_SECONDS);
-        if ready.status == "True" {
+        let problem = bosun_core::problems::of(snapshot, found, now);
+        let Some(lost) = problem.filter(|problem| problem.severity == Severity::Failed) else {
             problems::end(status, &subject, since, now);
-        } else if !has_come(due, now, NODE_SECONDS) {
+            continue;
+        };
+        if !has_come(due, now, NODE_SECONDS) {
             plan.requeue_at(due);
         } else if observed < Some(due) {
-            let message = format!("{}: {}", ready.reason, ready.message);
-            problems::begin(status, &subject, "", &message, since, now);
+            problems::begin(status, &subject, "", &lost.message, since, now);
         }
     }
 }

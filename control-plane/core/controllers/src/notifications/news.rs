@@ -1,12 +1,13 @@
-//! Finds in the recent changes which Jobs have ended, which runs of CronJobs were missed, and which rollouts hang.
+//! Finds in the recent changes which Jobs have ended or cannot start, which runs of CronJobs were missed, and which rollouts hang.
 
 use std::sync::Arc;
 
-use bosun_core::job_records;
 use bosun_core::kinds::cron_job;
-use bosun_core::kinds::deployment::conditions::{COMPLETE, PROGRESSING, TIMED_OUT};
+use bosun_core::kinds::deployment::conditions::{COMPLETE, PROGRESSING};
 use bosun_core::kinds::deployment::{condition, status};
 use bosun_core::kinds::job::{self, JobOutcome};
+use bosun_core::kinds::problem::{self, Severity};
+use bosun_core::problems;
 use bosun_core::state::Snapshot;
 use bosun_proto::apps_v1::{Deployment, DeploymentCondition};
 use bosun_proto::batch_v1::{CronJob, Job};
@@ -34,6 +35,9 @@ const MISSED: [&str; 6] = [
     "UnparseableSchedule",
 ];
 
+/// The reason of the problem of a Job that cannot start, however long it waits.
+pub(super) const CANNOT_START: &str = "CannotStart";
+
 /// How much the clocks of two leaders may differ.
 const CLOCKS_DIFFER_SECONDS: i64 = 60;
 
@@ -47,7 +51,7 @@ pub struct News {
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum NewsKind {
-    /// A Job has failed. Or a run was missed or replaced, or a rollout hangs; then `job` is empty.
+    /// A Job has failed or cannot start. Or a run was missed or replaced, or a rollout hangs; then `job` is empty.
     Problem {
         reason: String,
         message: String,
@@ -60,6 +64,10 @@ pub(super) enum NewsKind {
 /// The news in one change, if there is any.
 pub(super) fn of_change(snapshot: &Snapshot, old: Option<&Object>, new: &Object) -> Option<News> {
     let (time, kind) = match new {
+        Object::Job(job) if job.metadata().annotations.contains_key(NOTIFICATION_ANNOTATION) => return None,
+        Object::Job(job) if job::outcome_of(job).is_none() => {
+            cannot_start(old.and_then(Job::from_object), job)?
+        }
         Object::Job(job) if job::step::run_of(job.metadata()).is_some() => {
             pipeline_news::of_change(snapshot, old.and_then(Job::from_object).map(AsRef::as_ref), job)?
         }
@@ -67,7 +75,7 @@ pub(super) fn of_change(snapshot: &Snapshot, old: Option<&Object>, new: &Object)
             let had_ended = old
                 .and_then(Job::from_object)
                 .is_some_and(|old| job::outcome_of(old).is_some());
-            if had_ended || job.metadata().annotations.contains_key(NOTIFICATION_ANNOTATION) {
+            if had_ended {
                 return None;
             }
             end_of(snapshot, job)?
@@ -97,15 +105,20 @@ fn end_of(snapshot: &Snapshot, job: &Job) -> Option<(Time, NewsKind)> {
 
 /// Why a Job has failed; `None` if it has not.
 pub(super) fn failure_of(snapshot: &Snapshot, job: &Job) -> Option<String> {
-    let failed = job::condition(job::status(job), "Failed").filter(|failed| failed.status == "True")?;
-    let exit = match job_records::failed_container(snapshot, job) {
-        Some(end) if ["", "Error"].contains(&end.reason.as_str()) => {
-            format!(" (exit code {})", end.exit_code)
-        }
-        Some(end) => format!(" (exit code {}, {})", end.exit_code, end.reason),
-        None => String::new(),
+    let failure = problems::of_job(snapshot, job).filter(|found| found.severity == Severity::Failed)?;
+    Some(failure.message)
+}
+
+/// That a Job has begun to be stuck.
+fn cannot_start(old: Option<&Arc<Job>>, new: &Job) -> Option<(Time, NewsKind)> {
+    let stuck = |job: &Job| problem::of_job(job).filter(|found| found.severity == Severity::Stuck);
+    let found = stuck(new).filter(|_| old.is_none_or(|old| stuck(old).is_none()))?;
+    let kind = NewsKind::Problem {
+        reason: CANNOT_START.to_owned(),
+        message: found.message,
+        job: new.metadata().name.clone(),
     };
-    Some(format!("{}: {}{exit}", failed.reason, failed.message))
+    Some((found.since, kind))
 }
 
 fn missed_run(event: &Event) -> Option<(Time, NewsKind)> {
@@ -127,14 +140,14 @@ fn rollout(old: Option<&Arc<Deployment>>, new: &Deployment) -> Option<(Time, New
     if before.is_some_and(|before| before.reason == present.reason) {
         return None;
     }
-    let kind = match present.reason.as_str() {
-        TIMED_OUT => NewsKind::Problem {
+    let kind = match problem::of_rollout(new) {
+        Some(hang) => NewsKind::Problem {
             reason: String::new(),
-            message: present.message.clone(),
+            message: hang.message,
             job: String::new(),
         },
-        COMPLETE => NewsKind::Success,
-        _ => return None,
+        None if present.reason == COMPLETE => NewsKind::Success,
+        None => return None,
     };
     Some((present.last_update_time.unwrap_or_default(), kind))
 }

@@ -36,8 +36,16 @@ pub(super) fn of_change(snapshot: &Snapshot, old: Option<&Job>, job: &Job) -> Op
             .is_none_or(|first| first.metadata().uid == metadata.uid);
         match RunState::recorded_in(job) {
             RunState::Complete => return Some((time, NewsKind::Success)),
-            RunState::Stopped if is_first => {
-                let message = format!("The run of {due} was stopped ({})", end.message);
+            // A run with a blocked step fails, although none of its Jobs does.
+            state @ (RunState::Stopped | RunState::Failed)
+                if is_first && (state == RunState::Stopped || !end.message.contains("failed:")) =>
+            {
+                let how = if state == RunState::Stopped {
+                    "was stopped"
+                } else {
+                    "lacks a step"
+                };
+                let message = format!("The run of {due} {how} ({})", end.message);
                 return Some((
                     time,
                     NewsKind::Problem {

@@ -3,7 +3,7 @@
 use bosun_proto::notifications_v1::{NotificationStatus, Problem};
 use bosun_proto::scalars::Time;
 
-use super::news::{News, NewsKind};
+use super::news::{CANNOT_START, News, NewsKind};
 use super::subject::{ProblemSubject, SERVER};
 
 /// The most problems in the list, besides those of servers. Each change of the status writes the whole list.
@@ -112,6 +112,8 @@ fn new_problem(
 /// A CronJob that fails each minute causes a message only from time to time, also if it succeeds in between.
 fn happen_again(known: &mut Problem, again: Problem, now: Time) {
     let was_over = known.end_time.take().is_some();
+    // A Job that could not start and then fails has a new problem, and so has a CronJob the other way round.
+    let is_other = (known.reason == CANNOT_START) != (again.reason == CANNOT_START);
     known.reason = again.reason;
     known.message = again.message;
     known.job_name = again.job_name;
@@ -120,7 +122,7 @@ fn happen_again(known: &mut Problem, again: Problem, now: Time) {
     let is_due = known
         .told_time
         .is_none_or(|told| !(0..REPEAT_MILLIS).contains(&now.millis_since(told)));
-    if is_due {
+    if is_due || is_other {
         known.untold_since.get_or_insert(now);
     } else if was_over {
         // Nobody was told that it was over.

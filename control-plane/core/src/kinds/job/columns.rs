@@ -3,8 +3,8 @@
 use bosun_proto::batch_v1::{Job, JobStatus};
 use bosun_proto::scalars::Time;
 
-use super::{OVER_QUOTA, WAITING, finished_at, has_condition, spec, status};
-use crate::kinds::{Column, age, workload};
+use super::{WAITING, finished_at, has_condition, spec, status};
+use crate::kinds::{Column, age, problem, workload};
 
 pub(super) const COLUMNS: &[Column] = &[
     Column::new("Status"),
@@ -20,7 +20,7 @@ pub(super) fn cells(job: &Job, now: Time) -> Vec<String> {
     let spec = spec(job);
     let metadata = job.metadata.as_ref();
     let mut cells = vec![
-        word(job).to_owned(),
+        word(job),
         completions(job),
         duration(status(job), now),
         age::since(metadata.and_then(|metadata| metadata.creation_timestamp), now),
@@ -29,24 +29,25 @@ pub(super) fn cells(job: &Job, now: Time) -> Vec<String> {
     cells
 }
 
-fn word(job: &Job) -> &'static str {
+fn word(job: &Job) -> String {
     let holds = |condition_type| has_condition(status(job), condition_type);
     let ends = job
         .metadata
         .as_ref()
         .is_some_and(|metadata| metadata.deletion_timestamp.is_some());
-    match () {
-        () if holds("Complete") => "Complete",
-        () if super::step::is_skipped(job) => super::step::SKIPPED,
-        () if holds("Failed") => "Failed",
+    if let Some(result) = super::result_word(job) {
+        return result.to_owned();
+    }
+    let problem = problem::of_job(job).filter(|_| status(job).active == 0);
+    let word = match () {
         () if ends => "Terminating",
         () if holds("Suspended") => "Suspended",
         () if holds(WAITING) => "Waiting",
         () if holds("FailureTarget") => "FailureTarget",
         () if holds("SuccessCriteriaMet") => "SuccessCriteriaMet",
-        () if holds(OVER_QUOTA) && status(job).active == 0 => "OverQuota",
-        () => "Running",
-    }
+        () => problem.as_ref().map_or("Running", |found| found.reason.as_str()),
+    };
+    word.to_owned()
 }
 
 /// `2/4`; for a work queue, which ends with any success, `0/1 of 3`.

@@ -333,3 +333,28 @@ spec: {{cronJobName: mail}}
     let sent = jobs.filter(|job| job.metadata().name.starts_with("mail-"));
     assert_eq!(sent.count(), 2);
 }
+
+#[test]
+fn a_job_that_can_never_start_is_told_once_and_its_later_failure_too() {
+    // The first quota has no room for any pod, and the second refuses pods without requests.
+    for hard in ["pods: 0", "requests.cpu: 1"] {
+        let mut fixture = fixture(TEAM);
+        fixture.apply(&format!(
+            "{{apiVersion: v1, kind: ResourceQuota, metadata: {{name: q}}, spec: {{hard: {{{hard}}}}}}}"
+        ));
+        start(&mut fixture, "a");
+        let told = messages(&mut fixture, 1);
+        assert!(
+            told.len() == 1 && told[0].starts_with("Job default/a cannot start\n"),
+            "{told:?}"
+        );
+        fixture.delete(&Key::new(Kind::ResourceQuota, "default", "q"), None);
+        fixture.advance(10);
+        end(&mut fixture, "a", 1);
+        let told = messages(&mut fixture, 1);
+        assert!(
+            told.len() == 1 && told[0].starts_with("Job default/a has failed\n"),
+            "{told:?}"
+        );
+    }
+}

@@ -13,7 +13,7 @@ use bosun_core::access::rbac::{AccessRequest, Subject, check_grant, require};
 use bosun_core::admission::Admitted;
 use bosun_core::refusal::Refusal;
 use bosun_core::state::Snapshot;
-use bosun_proto::Key;
+use bosun_proto::{Key, Kind};
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
 use tokio::time::{Instant, sleep_until};
@@ -115,6 +115,14 @@ impl Authorization {
         let may_read =
             |verb| require(snapshot, &allowed.subject, &AccessRequest::on_object(verb, key)).is_ok();
         changes_part || READ.into_iter().any(may_read)
+    }
+
+    /// Whether the requester may also list this kind, in a namespace or, with an empty one, in all.
+    pub(super) fn may_list(&self, snapshot: &Snapshot, kind: Kind, namespace: &str) -> bool {
+        let request = AccessRequest::on_kind("list", kind, namespace, "");
+        self.0
+            .as_ref()
+            .is_none_or(|allowed| require(snapshot, &allowed.subject, &request).is_ok())
     }
 
     /// Notices when the authorization is revoked.

@@ -17,10 +17,10 @@ mod pod_streams;
 mod pod_subresources;
 mod prometheus;
 mod query;
-mod queue;
 #[cfg(test)]
 mod random_input_tests;
 mod read;
+mod reports;
 mod representation;
 mod request_body;
 mod resource_path;
@@ -171,7 +171,7 @@ impl RestServer {
                 rest.job_records(&wanted, &head.method, &head.headers, &query)
                     .await
             }
-            Route::Queue(wanted) => rest.queue(&wanted, &head.method, &query).await,
+            Route::Report(wanted) => rest.report(&wanted, &head.method, &query).await,
             Route::Objects(target) => rest.respond_about_objects(target, query, head, body).await,
         }
     }

@@ -10,7 +10,7 @@ use super::metrics::MetricsPath;
 use super::page::PagePath;
 use super::prometheus;
 use super::query::Query;
-use super::queue::QueuePath;
+use super::reports::ReportPath;
 use super::resource_path::{ResourcePath, Subresource};
 
 /// What a path names.
@@ -29,8 +29,8 @@ pub(super) enum Route<'a> {
     Metrics(MetricsPath<'a>),
     /// Jobs that have ended.
     JobRecords(JobRecordsPath<'a>),
-    /// The scheduler's queue.
-    Queue(QueuePath<'a>),
+    /// The scheduler's queue, or what is wrong.
+    Report(ReportPath<'a>),
     /// Stored objects.
     Objects(ResourcePath),
 }
@@ -53,8 +53,8 @@ impl<'a> Route<'a> {
         if let Some(records) = JobRecordsPath::parse(path) {
             return Self::JobRecords(records);
         }
-        if let Some(queue) = QueuePath::parse(path) {
-            return Self::Queue(queue);
+        if let Some(report) = ReportPath::parse(path) {
+            return Self::Report(report);
         }
         if path == prometheus::PATH {
             return Self::Prometheus;
@@ -76,7 +76,7 @@ impl<'a> Route<'a> {
             Self::Absent(absent) => absent.target(),
             Self::Metrics(metrics) => metrics.target(),
             Self::JobRecords(records) => records.target(),
-            Self::Queue(queue) => return queue.access(),
+            Self::Report(report) => return report.access(),
             Self::Objects(resource) => resource.target(),
         };
         let verb = match &mut target {
@@ -162,6 +162,7 @@ GET /apis/apps/v1/namespaces/shop/deployments => list deployments.apps
 GET /apis/networking.k8s.io/v1/namespaces/shop/ingresses => list ingresses.networking.k8s.io
 POST /apis/authorization.k8s.io/v1/namespaces/shop/localsubjectaccessreviews => create localsubjectaccessreviews.authorization.k8s.io
 GET /apis/bosun.dev/v1/queue => list pods
+GET /apis/bosun.dev/v1/problems => list pods
 GET /apis/bosun.dev/v1/namespaces/shop/queue?fieldSelector=metadata.name%3Da => list pods
 GET /version => get /version
 GET /metrics => get /metrics

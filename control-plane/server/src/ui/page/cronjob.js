@@ -4,8 +4,9 @@ import {buttonsFor, retryButton} from './actions.js';
 import {h} from './dom.js';
 import {eventsOf} from './events.js';
 import {until} from './format.js';
-import {jobsTable, pendingPods} from './jobs.js';
+import {jobsTable} from './jobs.js';
 import {live} from './live.js';
+import {lastOutput} from './log.js';
 import {containersOf} from './manifest.js';
 import {selectedNamespace} from './namespace.js';
 import {one} from './one.js';
@@ -23,8 +24,10 @@ import {
   whenAgo
 } from './parts.js';
 import {pipelineOf} from './pipeline.js';
+import {outputOfProblem, problemOf} from './problems.js';
 import {allRuns} from './runs.js';
 import {cronJobState, jobFailure, jobState, jobTimes, ownedBy, schedule} from './state.js';
+import {pipelineName} from './steps.js';
 import {rangeChoice, runsOf} from './timeline.js';
 
 /** How many runs are listed. */
@@ -36,9 +39,8 @@ export function cronJobsPage() {
   const namespace = selectedNamespace();
   const cronJobs = live(apiPath('cronjob', {namespace}));
   const {jobs} = allRuns(namespace, cronJobs.items, live(apiPath('job', {namespace})).items);
-  const pods = pendingPods(namespace);
   const runs = (cronJob) => schedule(cronJob, ownedBy(cronJob.metadata.uid, jobs));
-  const state = (cronJob) => cronJobState(cronJob, runs(cronJob), pods);
+  const state = (cronJob) => cronJobState(cronJob, runs(cronJob));
   const columns = [
     {title: 'CronJob', cell: ({metadata}) => linkTo('cronjob', metadata)},
     !namespace && NAMESPACE_COLUMN,
@@ -57,14 +59,14 @@ export function cronJobsPage() {
 export const cronJobPage = (namespace, name) => one('cronjob', {namespace, name}, (cronJob) => {
   const {metadata, spec, status = {}} = cronJob;
   const jobs = live(apiPath('job', {namespace}));
-  const pods = live(apiPath('pod', {namespace}), {fieldSelector: 'status.phase=Failed'});
   const {jobs: all, since} = allRuns(namespace, [cronJob], jobs.items, name);
   const found = schedule(cronJob, ownedBy(metadata.uid, all));
-  const pending = pendingPods(namespace);
-  const state = cronJobState(cronJob, found, pending);
+  const state = cronJobState(cronJob, found);
   const {last, next, runs} = found;
   const pipeline = pipelineOf(namespace, name);
-  const hasFailed = last && jobState(last).level === 'bad';
+  // The graph of a pipeline shows the failures of its steps.
+  const hasFailed = last && jobState(last).level === 'bad' && !(pipeline && !last.record && pipelineName(last));
+  const output = outputOfProblem(problemOf(cronJob));
   return [
     h('div', {class: 'head'}, h('h1', {}, name), buttonsFor('cronjob', cronJob)),
     h('p',
@@ -75,10 +77,11 @@ export const cronJobPage = (namespace, name) => one('cronjob', {namespace, name}
       hasFailed &&
         [
           state.level !== 'bad' && ' Last run:',
-          ` ${jobFailure(last, ownedBy(last.metadata.uid, pods.items))} `,
+          ` ${jobFailure(last)} `,
           !last.record && retryButton(last, jobs.items)
         ]
     ),
+    pipeline ?? (output && lastOutput(output)),
     facts([
       ['Namespace', namespace],
       ['Schedule', h('code', {}, spec.schedule)],
@@ -92,13 +95,12 @@ export const cronJobPage = (namespace, name) => one('cronjob', {namespace, name}
           (!pipeline && 'the next one runs beside it')
       ],
     ]),
-    pipeline,
-    section('Timeline', choice.buttons(), runsOf(cronJob, found, pending, since, choice.range())),
+    section('Timeline', choice.buttons(), runsOf(cronJob, found, since, choice.range())),
     containersOf(spec.jobTemplate.spec.template),
     section(
       'Runs',
       null,
-      runs.length ? jobsTable([...runs].reverse().slice(0, RUNS_SHOWN), pending, false) :
+      runs.length ? jobsTable([...runs].reverse().slice(0, RUNS_SHOWN), false) :
                     note(jobs.isLoaded ? 'No run is kept.' : 'Loading…')
     ),
     eventsOf(metadata),

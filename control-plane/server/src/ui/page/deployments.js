@@ -15,15 +15,12 @@ import {deploymentState, podsOfDeployment} from './state.js';
 
 const images = ({spec}) => spec.template.spec.containers.map(({image}) => image).join(', ');
 
-export function deploymentsTable(deployments, replicaSets, pods, showsNamespace) {
+export function deploymentsTable(deployments, showsNamespace) {
   return table(
     [
       {title: 'Deployment', cell: ({metadata}) => linkTo('deployment', metadata)},
       showsNamespace && NAMESPACE_COLUMN,
-      {
-        title: 'State',
-        cell: (deployment) => sign(deploymentState(deployment, podsOfDeployment(deployment, replicaSets, pods)))
-      },
+      {title: 'State', cell: (deployment) => sign(deploymentState(deployment))},
       {title: 'Images', class: 'minor', cell: images},
     ].filter(Boolean),
     deployments
@@ -33,14 +30,12 @@ export function deploymentsTable(deployments, replicaSets, pods, showsNamespace)
 export function deploymentsPage() {
   const namespace = selectedNamespace();
   const deployments = live(apiPath('deployment', {namespace}));
-  const replicaSets = live(apiPath('replicaset', {namespace}));
-  const pods = live(apiPath('pod', {namespace}), {fieldSelector: 'status.phase!=Succeeded'});
   return [
     h('h1', {}, 'Deployments'),
     rowsOf(
       deployments,
       'There are no Deployments here.',
-      (items) => deploymentsTable(items, replicaSets.items, pods.items, !namespace)
+      (items) => deploymentsTable(items, !namespace)
     )
   ];
 }
@@ -49,7 +44,7 @@ export const deploymentPage = (namespace, name) => one('deployment', {namespace,
   const replicaSets = live(apiPath('replicaset', {namespace}));
   const pods = live(apiPath('pod', {namespace}));
   const own = podsOfDeployment(deployment, replicaSets.items, pods.items);
-  const state = deploymentState(deployment, own);
+  const state = deploymentState(deployment);
   return [
     h('div', {class: 'head'}, h('h1', {}, name), buttonsFor('deployment', deployment)),
     h('p', {class: 'state'}, sign(state), state.detail && ` ${state.detail}`),

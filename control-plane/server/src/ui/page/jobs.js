@@ -13,6 +13,7 @@ import {apiPath, facts, linkTo, NAMESPACE_COLUMN, note, searchable, section, sig
 import {pipelineOf} from './pipeline.js';
 import {outputOf, podDuration} from './pods.js';
 import {lastRetry} from './retry.js';
+import {nodeLink} from './rights.js';
 import {jobOf, recordOf} from './runs.js';
 import {jobDuration, jobFailure, jobState, jobTimes, ownedBy, owner, podState} from './state.js';
 import {RUN} from './steps.js';
@@ -26,16 +27,12 @@ const SQUARES_MAX = 1000;
 const index = (pod) => Number(pod.metadata.annotations?.[INDEX] ?? 0);
 const created = (pod) => time(pod.metadata.creationTimestamp);
 
-/** The pods that tell why a Job does not start. */
-export const pendingPods = (namespace) =>
-  live(apiPath('pod', {namespace}), {fieldSelector: 'status.phase=Pending'}).items;
-
-export function jobsTable(jobs, pods, showsNamespace) {
+export function jobsTable(jobs, showsNamespace) {
   return table(
     [
       {title: 'Job', cell: ({metadata}) => linkTo('job', metadata)},
       showsNamespace && NAMESPACE_COLUMN,
-      {title: 'State', cell: (job) => sign(jobState(job, pods))},
+      {title: 'State', cell: (job) => sign(jobState(job))},
       jobs.some(({spec}) => spec.completions > 1) && {
         title: 'Succeeded',
         class: 'number',
@@ -55,12 +52,11 @@ const newestFirst = ({items, isLoaded, omitted, error}) =>
 export function jobsPage() {
   const namespace = selectedNamespace();
   const jobs = live(apiPath('job', {namespace}));
-  const pods = pendingPods(namespace);
-  const texts = (job) => [job.metadata.name, job.metadata.namespace, jobState(job, pods).word];
+  const texts = (job) => [job.metadata.name, job.metadata.namespace, jobState(job).word];
   return [
     h('h1', {}, 'Jobs'),
     searchable(
-      'jobs', newestFirst(jobs), 'There are no Jobs here.', texts, (items) => jobsTable(items, pods, !namespace)
+      'jobs', newestFirst(jobs), 'There are no Jobs here.', texts, (items) => jobsTable(items, !namespace)
     )
   ];
 }
@@ -81,16 +77,18 @@ export const jobPage = (namespace, name) => one(
     const shown = own.find(({metadata}) => metadata.uid === chosen.get(job.metadata.uid)) ?? mostTelling(own);
     if (shown) chosen.set(job.metadata.uid, shown.metadata.uid);
     const {due, start, end} = jobTimes(job);
+    const output = shown && outputOf(shown, `Output of ${shown.metadata.name}`);
     const retry = lastRetry(job, jobs.items);
     return [
       h('div', {class: 'head'}, h('h1', {}, name), buttonsFor('job', job, {jobs: jobs.items})),
-      h('p', {class: 'state'}, sign(state), ` ${state.level === 'bad' ? jobFailure(job, own) : state.detail}`),
+      h('p', {class: 'state'}, sign(state), ` ${state.detail}`),
+      state.level === 'bad' && output,
       facts([
         ['Namespace', namespace],
         [by?.kind, by && linkTo('cronjob', {namespace, name: by.name})],
         [
           'Retried by',
-          retry !== job && [linkTo('job', retry.metadata), ' ', sign(jobState(retry, pendingPods(namespace)))]
+          retry !== job && [linkTo('job', retry.metadata), ' ', sign(jobState(retry))]
         ],
         ['Due', when(due)],
         ['Started', when(start)],
@@ -107,7 +105,7 @@ export const jobPage = (namespace, name) => one(
             own.length > ATTEMPTS_SHOWN ? `${ATTEMPTS_SHOWN} of ${own.length} pods` : count(own.length, 'pod')),
         own.length ? attempts(job, own, shown) : note(pods.isLoaded ? 'There is no pod.' : 'Loading…')
       ),
-      shown && outputOf(shown, `Output of ${shown.metadata.name}`),
+      state.level !== 'bad' && output,
       containersOf(job.spec.template),
       eventsOf(job.metadata),
     ];
@@ -128,8 +126,9 @@ function pastJob(job) {
     h('p',
       {class: 'state'},
       sign(state),
-      state.level === 'bad' && jobFailure(job, []),
+      state.level === 'bad' && jobFailure(job),
       h('small', {}, 'This Job is deleted. The servers keep the end of its output.')),
+    record.pod && section(`Output of ${record.pod}`, null, logView({namespace, pod: record.pod, isPast: true})),
     facts([
       ['Namespace', namespace],
       ['CronJob', record.cronJob && linkTo('cronjob', {namespace, name: record.cronJob})],
@@ -139,7 +138,6 @@ function pastJob(job) {
       ['Time', jobDuration(job)],
       ['Node', record.node],
     ]),
-    record.pod && section(`Output of ${record.pod}`, null, logView({namespace, pod: record.pod, isPast: true})),
   ];
 }
 
@@ -158,6 +156,7 @@ function attempts(job, pods, shown) {
   const show = (pod) => () => {
     chosen.set(job.metadata.uid, pod.metadata.uid);
     redraw();
+    document.querySelector('.log')?.parentElement.scrollIntoView({block: 'nearest'});
   };
   return table(
     [
@@ -166,7 +165,7 @@ function attempts(job, pods, shown) {
       {title: 'Pod', cell: ({metadata}) => linkTo('pod', metadata)},
       {title: 'State', cell: (pod) => sign(podState(pod))},
       {title: 'Detail', class: 'text', cell: (pod) => podState(pod).detail},
-      {title: 'Node', class: 'minor', cell: ({spec}) => spec.nodeName && linkTo('node', {name: spec.nodeName})},
+      {title: 'Node', class: 'minor', cell: ({spec}) => nodeLink(spec.nodeName)},
       {title: 'Started', class: 'minor', cell: (pod) => when(created(pod))},
       {title: 'Time', cell: podDuration},
       {

@@ -11,6 +11,8 @@ const LINES_FETCHED = 10_000;
 const LINES_KEPT = 50_000;
 /** Lines that are drawn at once. A button shows the earlier ones. */
 const LINES_DRAWN = 1000;
+/** Lines that stand beside a failure. */
+const LAST_LINES = 4;
 /** What servers put in front of a line. */
 const TIMESTAMP = /^(\d{4}-\d\d-\d\dT\S+) /;
 /** How far from the end the view may be, in pixels, and still follow it. */
@@ -25,10 +27,25 @@ export const logView = (source) =>
   h('div', {key: JSON.stringify(source), class: 'log', mount: (element) => new LogView(element, source).start()});
 
 /** The last lines of a container, as text. */
-export async function lastLines({namespace, pod, container}, lines) {
+async function lastLines({namespace, pod, container}, lines) {
   const query = new URLSearchParams({container: container ?? '', tailLines: lines});
   const text = await getText(`${apiPath('pod', {namespace, name: pod})}/log?${query}`);
   return text.split('\n').filter(Boolean).map((line) => readLine(line, '').pieces.map((piece) => piece.text).join(''));
+}
+
+const outputs = new Map();
+
+/** The last lines of the container that has failed. Mostly they say why. */
+export function lastOutput(source) {
+  const key = JSON.stringify(source);
+  return h('pre', {
+    key,
+    class: 'output',
+    mount: (element) => {
+      if (!outputs.has(key)) outputs.set(key, lastLines(source, LAST_LINES));
+      outputs.get(key).then((lines) => (element.textContent = lines.join('\n')), () => outputs.delete(key));
+    }
+  });
 }
 
 class LogView {
@@ -180,6 +197,7 @@ class LogView {
       toggle('hasTimes', 'Times'),
       toggle('wraps', 'Wrap'),
       h('span', {class: 'status'}, this.status),
+      this.lines.length >= LINES_FETCHED && h('small', {}, this.limitNote()),
       hidden && h('button', {type: 'button', onclick: () => this.showEarlier()}, 'Earlier lines'),
       !this.follows && h('button', {type: 'button', onclick: () => this.toEnd()}, 'To the end'),
       this.lines.length > 0 && h('button', {type: 'button', onclick: () => this.save()}, 'Save')
@@ -234,8 +252,14 @@ class LogView {
     this.drawLines();
   }
 
+  limitNote() {
+    const {namespace, pod} = this.source;
+    return `Only the last ${this.lines.length} lines. For earlier ones: bosun logs ${pod} -n ${namespace}`;
+  }
+
   save() {
-    const content = new Blob(this.lines.map(({text}) => `${text}\n`), {type: 'text/plain'});
+    const note = this.lines.length >= LINES_FETCHED ? [{text: `[${this.limitNote()}]`}] : [];
+    const content = new Blob([...note, ...this.lines].map(({text}) => `${text}\n`), {type: 'text/plain'});
     const link = document.createElement('a');
     link.href = URL.createObjectURL(content);
     link.download = `${[this.source.pod, this.source.container].filter(Boolean).join('-')}.log`;

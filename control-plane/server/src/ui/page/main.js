@@ -6,14 +6,16 @@ import {cronJobPage, cronJobsPage} from './cronjob.js';
 import {deploymentPage, deploymentsPage} from './deployments.js';
 import {h, render} from './dom.js';
 import {jobPage, jobsPage} from './jobs.js';
-import {onChange, releaseUnused, retryNow, trouble} from './live.js';
+import {onChange, polled, releaseUnused, retryNow, trouble} from './live.js';
 import {namespaces, selectedNamespace, selectNamespace} from './namespace.js';
 import {nodePage, nodesPage} from './nodes.js';
 import {overview} from './overview.js';
-import {note} from './parts.js';
+import {allowedNamespace, KINDS, note} from './parts.js';
 import {podPage, podsPage} from './pods.js';
+import {learnProblems, PROBLEMS_INTERVAL, problemsPath} from './problems.js';
 import {queuePage} from './queue.js';
 import {replicaSetPage, replicaSetsPage} from './replicasets.js';
+import {may} from './rights.js';
 import {servicePage, servicesPage} from './services.js';
 import {setPage, setsPage} from './sets.js';
 
@@ -54,6 +56,11 @@ function draw() {
   const [path, ...names] = location.hash.replace(/^#\/?/, '').split('/').map(decoded);
   const page = PAGES[path] ?? {};
   const shown = names.length ? page.one : page.list;
+  // The page of an object may be in another namespace than the selected one.
+  const {value, error} = polled(problemsPath(names.length > 1 ? names[0] : selectedNamespace()), PROBLEMS_INTERVAL);
+  learnProblems(value?.items ?? []);
+  // A member of a team may not see all namespaces.
+  if (!selectedNamespace() && error && allowedNamespace(error)) selectNamespace(allowedNamespace(error));
   render(top, header(path));
   // With a key, so that nothing of another page stays.
   render(
@@ -98,11 +105,12 @@ function header(current) {
     h('nav',
       {'aria-label': 'Pages'},
       Object.entries(PAGES)
-        .filter(([, {text}]) => text)
+        .filter(([path]) => maySee(path))
         .map(
           ([path, {text}]) =>
             h('a',
               {
+                key: path,
                 href: `#/${path}`,
                 'aria-current': path === current ? 'page' : null,
               },
@@ -120,6 +128,12 @@ function header(current) {
         `Not up to date: ${lost.message}. `,
         h('button', {type: 'button', onclick: retryNow}, 'Try now')),
   ];
+}
+
+/** Whether the person's roles allow the list on a page. The queue is a summary of pods. */
+function maySee(path) {
+  const kind = Object.keys(KINDS).find((known) => KINDS[known].path === path) ?? 'pod';
+  return !path || may('list', kind, kind === 'node' ? '' : selectedNamespace());
 }
 
 /** Somebody who may not list the namespaces can type the name of theirs. */
@@ -214,6 +228,7 @@ addEventListener('hashchange', () => {
   if (person === undefined) return;
   draw();
   scrollTo(0, 0);
+  top.querySelector('[aria-current]')?.scrollIntoView({block: 'nearest', inline: 'center'});
   content.focus({preventScroll: true});
 });
 document.addEventListener('visibilitychange', () => {

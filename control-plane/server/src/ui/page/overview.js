@@ -7,20 +7,24 @@ import {deploymentsTable} from './deployments.js';
 import {h} from './dom.js';
 import {count} from './format.js';
 import {live, polled} from './live.js';
-import {lastLines} from './log.js';
+import {lastOutput} from './log.js';
 import {selectedNamespace} from './namespace.js';
 import {nodesTable} from './nodes.js';
 import {apiPath, KINDS, linkTo, note, pageOf, refusal, rowsOf, section, sign, when} from './parts.js';
+import {PROBLEMS_INTERVAL, problemsPath} from './problems.js';
 import {replicaSetsTable} from './replicasets.js';
 import {isRevision} from './revisions.js';
+import {may} from './rights.js';
 import {allRuns} from './runs.js';
 import {setsTable} from './sets.js';
 import {nodeState} from './state.js';
+import {pipelineName} from './steps.js';
 import {rangeChoice, timeline} from './timeline.js';
 
+/** A long queue must not bury the rest of the page. */
+const PROBLEMS_SHOWN = 50;
 /** How many things show the output that explains them. */
 const EXPLAINED_MAX = 5;
-const LINES_SHOWN = 4;
 /** How many nodes the overview lists; those in trouble are listed above in any case. */
 const NODES_SHOWN = 12;
 
@@ -37,39 +41,41 @@ export function overview() {
     daemonSets: list('daemonset'),
     replicaSets: list('replicaset'),
     pods: list('pod', {fieldSelector: 'status.phase!=Succeeded'}),
-    nodes: live(apiPath('node', {})),
+    // Somebody with a role in one namespace does not see them.
+    nodes: may('list', 'node') ? live(apiPath('node', {})) : {items: [], isLoaded: true},
   };
   const servers = polled('/ui/servers', 5);
-  const refused = lists.cronJobs.error?.code === 403 && lists.cronJobs.error;
-  if (refused) return [h('h1', {}, 'Overview'), refusal(refused)];
-  if (!Object.values(lists).every(({isLoaded, error}) => isLoaded || error?.code === 403)) return note('Loading…');
+  const report = polled(problemsPath(namespace), PROBLEMS_INTERVAL);
+  if (report.error && !report.isLost) return [h('h1', {}, 'Overview'), refusal(report.error)];
+  const awaited = [report, lists.cronJobs, lists.jobs];
+  if (!awaited.every(({isLoaded, error}) => isLoaded || error?.code === 403)) return note('Loading…');
 
   const items = Object.fromEntries(Object.entries(lists).map(([name, {items: found}]) => [name, found]));
   const runs = allRuns(namespace, items.cronJobs, items.jobs);
   items.jobs = runs.jobs;
   const lone = items.replicaSets.filter((replicaSet) => !isRevision(replicaSet));
-  const found = attention({...items, servers: servers.value});
+  const {items: problems, needingAttention} = report.value;
+  const found = attention({...items, problems, servers: servers.value});
+  const total = found.length + Math.max(0, needingAttention - problems.length);
+  const shown = found.slice(0, PROBLEMS_SHOWN);
   return [
-    h('h1',
-      {},
-      found.length ? `${count(found.length, 'thing')} ${found.length === 1 ? 'needs' : 'need'} attention` :
-                     'Nothing needs attention'),
+    h('h1', {}, total ? `${count(total, 'thing')} ${total === 1 ? 'needs' : 'need'} attention` : 'Nothing needs attention'),
     summary(items, servers.value),
     found.length > 0 &&
-      h('ul', {class: 'attention'}, found.map((entry, index) => attentionEntry(entry, index, items.jobs))),
-    section(
+      h('ul', {class: 'attention'}, shown.map((entry, index) => attentionEntry(entry, index, items.jobs))),
+    total > shown.length && note(`${total - shown.length} more are not shown.`),
+    lists.cronJobs.error?.code !== 403 && section(
       'CronJobs',
       choice.buttons(),
       rowsOf(
         lists.cronJobs,
         'There are no CronJobs here. Apply one with: bosun apply -f FILE',
-        (cronJobs) => timeline(cronJobs, runs, items.pods, choice.range(), !namespace)
+        (cronJobs) => timeline(cronJobs, runs, choice.range(), !namespace)
       )
     ),
     h('div',
       {class: 'pair'},
-      // Somebody with a role in one namespace does not see them.
-      lists.nodes.error?.code !== 403 &&
+      may('list', 'node') &&
         section(
           'Nodes',
           items.nodes.length > NODES_SHOWN && h('a', {href: '#/nodes'}, `All ${items.nodes.length}`),
@@ -80,11 +86,11 @@ export function overview() {
           )
         ),
       items.deployments.length > 0 &&
-        section('Deployments', null, deploymentsTable(items.deployments, items.replicaSets, items.pods, !namespace)),
+        section('Deployments', null, deploymentsTable(items.deployments, !namespace)),
       items.statefulSets.length > 0 &&
-        section('StatefulSets', null, setsTable('statefulset', items.statefulSets, items.pods, !namespace)),
+        section('StatefulSets', null, setsTable('statefulset', items.statefulSets, !namespace)),
       items.daemonSets.length > 0 &&
-        section('DaemonSets', null, setsTable('daemonset', items.daemonSets, items.pods, !namespace)),
+        section('DaemonSets', null, setsTable('daemonset', items.daemonSets, !namespace)),
       lone.length > 0 && section('ReplicaSets', null, replicaSetsTable(lone, items.pods, !namespace)),
       servers.value &&
         section(
@@ -98,11 +104,11 @@ export function overview() {
 }
 
 /** One line about everything that is as it should be, too. */
-function summary({cronJobs, jobs, pods, nodes}, servers) {
+function summary({cronJobs, jobs, nodes}, servers) {
   const ready = nodes.filter((node) => nodeState(node).level !== 'bad').length;
   const answering = servers?.servers.filter((server) => !isSilent(server)).length;
   return h('p', {class: 'summary'}, [
-    cronJobs.length > 0 && lastRuns(cronJobs, jobs, pods),
+    cronJobs.length > 0 && lastRuns(cronJobs, jobs),
     nodes.length > 0 && `${ready} of ${count(nodes.length, 'node')} ready`,
     servers?.hasLeader && `${answering} of ${count(servers.servers.length, 'server')} answering`,
   ].filter(Boolean).join(' · '));
@@ -110,6 +116,8 @@ function summary({cronJobs, jobs, pods, nodes}, servers) {
 
 function attentionEntry({level, kind, object, text, more, at, job, isRetried, output}, index, jobs) {
   const {metadata} = object;
+  const pipeline = job && pipelineName(job);
+  const word = pipeline ? `step of the pipeline ${pipeline}` : KINDS[kind]?.word ?? kind;
   return h(
     'li',
     {key: `${kind}/${metadata.namespace}/${metadata.name}/${text}`, class: level},
@@ -120,7 +128,7 @@ function attentionEntry({level, kind, object, text, more, at, job, isRetried, ou
         {},
         KINDS[kind] ? linkTo(kind, metadata) : h('b', {}, metadata.name),
         ' ',
-        h('small', {}, KINDS[kind]?.word ?? kind, metadata.namespace && ` in ${metadata.namespace}`),
+        h('small', {}, word, metadata.namespace && ` in ${metadata.namespace}`),
         ' ',
         text),
       more && h('p', {class: 'more'}, more)),
@@ -131,24 +139,9 @@ function attentionEntry({level, kind, object, text, more, at, job, isRetried, ou
         {class: 'buttons'},
         // Of a Job that is deleted, nothing is left to retry.
         job && !isRetried && (job.record ? runButton(object) : retryButton(job, jobs)),
-        job && kind === 'cronjob' && h('a', {class: 'button', href: pageOf('job', job.metadata)}, 'Output'))),
+        job && h('a', {class: 'button', href: pageOf('job', job.metadata)}, 'Output'))),
     output && index < EXPLAINED_MAX && lastOutput(output)
   );
-}
-
-const outputs = new Map();
-
-/** The last lines of the container that has failed. Mostly they say why. */
-function lastOutput(source) {
-  const key = JSON.stringify(source);
-  return h('pre', {
-    key,
-    class: 'output',
-    mount: (element) => {
-      if (!outputs.has(key)) outputs.set(key, lastLines(source, LINES_SHOWN));
-      outputs.get(key).then((lines) => (element.textContent = lines.join('\n')), () => outputs.delete(key));
-    }
-  });
 }
 
 const byName = (servers) => [...servers].sort((a, b) => a.name.localeCompare(b.name, 'en', {numeric: true}));

@@ -145,9 +145,12 @@ export function searchable(name, list, empty, textsOf, show) {
   });
 }
 
-/** Why something cannot be shown. The server says where else it is allowed. */
+/** A refusal names a namespace in which the request is allowed, if there is one. */
+export const allowedNamespace = (error) => /allowed in the namespace "([^"]+)"/.exec(error.message)?.[1];
+
+/** Why something cannot be shown. */
 export function refusal(error) {
-  const [, namespace] = /allowed in the namespace "([^"]+)"/.exec(error.message) ?? [];
+  const namespace = allowedNamespace(error);
   return h(
     'div',
     {class: 'note'},

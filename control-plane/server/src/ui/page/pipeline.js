@@ -5,8 +5,10 @@ import {retryButton} from './actions.js';
 import {h} from './dom.js';
 import {count} from './format.js';
 import {live, redraw} from './live.js';
+import {lastOutput} from './log.js';
 import {apiPath, linkTo, note, pageOf, section, sign, table, when} from './parts.js';
-import {jobDuration, jobFailure, jobState, ownedBy, owner} from './state.js';
+import {outputOfProblem, problemOf} from './problems.js';
+import {jobDuration, jobFailure, jobState, owner} from './state.js';
 import {pipelineRuns, resultOf, stepsOf, triggersOf} from './steps.js';
 
 /** The size of a step's box, and the room between boxes, in pixels. */
@@ -32,7 +34,6 @@ export function pipelineOf(namespace, name, only) {
   const steps = stepsOf(name, cronJobs);
   if (steps.length < 2) return null;
   const jobs = live(apiPath('job', {namespace})).items;
-  const pods = live(apiPath('pod', {namespace}), {fieldSelector: 'status.phase!=Succeeded'}).items;
   const key = `${namespace}/${steps[0].name}`;
   const runs = pipelineRuns(steps, jobs);
   const run = runs.find((found) => found.name === (only ?? chosen.get(key))) ?? runs.at(0);
@@ -40,18 +41,17 @@ export function pipelineOf(namespace, name, only) {
   const waiting = own.flatMap(triggersOf).length;
   const suspended = own.find(({spec}) => spec.suspend);
   /** @param {Job} job */
-  const failure = (job) => h(
-    'p',
-    {},
-    linkTo('job', job.metadata, owner(job).name),
-    ` failed: ${jobFailure(job, ownedBy(job.metadata.uid, pods))}`
-  );
+  const failure = (job) => {
+    // The page of a Job has its whole output.
+    const output = !(only && owner(job).name === name) && outputOfProblem(problemOf(job));
+    return [h('p', {}, linkTo('job', job.metadata, owner(job).name), ` failed: ${jobFailure(job)}`), output && lastOutput(output)];
+  };
   return section(
     `Pipeline ${steps[0].name}`,
     run?.failed[0] && retryButton(run.failed[0], jobs, 'Retry the failed and later steps'),
     run && h('p', {class: 'state'}, sign(run.state), h('span', {}, `Run ${run.name}, due `, when(run.due))),
     run?.failed.map(failure),
-    graph(steps, (step) => box(namespace, step, run, pods)),
+    graph(steps, (step) => box(namespace, step, run)),
     waiting > 0 && note(`${count(waiting, 'triggered run')} still to start.`),
     suspended && note('The schedule is suspended by the step ', linkTo('cronjob', suspended.metadata), '.'),
     !only && runs.length > 1 && runsTable(runs, run, key)
@@ -85,12 +85,12 @@ function arrow(from, to) {
   return `M${left(from) + WIDTH} ${top(from) + HEIGHT / 2}${line}m-6 -4l6 4m-6 4l6 -4`;
 }
 
-/** @type {(namespace: string, step: Step, run: PipelineRun | undefined, pods: Pod[]) => View} */
-function box(namespace, step, run, pods) {
+/** @type {(namespace: string, step: Step, run: PipelineRun | undefined) => View} */
+function box(namespace, step, run) {
   const {name, after} = step;
   const job = run?.jobs.get(name);
   const absence = run?.jobs.has(name) ? 'Deleted' : 'Not in this run';
-  const state = job ? jobState(job, pods) : {level: 'quiet', word: run ? absence : 'No run is kept'};
+  const state = job ? jobState(job) : {level: 'quiet', word: run ? absence : 'No run is kept'};
   const result = resultOf(job, name);
   const order = after.length ? `after ${after.map((words) => words.join(' has ')).join(', ')}` : '';
   const detail = result ? `Result: ${result}` : order;
@@ -101,7 +101,7 @@ function box(namespace, step, run, pods) {
       class: `step ${state.level}`,
       href: job ? pageOf('job', {namespace, name: job.metadata.name}) : pageOf('cronjob', {namespace, name}),
       title: `${name}\n${detail}`,
-      style: {left: `${left(step)}px`, top: `${top(step)}px`, width: `${WIDTH}px`, height: `${HEIGHT}px`},
+      style: {'--left': `${left(step)}px`, '--top': `${top(step)}px`, '--width': `${WIDTH}px`, '--height': `${HEIGHT}px`},
     },
     h('b', {}, name),
     h('div', {}, sign(state), job && state.level !== 'quiet' && h('small', {}, ` ${jobDuration(job)}`)),

@@ -24,6 +24,7 @@ import {
   whenAgo
 } from './parts.js';
 import {usageFacts} from './resources.js';
+import {nodeLink} from './rights.js';
 import {terminalOf} from './shell.js';
 import {
   claimNames,
@@ -56,7 +57,7 @@ export function podsTable(pods, {showsNode = true, showsNamespace = false}) {
       {title: 'State', cell: (pod) => sign(podState(pod))},
       {title: 'Detail', class: 'text', cell: (pod) => podState(pod).detail},
       showsNode &&
-        {title: 'Node', class: 'minor', cell: ({spec}) => spec.nodeName && linkTo('node', {name: spec.nodeName})},
+        {title: 'Node', class: 'minor', cell: ({spec}) => nodeLink(spec.nodeName)},
       {title: 'Restarts', class: 'number', cell: (pod) => restarts(pod) || ''},
       {title: 'Started', class: 'minor', cell: (pod) => whenAgo(started(pod))},
     ].filter(Boolean),
@@ -87,7 +88,7 @@ export const podPage = (namespace, name) => one('pod', {namespace, name}, (pod) 
     facts([
       ['Namespace', namespace],
       [by?.kind, kind && linkTo(kind, {namespace, name: by.name})],
-      ['Node', pod.spec.nodeName && linkTo('node', {name: pod.spec.nodeName})],
+      ['Node', nodeLink(pod.spec.nodeName)],
       ['Started', when(started(pod))],
       ['Time', podDuration(pod)],
       ['Address', pod.status?.podIP],

@@ -14,12 +14,11 @@ import {deploymentRevisions, isRevision} from './revisions.js';
 import {ownedBy, owner, replicaSetState, restarts} from './state.js';
 
 export function replicaSetsTable(replicaSets, pods, showsNamespace) {
-  const state = (replicaSet) => replicaSetState(replicaSet, ownedBy(replicaSet.metadata.uid, pods));
   return table(
     [
       {title: 'ReplicaSet', cell: ({metadata}) => linkTo('replicaset', metadata)},
       showsNamespace && NAMESPACE_COLUMN,
-      {title: 'State', cell: (replicaSet) => sign(state(replicaSet))},
+      {title: 'State', cell: (replicaSet) => sign(replicaSetState(replicaSet))},
       {
         title: 'Restarts',
         class: 'number',
@@ -43,7 +42,7 @@ export function replicaSetsPage() {
 export const replicaSetPage = (namespace, name) => one('replicaset', {namespace, name}, (replicaSet) => {
   const pods = live(apiPath('pod', {namespace}));
   const own = ownedBy(replicaSet.metadata.uid, pods.items);
-  const state = replicaSetState(replicaSet, own);
+  const state = replicaSetState(replicaSet);
   return [
     h('div', {class: 'head'}, h('h1', {}, name), buttonsFor('replicaset', replicaSet)),
     h('p', {class: 'state'}, sign(state), state.detail && ` ${state.detail}`),

@@ -2,7 +2,7 @@
 
 import {post} from './api.js';
 import {redraw} from './live.js';
-import {KINDS} from './parts.js';
+import {KINDS, linkTo} from './parts.js';
 
 const PATH = '/apis/authorization.k8s.io/v1/selfsubjectaccessreviews';
 /** Rights can change while a page is open, in milliseconds. */
@@ -26,6 +26,9 @@ export function may(verb, kind, namespace = '', subresource = '') {
   }
   return answers.get(question).isAllowed;
 }
+
+/** The name of a node, as a link if the person may open its page. */
+export const nodeLink = (name) => name && (may('list', 'node') ? linkTo('node', {name}) : name);
 
 async function ask(question, resourceAttributes) {
   const review = await post(

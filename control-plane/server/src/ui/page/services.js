@@ -7,6 +7,7 @@ import {live} from './live.js';
 import {selectedNamespace} from './namespace.js';
 import {one} from './one.js';
 import {apiPath, facts, linkTo, NAMESPACE_COLUMN, note, rowsOf, section, sign, table, whenAgo} from './parts.js';
+import {nodeLink} from './rights.js';
 
 const KIND = 'service';
 const SERVICE_LABEL = 'kubernetes.io/service-name';
@@ -64,7 +65,7 @@ const BACKEND_COLUMNS = [
   {title: 'State', cell: (backend) => sign(backendState(backend))},
   {title: 'Ports', cell: ({ports}) => portsText(ports)},
   {title: 'Pod', cell: ({targetRef}) => targetRef?.kind === 'Pod' && linkTo('pod', targetRef)},
-  {title: 'Node', cell: ({nodeName}) => nodeName && linkTo('node', {name: nodeName})},
+  {title: 'Node', cell: ({nodeName}) => nodeLink(nodeName)},
 ];
 const INGRESS_COLUMNS = [
   {title: 'Class', cell: ({spec}) => spec.ingressClassName},

@@ -25,16 +25,15 @@ const STATES = {
 /**
  * @param {SetKind} kind
  * @param {Workload[]} sets
- * @param {Pod[]} pods
  * @param {boolean} showsNamespace
  * @returns {View}
  */
-export function setsTable(kind, sets, pods, showsNamespace) {
+export function setsTable(kind, sets, showsNamespace) {
   /** @type {Column<Workload>[]} */
   const columns = [
     {title: KINDS[kind].word, cell: ({metadata}) => linkTo(kind, metadata)},
     ...(showsNamespace ? [NAMESPACE_COLUMN] : []),
-    {title: 'State', cell: (set) => sign(STATES[kind](set, ownedBy(set.metadata.uid, pods)))},
+    {title: 'State', cell: (set) => sign(STATES[kind](set))},
     {
       title: 'Images',
       class: 'minor',
@@ -47,13 +46,12 @@ export function setsTable(kind, sets, pods, showsNamespace) {
 /** @type {(kind: SetKind) => () => View} */
 export const setsPage = (kind) => () => {
   const namespace = selectedNamespace();
-  const pods = live(apiPath('pod', {namespace}), {fieldSelector: 'status.phase!=Succeeded'});
   return [
     h('h1', {}, `${KINDS[kind].word}s`),
     rowsOf(
       live(apiPath(kind, {namespace})),
       `There are no ${KINDS[kind].word}s here.`,
-      (/** @type {Workload[]} */ sets) => setsTable(kind, sets, pods.items, !namespace)
+      (/** @type {Workload[]} */ sets) => setsTable(kind, sets, !namespace)
     ),
   ];
 };
@@ -62,7 +60,7 @@ export const setsPage = (kind) => () => {
 export const setPage = (kind) => (namespace, name) => one(kind, {namespace, name}, (/** @type {Workload} */ set) => {
   const {metadata, spec} = set;
   const own = ownedBy(metadata.uid, live(apiPath('pod', {namespace})).items);
-  const state = STATES[kind](set, own);
+  const state = STATES[kind](set);
   const kept = live(`/apis/apps/v1/namespaces/${encodeURIComponent(namespace)}/controllerrevisions`);
   /** @type {(items: ApiObject[]) => View} */
   const revisions = (items) => revisionsTable(

@@ -1,7 +1,9 @@
 // What the fields of an object mean for somebody who looks after the cluster. Each state has a `level`, which decides
-// colour and sign: good, bad, warn, busy (at work), or quiet (nothing to do).
+// colour and sign: good, bad, warn, busy (at work), or quiet (nothing to do). The server says what is wrong: see
+// problems.js.
 
-import {count, MINUTE, now, span, time} from './format.js';
+import {count, now, span, time} from './format.js';
+import {problemOf, stateOfProblem} from './problems.js';
 
 const condition = (object, type) =>
   object.status?.conditions?.find((found) => found.type === type && found.status === 'True');
@@ -28,37 +30,29 @@ export function ownedBy(uid, objects) {
 
 const state = (level, word, detail = '') => ({level, word, detail});
 
-/** The state of a Job. Only `pods`, which may include those of others, tell why a Job does not start. */
+/** The problem of an object as a state; undefined if it has none. */
+const trouble = (object) => problemOf(object) && stateOfProblem(problemOf(object));
+
+/** The state of a Job. Only its `pods` tell how far the pull of an image is. */
 export function jobState(job, pods = []) {
   const failed = condition(job, 'Failed');
   const waits = condition(job, 'bosun.dev/Waiting');
   if (job.record?.result === 'Deleted') return state('quiet', 'Deleted', 'while it ran');
   if (condition(job, 'Complete')) return state('good', 'Succeeded');
   if (failed?.reason === 'Skipped') return state('quiet', 'Skipped', failed.message);
-  if (failed) return state('bad', 'Failed', failed.message);
+  if (failed) return state('bad', failed.reason === 'Stopped' ? 'Stopped' : 'Failed', jobFailure(job));
   if (job.metadata.deletionTimestamp) return state('quiet', 'Being deleted');
   if (condition(job, 'Suspended')) return state('quiet', 'Suspended');
+  const wrong = trouble(job);
+  if (wrong) return wrong;
   if (waits) return state('quiet', 'Waiting', waits.message);
   if (job.status?.ready) return state('busy', 'Running');
-  const active = ownedBy(job.metadata.uid, pods).filter((pod) => !hasEnded(pod));
-  const obstacles = active.map(obstacleOf).filter(Boolean);
-  // The caller may know only the pods that are pending.
-  const isStuck = obstacles.length > 0 && obstacles.length >= Math.max(active.length, job.status?.active ?? 0);
-  return isStuck ? obstacles[0] : state('busy', 'Starting', active.map(pullOf).find(Boolean));
+  return state('busy', 'Starting', pods.map(pullOf).find(Boolean));
 }
 
 /** How far the pull of one of a pod's images is; undefined if there is none. */
 function pullOf(pod) {
   return containers(pod).map(({state}) => state?.waiting?.message).find((text) => text?.startsWith('pulling image'));
-}
-
-/** What keeps a pending pod from starting, as a state; undefined if it only needs time. */
-function obstacleOf(pod) {
-  if (pod.status?.phase !== 'Pending') return undefined;
-  const scheduled = pod.status.conditions?.find(({type}) => type === 'PodScheduled');
-  if (scheduled?.status === 'False') return state('warn', 'Unschedulable', scheduled.message);
-  const {level, word, detail} = podState(pod);
-  return level === 'bad' ? state('warn', 'Cannot start', [word, detail].filter(Boolean).join(': ')) : undefined;
 }
 
 /** Whether a pod has ended for good, and takes nothing from its node any more. */
@@ -110,26 +104,12 @@ export function telling(pod) {
     {namespace: pod.metadata.namespace, pod: pod.metadata.name, container: failed.name, run: failed.restartCount};
 }
 
-/** Why a Job has failed, in one line. */
-export function jobFailure(job, pods) {
-  const failed = condition(job, 'Failed');
-  if (job.record) return recordedFailure(job.record, failed);
-  const last = pods.filter((pod) => pod.status?.phase === 'Failed').sort((a, b) => created(a) - created(b)).pop();
-  const end = last && failureOf(last);
-  const cause = end ? endOf(end) : last?.status.message || last?.status.reason;
-  if (!cause || failed?.reason !== 'BackoffLimitExceeded') return [failed?.message, cause].filter(Boolean).join('; ');
-  const attempts = job.status.failed > 1 ? `, in the last of ${job.status.failed} attempts` : '';
-  const place = last.spec.nodeName ? ` on ${last.spec.nodeName}` : '';
-  return `${cause}${place}${attempts}`;
+/** Why a Job has failed, in one line. The server knows no problem of a Job that is deleted. */
+export function jobFailure(job) {
+  if (trouble(job)?.level === 'bad') return trouble(job).detail;
+  const exit = job.record?.exitCode ? ` (exit code ${job.record.exitCode})` : '';
+  return `${condition(job, 'Failed')?.message ?? ''}${exit}`;
 }
-
-function recordedFailure({exitCode, node, failed: attempts}, {reason, message}) {
-  if (!exitCode || reason !== 'BackoffLimitExceeded') return message;
-  return `exit code ${exitCode}${node ? ` on ${node}` : ''}${
-    attempts > 1 ? `, in the last of ${attempts} attempts` : ''}`;
-}
-
-const created = ({metadata}) => time(metadata.creationTimestamp);
 
 /** Whether a container waits for something that may never come. */
 export const isTrouble = (waiting) =>
@@ -151,84 +131,62 @@ export function podState(pod) {
     return state('bad', waiting.reason, end ? endOf(end) : waiting.message);
   }
   const scheduled = pod.status?.conditions?.find(({type}) => type === 'PodScheduled');
-  if (phase !== 'Running') {
-    const waits = now() - created(pod) > MINUTE;
-    return state(
-      waits ? 'warn' : 'busy', 'Pending', scheduled?.status === 'False' ? scheduled.message : 'starts its containers'
-    );
-  }
+  if (scheduled?.status === 'False') return state('warn', 'Pending', scheduled.message);
+  if (phase !== 'Running') return state('busy', 'Pending', 'starts its containers');
   return isReady(pod) ? state('good', 'Running') : state('busy', 'Running', 'not ready yet');
 }
 
 const isReady = (pod) => condition(pod, 'Ready') !== undefined;
 export const restarts = (pod) => containers(pod).reduce((sum, {restartCount}) => sum + restartCount, 0);
 
-/** What is wrong with one of the pods; undefined if nothing is. */
-function troubleOf(pods) {
-  const troubled = pods.map(podState).find(({level}) => level === 'bad' || level === 'warn');
-  return troubled && [troubled.word, troubled.detail].filter(Boolean).join(': ');
-}
+/** The state of a ReplicaSet. */
+export const replicaSetState = (set) => trouble(set) ?? readiness(set.status?.readyReplicas ?? 0, set.spec.replicas ?? 1);
 
-/** The state of a ReplicaSet. `pods` are its own. */
-export const replicaSetState = ({spec, status}, pods) =>
-  readiness(status?.readyReplicas ?? 0, spec.replicas ?? 1, pods);
-
-function readiness(ready, wanted, pods) {
-  const text = `${ready} of ${wanted} ready`;
-  if (wanted === 0) return state('quiet', 'Scaled to 0');
-  if (ready >= wanted) return state('good', text);
-  const trouble = troubleOf(pods);
-  return trouble ? state(ready ? 'warn' : 'bad', text, trouble) : state('busy', text);
-}
+const readiness = (ready, wanted) =>
+  (wanted ? state(ready >= wanted ? 'good' : 'busy', `${ready} of ${wanted} ready`) : state('quiet', 'Scaled to 0'));
 
 /** The pods of all revisions of a Deployment. */
 export const podsOfDeployment = (deployment, replicaSets, pods) =>
   ownedBy(deployment.metadata.uid, replicaSets).flatMap(({metadata}) => ownedBy(metadata.uid, pods));
 
-/** The condition that says why a rollout hangs; undefined if none does. */
-export const hang = ({status}) =>
-  status?.conditions?.find(({type, status: holds}) => type === 'Progressing' && holds === 'False');
-
-/** The state of a Deployment. `pods` are those of all its revisions. */
-export function deploymentState(deployment, pods) {
+/** The state of a Deployment. */
+export function deploymentState(deployment) {
   const {metadata, spec, status = {}} = deployment;
   const {replicas = 0, updatedReplicas = 0} = status;
   const wanted = spec.replicas ?? 1;
-  const hangs = hang(deployment);
-  if (hangs) return state('bad', 'Rollout hangs', hangs.message);
+  const wrong = trouble(deployment);
+  if (wrong) return wrong;
   if (status.observedGeneration === metadata.generation && updatedReplicas === wanted && replicas === wanted)
-    return replicaSetState(deployment, pods);
+    return replicaSetState(deployment);
   const text = `${updatedReplicas} of ${count(wanted, 'pod')} new`;
-  if (spec.paused) return state('quiet', 'Paused', text);
-  const trouble = troubleOf(pods);
-  return trouble ? state('warn', 'Rolling out', trouble) : state('busy', 'Rolling out', text);
+  return spec.paused ? state('quiet', 'Paused', text) : state('busy', 'Rolling out', text);
 }
 
-/** The state of a StatefulSet. `pods` are its own. */
-export function statefulSetState(set, pods) {
+/** The state of a StatefulSet. */
+export function statefulSetState(set) {
   const {replicas = 0, readyReplicas = 0, updatedReplicas = 0} = set.status ?? {};
   return setState(
-    set, {wanted: set.spec.replicas ?? 1, present: replicas, ready: readyReplicas, updated: updatedReplicas}, pods
+    set, {wanted: set.spec.replicas ?? 1, present: replicas, ready: readyReplicas, updated: updatedReplicas}
   );
 }
 
-/** The state of a DaemonSet. `pods` are its own. */
-export function daemonSetState(set, pods) {
+/** The state of a DaemonSet. */
+export function daemonSetState(set) {
   const {desiredNumberScheduled: wanted = 0, currentNumberScheduled: present = 0} = set.status ?? {};
   const {numberReady: ready = 0, updatedNumberScheduled: updated = 0} = set.status ?? {};
-  return wanted ? setState(set, {wanted, present, ready, updated}, pods) : state('quiet', 'No node matches');
+  return wanted ? setState(set, {wanted, present, ready, updated}) : state('quiet', 'No node matches');
 }
 
-function setState({spec: {updateStrategy}}, {wanted, present, ready, updated}, pods) {
+function setState(set, {wanted, present, ready, updated}) {
+  const wrong = trouble(set);
+  if (wrong) return wrong;
+  const {updateStrategy} = set.spec;
   const old = present - updated;
   // With these strategies, old pods stay on purpose.
   const kept = updateStrategy?.type === 'OnDelete' ? old : updateStrategy?.rollingUpdate?.partition ?? 0;
-  if (wanted > 0 && old > kept) {
-    const trouble = troubleOf(pods);
-    return state(trouble ? 'warn' : 'busy', 'Rolling out', trouble ?? `${updated} of ${count(wanted, 'pod')} new`);
-  }
-  const found = readiness(ready, wanted, pods);
-  return old > 0 && !found.detail ? {...found, detail: `${count(old, 'pod')} of an earlier revision`} : found;
+  if (wanted > 0 && old > kept) return state('busy', 'Rolling out', `${updated} of ${count(wanted, 'pod')} new`);
+  const found = readiness(ready, wanted);
+  return old > 0 ? {...found, detail: `${count(old, 'pod')} of an earlier revision`} : found;
 }
 
 /** The names of the claims that a pod mounts. */
@@ -236,38 +194,27 @@ export const claimNames = ({spec}) =>
   spec.volumes?.flatMap((volume) => volume.persistentVolumeClaim?.claimName ?? []) ?? [];
 
 /** The state of a PersistentVolumeClaim. `pods` are those that use it. */
-export function claimState({metadata, status}, pods) {
+export function claimState(claim, pods) {
+  const {metadata, status} = claim;
   if (metadata.deletionTimestamp) return state('quiet', 'Being deleted', 'as soon as no pod uses it');
-  if (status?.phase === 'Lost') return state('bad', 'Lost', 'its volume is gone');
   if (status?.phase === 'Bound') return state('good', 'Bound');
-  if (!pods.length) return state('quiet', 'Pending', 'has no volume yet, and no pod uses it');
-  const trouble = troubleOf(pods);
-  return state(trouble ? 'warn' : 'busy', 'Pending', trouble);
+  const wrong = trouble(claim);
+  if (wrong) return wrong;
+  return pods.length ? state('busy', status?.phase) : state('quiet', status?.phase, 'has no volume, and no pod uses it');
 }
-
-const PRESSURES = {
-  MemoryPressure: 'short of memory',
-  DiskPressure: 'short of disk',
-  PIDPressure: 'short of processes',
-  ContainerRuntimeUnhealthy: 'its container engine does not answer',
-};
 
 /** The state of a Node. */
 export function nodeState(node) {
-  const ready = node.status?.conditions?.find(({type}) => type === 'Ready');
-  const pressures = Object.keys(PRESSURES).filter((type) => condition(node, type)).map((type) => PRESSURES[type]);
-  if (ready?.status !== 'True') return state('bad', 'Not ready', ready?.message);
-  if (pressures.length) return state('warn', 'Ready', pressures.join(', '));
+  const wrong = trouble(node);
+  if (wrong) return wrong;
+  if (!condition(node, 'Ready')) return state('bad', 'NotReady');
   return node.spec?.unschedulable ? state('quiet', 'Cordoned', 'takes no new pods') : state('good', 'Ready');
 }
 
 /** Since when a Node is in this state, if that is known. */
 export function nodeSince(node) {
-  const ready = node.status?.conditions?.find(({type}) => type === 'Ready');
-  const pressures = Object.keys(PRESSURES).flatMap((type) => condition(node, type) ?? []);
-  if (ready?.status !== 'True') return time(ready?.lastTransitionTime);
-  if (pressures.length) return time(pressures.map((found) => found.lastTransitionTime).sort().at(-1));
-  if (!node.spec?.unschedulable) return time(ready.lastTransitionTime);
+  if (problemOf(node)) return time(problemOf(node).since);
+  if (!node.spec?.unschedulable) return time(condition(node, 'Ready')?.lastTransitionTime);
   return time(node.spec.taints?.find(({key}) => key === 'node.kubernetes.io/unschedulable')?.timeAdded);
 }
 
@@ -278,14 +225,15 @@ export function schedule(cronJob, jobs) {
   return {
     runs,
     last: ended.at(-1),
-    running: runs.filter((job) => jobState(job).level === 'busy'),
+    running: runs.filter((job) => ['busy', 'warn'].includes(jobState(job).level)),
     next: cronJob.spec.suspend ? undefined : time(cronJob.status?.nextScheduleTime),
   };
 }
 
-/** The state of a CronJob: how its last run has ended, unless it does not run any more. `pods` are as for a Job. */
-export function cronJobState(cronJob, {last, running, runs}, pods = []) {
-  const states = running.map((job) => jobState(job, pods));
+/** The state of a CronJob: how its last run has ended, unless it does not run any more. */
+export function cronJobState(cronJob, {last, running, runs}) {
+  if (trouble(cronJob)?.level === 'warn') return trouble(cronJob);
+  const states = running.map((job) => jobState(job));
   if (states.length && states.every(({level}) => level === 'warn')) return states[0];
   if (running.length) return state('busy', running.length > 1 ? count(running.length, 'run') : 'Running');
   if (runs.some((job) => condition(job, 'bosun.dev/Waiting'))) return state('quiet', 'Waiting');

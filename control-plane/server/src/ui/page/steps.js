@@ -42,6 +42,27 @@ export function stepsOf(name, cronJobs) {
   return steps;
 }
 
+/**
+ * The CronJobs with the steps of each pipeline together and in order, and with the place of each step in words.
+ * @param {CronJob[]} cronJobs
+ * @returns {Map<CronJob, string>}
+ */
+export function byPipeline(cronJobs) {
+  const linked = new Set(cronJobs.flatMap((step) => after(step).flatMap(([other]) => [step.metadata.name, other])));
+  const places = new Map();
+  for (const cronJob of cronJobs) {
+    if (places.has(cronJob)) continue;
+    const {name, namespace} = cronJob.metadata;
+    const near = linked.has(name) ? cronJobs.filter(({metadata}) => metadata.namespace === namespace) : [cronJob];
+    const steps = stepsOf(name, near);
+    for (const [index, step] of steps.entries()) {
+      const place = steps.length > 1 ? `pipeline ${steps[0].name}, step ${index + 1} of ${steps.length}` : '';
+      places.set(near.find(({metadata}) => metadata.name === step.name), place);
+    }
+  }
+  return places;
+}
+
 /** @param {{after: string[][]}} step */
 const isForFailure = (step) => step.after.some(([, end]) => end === 'failed');
 
@@ -67,6 +88,8 @@ export function pipelineRuns(steps, jobs) {
 /** @param {Job} job */
 const listedSteps = ({metadata}) =>
   entries(metadata.annotations?.[STEPS]).map(([step, retry]) => ({step, retry: Number(retry ?? 0)}));
+/** @param {Job} job A pipeline has the name of its first step. */
+export const pipelineName = (job) => listedSteps(job).at(0)?.step;
 /** @param {Job} job */
 const retryNumber = (job) => Math.max(0, ...listedSteps(job).map(({retry}) => retry));
 /** @type {(job: Job | undefined, type: string) => JobCondition | undefined} */

@@ -6,6 +6,7 @@ import {clock, date, DAY, fullTime, HOUR, midnight, MINUTE, moment, now, span, t
 import {redraw} from './live.js';
 import {linkTo, pageOf, sign, when} from './parts.js';
 import {cronJobState, jobDuration, jobState, jobTimes, ownedBy, schedule} from './state.js';
+import {byPipeline} from './steps.js';
 
 /**
  * The time ranges of a timeline, in milliseconds: how far it reaches before and after now, and the step between its
@@ -37,23 +38,23 @@ export function rangeChoice(name) {
 const RINGS_MAX = 70;
 
 /** A row for each CronJob. `jobs` are all runs that are known, and `since` is the time after which none is missing. */
-export function timeline(cronJobs, {jobs, since}, pods, {before, after, step}, showsNamespace) {
+export function timeline(cronJobs, {jobs, since}, {before, after, step}, showsNamespace) {
   const range = {start: now() - before, end: now() + after, step, since};
   return h(
     'div',
     {class: 'timeline', role: 'list', 'aria-label': 'CronJobs'},
     axis(range, h('div', {class: 'minor'}, 'Last run'), h('div', {class: 'minor'}, 'Next run')),
-    cronJobs.map(
-      (cronJob) => row(cronJob, schedule(cronJob, ownedBy(cronJob.metadata.uid, jobs)), pods, range, showsNamespace)
+    [...byPipeline(cronJobs)].map(
+      ([cronJob, step]) => row(cronJob, step, schedule(cronJob, ownedBy(cronJob.metadata.uid, jobs)), range, showsNamespace)
     )
   );
 }
 
 /** The runs of one CronJob on an axis of their own. */
-export function runsOf(cronJob, found, pods, since, {before, after, step}) {
+export function runsOf(cronJob, found, since, {before, after, step}) {
   const range = {start: now() - before, end: now() + after, step, since};
   return h(
-    'div', {class: 'timeline single'}, axis(range), h('div', {class: 'row'}, track(cronJob, found, pods, range))
+    'div', {class: 'timeline single'}, axis(range), h('div', {class: 'row'}, track(cronJob, found, range))
   );
 }
 
@@ -87,10 +88,10 @@ function axis(range, ...headings) {
   );
 }
 
-function row(cronJob, found, pods, range, showsNamespace) {
+function row(cronJob, step, found, range, showsNamespace) {
   const {metadata, spec} = cronJob;
   const {last, running, next} = found;
-  const state = cronJobState(cronJob, found, pods);
+  const state = cronJobState(cronJob, found);
   const latest = running.at(-1) ?? (spec.suspend ? undefined : last);
   return h(
     'div',
@@ -98,14 +99,15 @@ function row(cronJob, found, pods, range, showsNamespace) {
     h('div',
       {class: 'title'},
       linkTo('cronjob', metadata),
-      h('small', {}, [showsNamespace && metadata.namespace, spec.schedule].filter(Boolean).join(' · '))),
-    track(cronJob, found, pods, range),
+      h('small', {}, [showsNamespace && metadata.namespace, spec.schedule].filter(Boolean).join(' · ')),
+      step && h('small', {}, step)),
+    track(cronJob, found, range),
     h('div', {class: 'last'}, sign(state), latest && h('small', {}, jobDuration(latest))),
     h('div', {class: 'next'}, next !== undefined && [when(next), h('small', {}, until(next))])
   );
 }
 
-function track(cronJob, {runs, next}, pods, range) {
+function track(cronJob, {runs, next}, range) {
   const {spec, metadata} = cronJob;
   const zone = spec.timeZone;
   const jitters = metadata.annotations?.['bosun.dev/jitter'] !== undefined;
@@ -127,7 +129,7 @@ function track(cronJob, {runs, next}, pods, range) {
       title: 'Earlier runs are not shown'
     }),
     h('span', {key: 'now', class: 'now', style: {'--at': place(now(), range)}}),
-    runs.filter((job) => (jobTimes(job).end ?? now()) > range.start).map((job) => run(job, pods, range)),
+    runs.filter((job) => (jobTimes(job).end ?? now()) > range.start).map((job) => run(job, range)),
     next !== undefined && comingRuns(coming, range)
   );
 }
@@ -160,9 +162,9 @@ function keptSince({metadata, spec}, runs) {
 /**
  * A run as a bar from its start to its end. Those that went well are no stops for the keyboard: there may be hundreds.
  */
-function run(job, pods, range) {
+function run(job, range) {
   const {due, start = due, end = now()} = jobTimes(job);
-  const {level, word} = jobState(job, pods);
+  const {level, word} = jobState(job);
   const text = `${word}, ${moment(start)}, ${span(end - start)}`;
   const from = Math.max(start, range.start);
   return h('a', {

@@ -1,0 +1,92 @@
+//! The problems of a CronJob: it starts no runs, or its last run has failed. A run that cannot start is a problem of its Job.
+
+use std::sync::Arc;
+
+use bosun_proto::Resource;
+use bosun_proto::batch_v1::{CronJob, Job};
+use bosun_proto::scalars::Time;
+
+use super::{last_refusal, of_job};
+use crate::kinds::cron_job::{self, LAST_RESULT_ANNOTATION, last_result};
+use crate::kinds::job;
+use crate::kinds::problem::{Problem, Severity};
+use crate::pipelines::Membership;
+use crate::state::Snapshot;
+
+/// How late a run may start before it counts as missed: time for a change of leader.
+const LATE_SECONDS: i64 = 120;
+
+pub(super) fn of(snapshot: &Snapshot, cron_job: &Arc<CronJob>, now: Time) -> Option<Problem> {
+    starts_no_runs(snapshot, cron_job, now).or_else(|| last_failure(snapshot, cron_job))
+}
+
+fn starts_no_runs(snapshot: &Snapshot, cron_job: &Arc<CronJob>, now: Time) -> Option<Problem> {
+    let (metadata, spec, status) = (
+        cron_job.metadata(),
+        cron_job::spec(cron_job),
+        cron_job::status(cron_job),
+    );
+    if spec.suspend == Some(true) {
+        return None;
+    }
+    let since = status.last_schedule_time.or(metadata.creation_timestamp);
+    if let Err(error) = snapshot.time_zones().find(spec.time_zone.as_deref()) {
+        return Some(Problem::new(
+            Severity::Stuck,
+            "UnknownTimeZone",
+            &error.to_string(),
+            since,
+        ));
+    }
+    if let Membership::Blocked(why) = Membership::of(snapshot, cron_job) {
+        return Some(Problem::new(Severity::Stuck, "Blocked", &why, since));
+    }
+    let starts = snapshot
+        .controlled_by::<Job>(&metadata.uid)
+        .filter_map(|job| job.metadata().creation_timestamp);
+    let last_run = starts
+        .chain(last_result::recorded(cron_job).map(|(end, _)| end))
+        .max();
+    if let Some(said) = last_refusal(snapshot, metadata)
+        .filter(|said| said.last_timestamp.map(Time::whole_seconds) > last_run)
+    {
+        return Some(Problem::new(
+            Severity::Stuck,
+            &said.reason,
+            &said.message,
+            said.first_timestamp,
+        ));
+    }
+    let due = status
+        .next_schedule_time
+        .filter(|due| due.plus_seconds(LATE_SECONDS) < now && status.active.is_empty())?;
+    let message = format!("the run of {due} has not started");
+    Some(Problem::new(Severity::Stuck, "Late", &message, Some(due)))
+}
+
+fn last_failure(snapshot: &Snapshot, cron_job: &CronJob) -> Option<Problem> {
+    let metadata = cron_job.metadata();
+    let jobs = snapshot.controlled_by::<Job>(&metadata.uid);
+    let ended = jobs.filter_map(|job| Some((job::finished_at(job::status(job))?, job)));
+    let last = ended.max_by_key(|(end, _)| *end);
+    match last_result::recorded(cron_job) {
+        // The Job of the last run is deleted.
+        Some((end, result)) if last.is_none_or(|(kept, _)| kept < end) => {
+            let name = metadata
+                .annotations
+                .get(LAST_RESULT_ANNOTATION)?
+                .rsplit(' ')
+                .next()?;
+            (result == "Failed").then(|| Problem {
+                job: name.to_owned(),
+                ..Problem::new(
+                    Severity::Failed,
+                    result,
+                    &format!("its Job {name} is deleted"),
+                    Some(end),
+                )
+            })
+        }
+        _ => of_job(snapshot, last?.1),
+    }
+}

@@ -1,0 +1,140 @@
+//! What is wrong with an object. The web page, `get`, `queue` and Notifications all take it from here, so that they agree.
+//!
+//! [`of`] decides. The rules that need only the object itself are in [`crate::kinds::problem`], because `get` has no snapshot.
+
+mod cron_jobs;
+mod report;
+mod workloads;
+
+use std::sync::Arc;
+
+use bosun_proto::batch_v1::Job;
+use bosun_proto::core_v1::{Event, Node, Pod};
+use bosun_proto::meta_v1::ObjectMeta;
+use bosun_proto::scalars::Time;
+use bosun_proto::{Key, Kind, Object, Resource};
+
+pub use report::{ProblemEntry, ProblemReport};
+pub use workloads::uncreated_pods;
+
+use crate::kinds::problem::{self, Problem, Severity};
+use crate::kinds::{job, node, persistent_volume_claim, pod};
+use crate::state::Snapshot;
+
+/// At most this many unready pods of one object are looked at.
+const PODS_READ_MAX: usize = 1_000;
+
+/// The worst problem of an object; `None` if it is well, or only needs time to start.
+pub fn of(snapshot: &Snapshot, object: &Object, now: Time) -> Option<Problem> {
+    match object {
+        Object::Job(job) => of_job(snapshot, job),
+        Object::CronJob(cron_job) => cron_jobs::of(snapshot, cron_job, now),
+        Object::Pod(pod) => of_pod(snapshot, pod),
+        Object::Node(node) => problem::of_node(node),
+        Object::Deployment(_) | Object::ReplicaSet(_) | Object::StatefulSet(_) | Object::DaemonSet(_) => {
+            workloads::of(snapshot, object)
+        }
+        Object::PersistentVolumeClaim(claim) => match persistent_volume_claim::status(claim).phase.as_str() {
+            "Bound" => None,
+            "Lost" => {
+                let since = object.metadata().creation_timestamp;
+                Some(Problem::new(
+                    Severity::Failed,
+                    "Lost",
+                    "its volume is gone",
+                    since,
+                ))
+            }
+            _ => worst_pod(snapshot, snapshot.pods_with_claim(&object.key())),
+        },
+        _ => None,
+    }
+}
+
+/// [`of`] for a Job. Pods that wait for room are no problem while other pods of the Job run.
+pub fn of_job(snapshot: &Snapshot, job: &Job) -> Option<Problem> {
+    let (own, uid) = (problem::of_job(job), &job.metadata().uid);
+    if job::outcome_of(job).is_some() {
+        return Some(with_last_attempt(snapshot, uid, own?));
+    }
+    let runs = job::status(job).ready.unwrap_or(0) > 0;
+    let all = own
+        .into_iter()
+        .chain(worst_pod(snapshot, snapshot.open_pods_of(uid)));
+    worst(all).filter(|found| !runs || found.severity != Severity::Waiting)
+}
+
+/// Adds to the failure of a Job how its last pod has failed.
+fn with_last_attempt(snapshot: &Snapshot, uid: &str, mut failure: Problem) -> Problem {
+    let pods = snapshot.open_pods_of(uid).take(PODS_READ_MAX);
+    let last = pods.max_by_key(|pod| {
+        (
+            pod::status(pod).phase == pod::phase::FAILED,
+            pod::finished_at(pod),
+        )
+    });
+    match last.and_then(|pod| problem::of_pod(pod)) {
+        Some(attempt) if attempt.output.is_some() => {
+            failure.message = format!("{} ({})", failure.message, attempt.message);
+            failure.detail = attempt.detail;
+            failure.output = attempt.output;
+        }
+        Some(attempt) => failure.detail = attempt.message,
+        None => {}
+    }
+    failure
+}
+
+fn of_pod(snapshot: &Snapshot, pod: &Pod) -> Option<Problem> {
+    let name = &pod::spec(pod).node_name;
+    let ready = snapshot
+        .find::<Node>("", name)
+        .and_then(|node| node::condition(node, "Ready"));
+    match ready {
+        // The reported states of its containers are out of date.
+        Some(ready) if ready.status != "True" && !pod::is_finished(pod) => {
+            let message = format!(
+                "the node {name} is not ready; if its machine is off, an administrator can say so with `bosun declare-off {name}`"
+            );
+            Some(Problem::new(
+                Severity::Waiting,
+                "NodeNotReady",
+                &message,
+                ready.last_transition_time,
+            ))
+        }
+        _ => problem::of_pod(pod),
+    }
+}
+
+/// The worst problem among the pods that have not ended.
+fn worst_pod<'a>(snapshot: &Snapshot, pods: impl Iterator<Item = &'a Arc<Pod>>) -> Option<Problem> {
+    let unready = pods.filter(|pod| !pod::is_finished(pod) && !pod::is_ready(pod));
+    worst(
+        unready
+            .take(PODS_READ_MAX)
+            .filter_map(|pod| of_pod(snapshot, pod)),
+    )
+}
+
+fn worst(problems: impl Iterator<Item = Problem>) -> Option<Problem> {
+    problems.min_by_key(|found| (found.severity, found.since))
+}
+
+/// The latest Event FailedCreate about an object, for the kinds whose status has no condition for it.
+fn last_refusal<'a>(snapshot: &'a Snapshot, object: &ObjectMeta) -> Option<&'a Arc<Event>> {
+    // The name of an Event begins with that of its object.
+    let prefix = format!("{}.", object.name);
+    snapshot
+        .list_after(&Key::new(Kind::Event, object.namespace.as_str(), prefix.as_str()))
+        .take_while(|event| event.metadata().name.starts_with(&prefix))
+        .filter_map(Event::from_object)
+        .filter(|event| event.reason == "FailedCreate")
+        .filter(|event| {
+            event
+                .involved_object
+                .as_ref()
+                .is_some_and(|about| about.uid == object.uid)
+        })
+        .max_by_key(|event| event.last_timestamp)
+}

@@ -1,0 +1,136 @@
+//! All problems of a namespace or of the cluster, and which of them need a person's attention now.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use bosun_proto::scalars::Time;
+use bosun_proto::{Kind, Object};
+use serde::Serialize;
+
+use crate::kinds::job::retry::RETRY_OF_ANNOTATION;
+use crate::kinds::problem::{Problem, Severity};
+use crate::kinds::{self, cron_job, node};
+use crate::state::Snapshot;
+
+/// A report lists this many problems, and counts the others.
+const ENTRIES_MAX: usize = 500;
+/// A shorter wait needs no attention.
+const WAIT_SECONDS: i64 = 60;
+/// A Job or pod that has failed needs attention for this long. No later run ends its problem.
+const FAILURE_SECONDS: i64 = 24 * 3_600;
+/// The kinds that can have problems.
+const KINDS: [Kind; 9] = [
+    Kind::Node,
+    Kind::CronJob,
+    Kind::Job,
+    Kind::Deployment,
+    Kind::ReplicaSet,
+    Kind::StatefulSet,
+    Kind::DaemonSet,
+    Kind::Pod,
+    Kind::PersistentVolumeClaim,
+];
+
+/// The problems that one person may see.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ProblemReport {
+    /// Those that need attention come first, then the worst, then the latest.
+    pub items: Vec<ProblemEntry>,
+    /// How many problems need attention, including those that the list has no room for.
+    pub needing_attention: usize,
+}
+
+/// An object with its problem.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ProblemEntry {
+    /// The kind of the object.
+    pub kind: &'static str,
+    /// The namespace of the object.
+    pub namespace: String,
+    /// The name of the object.
+    pub name: String,
+    /// The uid of the object.
+    pub uid: String,
+    /// False for a short wait, an old or retried failure, and a problem that the object's controller has as well.
+    pub needs_attention: bool,
+    /// What is wrong.
+    #[serde(flatten)]
+    pub problem: Problem,
+}
+
+impl ProblemReport {
+    /// The report for one namespace or for all, for a person who may list pods there. It has only the kinds that `may_list` allows.
+    pub fn of(
+        snapshot: &Snapshot,
+        namespace: Option<&str>,
+        may_list: impl Fn(Kind) -> bool,
+        now: Time,
+    ) -> Self {
+        // The problem of a CronJob quotes its Job.
+        let is_shown = |kind: &Kind| may_list(*kind) && (*kind != Kind::CronJob || may_list(Kind::Job));
+        let shown: Vec<Kind> = KINDS.into_iter().filter(is_shown).collect();
+        let retried: BTreeSet<&String> = snapshot
+            .list(Kind::Job, namespace)
+            .filter_map(|job| job.metadata().annotations.get(RETRY_OF_ANNOTATION))
+            .collect();
+        let entry = |object: &Object| {
+            let metadata = object.metadata();
+            let has_controller = kinds::controller_of(metadata)
+                .is_some_and(|owner| shown.iter().any(|kind| kind.info().kind == owner.kind));
+            if has_controller && object.kind() == Kind::Pod {
+                return None;
+            }
+            let problem = super::of(snapshot, object, now)?;
+            // A CronJob has the failure of its last run, but not the problem of a run that cannot start.
+            let is_own = !has_controller
+                || (cron_job::owner_name(metadata).is_some() && problem.severity != Severity::Failed);
+            Some(ProblemEntry {
+                kind: object.kind().info().kind,
+                namespace: metadata.namespace.clone(),
+                name: metadata.name.clone(),
+                uid: metadata.uid.clone(),
+                needs_attention: is_own
+                    && !retried.contains(&metadata.uid)
+                    && is_current(object, &problem, now),
+                problem,
+            })
+        };
+        let objects = shown
+            .iter()
+            .flat_map(|kind| snapshot.list(*kind, namespace.filter(|_| kind.info().namespaced)));
+        let mut items: Vec<ProblemEntry> = objects.filter_map(entry).collect();
+        items.sort_by_key(|item| {
+            (
+                !item.needs_attention,
+                item.problem.severity,
+                Reverse(item.problem.since),
+            )
+        });
+        let needing_attention = items.iter().filter(|item| item.needs_attention).count();
+        items.truncate(ENTRIES_MAX);
+        Self {
+            items,
+            needing_attention,
+        }
+    }
+}
+
+fn is_current(object: &Object, problem: &Problem, now: Time) -> bool {
+    // An operator has drained and stopped it.
+    if matches!(object, Object::Node(found) if node::spec(found).unschedulable && node::is_signed_off(found))
+    {
+        return false;
+    }
+    let kind = object.kind();
+    match problem.severity {
+        Severity::Failed => {
+            !matches!(kind, Kind::Job | Kind::Pod) || now < problem.since.plus_seconds(FAILURE_SECONDS)
+        }
+        // A pending claim only repeats the problem of its pod.
+        Severity::Stuck | Severity::Waiting if kind == Kind::PersistentVolumeClaim => false,
+        Severity::Stuck => true,
+        Severity::Waiting => problem.since.plus_seconds(WAIT_SECONDS) <= now,
+    }
+}

@@ -1,0 +1,80 @@
+//! Reports that are computed from the state: the scheduler's queue, and what is wrong.
+
+use axum::response::Response;
+use bosun_core::access::rbac::AccessRequest;
+use bosun_core::problems::ProblemReport;
+use bosun_proto::Kind;
+use bosun_scheduler::QueueReport;
+use http::{Method, StatusCode};
+use serde_json::json;
+
+use super::Rest;
+use super::query::Query;
+use super::responses::{RestError, json_response};
+use crate::replica::Freshness;
+
+/// A path that names a report of a namespace, or of all.
+pub(super) struct ReportPath<'a> {
+    /// Empty for all namespaces.
+    namespace: &'a str,
+    report: Report,
+}
+
+enum Report {
+    Queue,
+    Problems,
+}
+
+impl<'a> ReportPath<'a> {
+    /// `None` for all other paths.
+    pub(super) fn parse(path: &'a str) -> Option<Self> {
+        let rest = path.strip_prefix("/apis/bosun.dev/v1/")?;
+        let (namespace, name) = match rest.strip_prefix("namespaces/") {
+            Some(rest) => rest.split_once('/')?,
+            None => ("", rest),
+        };
+        let report = match name {
+            "queue" => Report::Queue,
+            "problems" => Report::Problems,
+            _ => return None,
+        };
+        Some(Self { namespace, report })
+    }
+
+    /// Each report is a summary of pods, so it needs the right to list all of these.
+    pub(super) fn access(&self) -> AccessRequest<'_> {
+        AccessRequest::on_kind("list", Kind::Pod, self.namespace, "")
+    }
+}
+
+impl Rest {
+    /// Responds with a report.
+    pub(super) async fn report(
+        &self,
+        path: &ReportPath<'_>,
+        method: &Method,
+        query: &Query,
+    ) -> Result<Response, RestError> {
+        if method != Method::GET || query.flag("watch") {
+            return Err(RestError::method_not_allowed(method));
+        }
+        let document = match path.report {
+            Report::Queue => {
+                let snapshot = self.operations.snapshot(Freshness::MostRecent).await?;
+                json!(QueueReport::of(&snapshot, path.namespace))
+            }
+            Report::Problems => {
+                // The web page also has to work without a leader.
+                let snapshot = self.operations.snapshot(Freshness::Any).await?;
+                let may_list = |kind| {
+                    self.operations
+                        .authorization()
+                        .may_list(&snapshot, kind, path.namespace)
+                };
+                let namespace = (!path.namespace.is_empty()).then_some(path.namespace);
+                json!(ProblemReport::of(&snapshot, namespace, may_list, self.now()))
+            }
+        };
+        Ok(json_response(StatusCode::OK, &document))
+    }
+}

@@ -30,6 +30,12 @@ pub const PULLING: &str = "pulling image";
 /// the command without its input.
 pub const TETHER: &str = "bosun-tether";
 
+/// A variable of a host process with `hostPID`: for how many seconds its background processes may outlive it. A runtime that waits
+/// for them removes the variable.
+pub const BACKGROUND_SECONDS: &str = "BOSUN_BACKGROUND_SECONDS";
+/// The reason of a container, and of its Event, if background processes still ran after [`BACKGROUND_SECONDS`].
+pub const BACKGROUND_KILLED: &str = "BackgroundKilled";
+
 /// What runs the containers of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NodeRuntime {

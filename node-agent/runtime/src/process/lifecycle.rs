@@ -8,7 +8,7 @@ use tokio::sync::{Semaphore, mpsc};
 use super::attach::AttachedClients;
 use super::exec::EXEC_STARTS_MAX;
 use super::launch::Launched;
-use super::{ProcessContainer, Recovered, Shared, images, monitor};
+use super::{ProcessContainer, Recovered, Shared, background, images, monitor};
 use crate::container::{ContainerId, ContainerSpec, RuntimeEvent, StopSignal};
 use crate::exit::{Ended, StartError};
 use crate::lease_enforcement;
@@ -60,12 +60,13 @@ pub(super) async fn run(shared: Arc<Shared>, spec: ContainerSpec) {
 }
 
 /// The exit of the container; `None` if it was never started because the runtime is stopping.
-async fn start_and_monitor(shared: &Arc<Shared>, spec: ContainerSpec) -> Option<Ended> {
+async fn start_and_monitor(shared: &Arc<Shared>, mut spec: ContainerSpec) -> Option<Ended> {
     let Some(recovered) = shared.recovered.get() else {
         tracing::error!(container = %spec.id, "the runtime was used before it was ready");
         return None;
     };
     let id = spec.id.clone();
+    let background_timeout = background::take_timeout(&mut spec);
     let starting = Arc::clone(shared);
     let started = recovered.launchers.run(move || begin(&starting, &spec));
     let Some(result) = started.await.flatten() else {
@@ -79,7 +80,7 @@ async fn start_and_monitor(shared: &Arc<Shared>, spec: ContainerSpec) -> Option<
             let event = RuntimeEvent::Started { id: id.clone(), at };
             shared.runs.tell(event).await;
             tokio::select! {
-                ended = monitor::monitor(shared, &id, begun) => Some(ended),
+                ended = monitor::monitor(shared, &id, begun, background_timeout) => Some(ended),
                 never = shared.runs.report_pauses(&id, |_| {}) => match never {},
             }
         }
@@ -143,6 +144,7 @@ fn start(
         commands: Vec::new(),
         pause: None,
         freezer,
+        is_signalled: false.into(),
     };
     let kill = |container: &mut ProcessContainer| container.signal(disk, StopSignal::Kill);
     shared.runs.add_running(&spec.id, container, kill);

@@ -7,6 +7,7 @@
 //! Each run needs one task and no thread. Starting a process blocks, so a few launcher threads do that.
 
 mod attach;
+mod background;
 mod exec;
 mod images;
 mod isolation;
@@ -23,6 +24,7 @@ pub mod tether;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -119,12 +121,15 @@ struct ProcessContainer {
     pause: Option<NamespacePause>,
     /// The control group of its latest pause, which is removed at its end. An image with `hostPID` starts in that group.
     freezer: Option<Freezer>,
+    /// Whether it was told to stop.
+    is_signalled: AtomicBool,
 }
 
 impl ProcessContainer {
     /// SIGKILL goes to all its processes. The signal that asks it to stop goes only to the first one, which may need
     /// the others to shut down cleanly. The PID cannot be reused while this is in the table.
     fn signal(&self, disk: &dyn Disk, signal: StopSignal) {
+        self.is_signalled.store(true, Ordering::SeqCst);
         if signal == StopSignal::Kill && self.kill_if_paused(disk) {
             return;
         }

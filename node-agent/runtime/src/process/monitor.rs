@@ -22,8 +22,8 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::attach::AttachedClients;
 use super::launch::Launched;
 use super::lifecycle::StartedContainer;
-use super::standard_streams::{Streams, feed, receiver};
-use super::{ProcessContainer, Shared};
+use super::standard_streams::{feed, receiver};
+use super::{ProcessContainer, Shared, background};
 use crate::container::{ContainerId, StopSignal};
 use crate::exit::Ended;
 use crate::linux::cgroups::ControlGroup;
@@ -150,21 +150,21 @@ impl Pipes {
         }
     }
 
-    /// Reads output until the process exits.
-    async fn follow(
+    /// Reads output until `end`.
+    async fn follow<T>(
         &mut self,
         shared: &Shared,
         output: &mut LogWriter,
         clients: &AttachedClients,
-        pidfd: OwnedFd,
-    ) -> io::Result<()> {
-        let end = exit_of(pidfd)?;
+        end: impl Future<Output = T>,
+    ) -> T {
+        let mut end = std::pin::pin!(end);
         loop {
             tokio::select! {
                 biased;
                 // First, since processes that it leaves behind may write without a pause. `drain` reads its own
                 // last output.
-                ended = end.readable() => return ended.map(drop),
+                ended = &mut end => return ended,
                 piece = self.next(shared, output, clients) => if let Some(piece) = piece {
                     clients.tell(piece).await;
                 },
@@ -190,7 +190,12 @@ impl Pipes {
 }
 
 /// Follows a started process until it and its process group are gone.
-pub(super) async fn monitor(shared: &Arc<Shared>, id: &ContainerId, started: StartedContainer) -> Ended {
+pub(super) async fn monitor(
+    shared: &Arc<Shared>,
+    id: &ContainerId,
+    started: StartedContainer,
+    background_timeout: Option<Duration>,
+) -> Ended {
     let StartedContainer {
         launched,
         mut output,
@@ -202,22 +207,25 @@ pub(super) async fn monitor(shared: &Arc<Shared>, id: &ContainerId, started: Sta
     let Launched {
         pid,
         pidfd,
-        streams: Streams {
-            stdin,
-            stdout,
-            stderr,
-        },
+        streams,
         mark,
         pid_namespace,
     } = launched;
+    let mut outcome = background::Outcome::Finished;
     let watched = async {
-        let mut pipes = Pipes::new(stdout, stderr)?;
-        pipes.follow(shared, &mut output, &clients, pidfd).await?;
+        let (mut pipes, exit) = (Pipes::new(streams.stdout, streams.stderr)?, exit_of(pidfd)?);
+        drop(
+            pipes
+                .follow(shared, &mut output, &clients, exit.readable())
+                .await?,
+        );
+        let waiting = background::wait(shared, id, pid, background_timeout);
+        outcome = pipes.follow(shared, &mut output, &clients, waiting).await;
         Ok::<_, io::Error>(pipes)
     };
     let feeding = async {
         match input {
-            Some(input) => feed(stdin, input).await,
+            Some(input) => feed(streams.stdin, input).await,
             None => std::future::pending().await,
         }
     };
@@ -249,6 +257,7 @@ pub(super) async fn monitor(shared: &Arc<Shared>, id: &ContainerId, started: Sta
     } else {
         message
     };
+    outcome.record(&mut ended);
     if let Some(expiry) = expiry.filter(|_| ended.signal == Signal::KILL.as_raw()) {
         ended.by_lease(&expiry);
     } else if shared.runs.is_stopping() {

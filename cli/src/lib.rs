@@ -128,6 +128,7 @@ async fn carry_out(context: &CommandContext, verb: Verb) -> Result<()> {
         Verb::Scale(args) => verbs::scale::run(context, args).await,
         Verb::Rollout(args) => verbs::rollout::run(context, args).await,
         Verb::Trigger(args) => verbs::trigger::run(context, args).await,
+        Verb::Stop(args) => verbs::stop::run(context, args).await,
         Verb::Retry(args) => verbs::retry::run(context, args).await,
         Verb::Suspend(args) => verbs::suspend::run_suspend(context, args).await,
         Verb::Resume(args) => verbs::suspend::run_resume(context, args).await,

@@ -12,7 +12,10 @@ const TASKS: &[(&str, &[&str])] = &[
             "get", "describe", "events", "history", "logs", "queue", "top", "ui", "wait",
         ],
     ),
-    ("Keep Jobs going", &["trigger", "retry", "suspend", "resume"]),
+    (
+        "Keep Jobs going",
+        &["trigger", "stop", "retry", "suspend", "resume"],
+    ),
     (
         "Deploy and change",
         &[

@@ -73,10 +73,6 @@ const VERBS: &[(&str, &str)] = &[
         "`bosun get all` shows what there is, and `bosun servers` the servers",
     ),
     (
-        "stop",
-        "`bosun suspend` stops Jobs and CronJobs until `bosun resume`; `bosun delete` ends them for good",
-    ),
-    (
         "taint",
         "`bosun cordon` keeps new pods away from a node; `bosun edit node/NAME` changes its spec.taints",
     ),

@@ -98,6 +98,8 @@ pub(crate) enum Verb {
     Rollout(verbs::rollout::Args),
     /// Run a CronJob or a pipeline now, or for past due times
     Trigger(verbs::trigger::Args),
+    /// Stop the run of a pipeline, and let its cleanup run
+    Stop(verbs::stop::Args),
     /// Run the failed part of a Job or a pipeline again
     Retry(verbs::retry::Args),
     /// Pause Jobs, and keep CronJobs from starting any
@@ -180,7 +182,8 @@ impl Verb {
             | Self::Annotate(_)
             | Self::Scale(_)
             | Self::Trigger(_)
-| Self::Retry(_)
+            | Self::Stop(_)
+            | Self::Retry(_)
             | Self::Suspend(_)
             | Self::Resume(_)
             | Self::Cordon(_)
@@ -293,6 +296,8 @@ mod tests {
         "rollout resume deploy/x",
         "retry job/x --dry-run=server",
         "retry cronjob x",
+        "retry pipeline/x --from y",
+        "stop pipeline/x --run x-1",
         "trigger cronjob/x --from 2026-01-01 --again",
         "suspend cronjobs --all",
         "resume cronjob/x job/y",

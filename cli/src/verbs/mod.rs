@@ -66,6 +66,7 @@ pub(crate) mod servers;
 pub(crate) mod service_backends;
 mod shared_options;
 mod slow_deletion;
+pub(crate) mod stop;
 #[cfg(feature = "daemons")]
 pub(crate) mod supervisor;
 pub(crate) mod suspend;

@@ -1,6 +1,7 @@
 //! The runs of a pipeline, put together from the Jobs that exist and from the records of those that have ended.
 
-use bosun_client::{ApiError, Client, Query};
+use anyhow::bail;
+use bosun_client::{ApiError, Client, PatchKind, Query};
 use bosun_core::kinds::cron_job;
 use bosun_core::kinds::job::{self, step};
 use bosun_core::pipelines::{RunState, StepState};
@@ -8,7 +9,7 @@ use bosun_proto::api::FindJobRecordsRequest;
 use bosun_proto::batch_v1::Job;
 use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::records_v1::JobRecord;
-use bosun_proto::{Kind, Resource as _, Time};
+use bosun_proto::{Key, Kind, Resource as _, Time};
 use serde_json::{Value, json};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,6 +40,23 @@ pub(super) fn named(words: &[String]) -> Option<&str> {
     (["pipeline", "pipelines"].contains(&kind) && !name.is_empty()).then_some(name)
 }
 
+/// An older server would store the annotation and do nothing. Only a server that knows the annotation refuses a wrong value.
+pub(super) async fn check_server(
+    client: &Client,
+    key: &Key,
+    annotation: &str,
+    verb: &str,
+) -> anyhow::Result<()> {
+    let wrong = json!({"metadata": {"annotations": {annotation: "?"}}});
+    match client.patch(key, PatchKind::Merge, &wrong, true).await {
+        Ok(_) => {
+            bail!("the servers are older than this program, and cannot {verb} runs; upgrade them first")
+        }
+        Err(error) if error.reason() == Some("Invalid") => Ok(()),
+        Err(error) => Err(error.into()),
+    }
+}
+
 /// The runs that have this CronJob as a step, the latest first.
 pub(super) async fn find(
     client: &Client,
@@ -61,7 +79,7 @@ pub(super) async fn find(
             .into_iter()
             .map(StepJob::of_record),
     );
-    let own = jobs.iter().filter(|job| job.step == cron_job);
+    let own = jobs.iter().filter(|job| job.stands_for(cron_job));
     let steps: BTreeSet<String> = own
         .flat_map(|job| step::steps_of(&job.metadata))
         .map(|(step, _)| step.to_owned())
@@ -81,7 +99,7 @@ pub(super) async fn find(
             by_run.entry(run.to_owned()).or_default().push(job);
         }
     }
-    by_run.retain(|_, jobs| jobs.iter().any(|job| job.step == cron_job));
+    by_run.retain(|_, jobs| jobs.iter().any(|job| job.stands_for(cron_job)));
     let mut runs: Vec<PipelineRun> = by_run
         .into_iter()
         .map(|(name, jobs)| PipelineRun { name, jobs })
@@ -141,6 +159,26 @@ impl PipelineRun {
         self.steps().find(|(_, state, _)| *state == StepState::Failed)?.2
     }
 
+    /// The first step that needs a retry, with or without a Job.
+    pub(super) fn step_to_retry(&self) -> Option<&str> {
+        self.steps()
+            .find(|(_, state, _)| state.needs_retry())
+            .map(|(step, _, _)| step)
+    }
+
+    /// The Jobs that have not ended, in the order of their steps.
+    pub(super) fn unfinished_jobs(&self) -> impl Iterator<Item = &ObjectMeta> {
+        let open = self
+            .steps()
+            .filter(|(_, state, _)| matches!(state, StepState::Waiting | StepState::Running));
+        open.filter_map(|(_, _, name)| {
+            self.jobs
+                .iter()
+                .map(|job| &job.metadata)
+                .find(|job| Some(job.name.as_str()) == name)
+        })
+    }
+
     /// For `-o json`.
     pub(super) fn document(&self) -> Value {
         let steps: Vec<Value> = self
@@ -159,7 +197,9 @@ impl PipelineRun {
 
     /// Each step with its state and the name of its latest Job.
     fn steps(&self) -> impl Iterator<Item = (&str, StepState, Option<&str>)> {
-        step::steps_of(&self.jobs[0].metadata).map(|(name, retry)| {
+        let blocked =
+            step::blocked_steps(&self.jobs[0].metadata).map(|name| (name, StepState::Blocked, None));
+        let listed = step::steps_of(&self.jobs[0].metadata).map(|(name, retry)| {
             match self
                 .jobs
                 .iter()
@@ -168,11 +208,17 @@ impl PipelineRun {
                 Some(job) => (name, job.state, Some(job.metadata.name.as_str())),
                 None => (name, StepState::Deleted, None),
             }
-        })
+        });
+        listed.chain(blocked)
     }
 }
 
 impl StepJob {
+    /// A blocked step has no Job of its own.
+    fn stands_for(&self, name: &str) -> bool {
+        self.step == name || step::blocked_steps(&self.metadata).any(|blocked| blocked == name)
+    }
+
     fn of_job(job: &Job) -> Option<Self> {
         let metadata = job.metadata();
         Some(Self {

@@ -9,8 +9,11 @@ use crate::output::terminal::print_line;
 use crate::target::{self, Target};
 use crate::verbs::shared_options::DryRun;
 use anyhow::{Result, bail};
-use bosun_client::Client;
-use bosun_core::kinds::job::retry::{RETRY_OF_ANNOTATION, Unfinished, retry_name, retry_number, retry_of};
+use bosun_client::{Client, Query};
+use bosun_core::kinds::cron_job::owner_name;
+use bosun_core::kinds::job::retry::{
+    RETRY_OF_ANNOTATION, Unfinished, retry_from, retry_name, retry_number, retry_of,
+};
 use bosun_core::kinds::job::{self, JobOutcome, step};
 use bosun_proto::batch_v1::Job;
 use bosun_proto::{Key, Kind, Object, Resource as _};
@@ -29,12 +32,15 @@ const RETRIES_MAX: u32 = 1_000;
                   Allow. If the new Job fails too, the same command makes NAME-retry-2 with what is left \
                   then.\n\nIn a pipeline, all failed steps of the run and the steps after them run again, with their present \
                   templates.\n\nExamples:\n  bosun retry job/import\n  bosun retry cronjob/nightly      # its latest Job\n  bosun retry \
-                  pipeline/extract     # its latest run"
+                  pipeline/extract     # its latest run\n  bosun retry pipeline/extract --from transform"
 )]
 pub(crate) struct Args {
     /// job/NAME..., cronjob/NAME for the latest Job that it has started, or pipeline/NAME for its latest run
     #[arg(required = true, value_name = "WHAT")]
     words: Vec<String>,
+    /// In a pipeline, also run this step and the steps after it again, even if they have succeeded
+    #[arg(long, value_name = "STEP")]
+    from: Option<String>,
     #[command(flatten)]
     dry_run: DryRun,
 }
@@ -43,8 +49,7 @@ pub(crate) struct Args {
 pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     let client = context.client()?;
     if let Some(name) = pipeline_runs::named(&args.words) {
-        let job = failed_step(context, &client, name).await?;
-        return retry(context, &client, job, args.dry_run).await;
+        return retry_latest_run(context, &client, name, &args).await;
     }
     for target in target::parse(&args.words)? {
         let Target::Named(kind, name) = &target else {
@@ -60,12 +65,20 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
                 return Err(UsageError::new(message).into());
             }
         };
-        retry(context, &client, job, args.dry_run).await?;
+        match (step::run_of(job.metadata()), &args.from) {
+            (Some(_), _) if *kind == Kind::CronJob => retry_latest_run(context, &client, name, &args).await?,
+            (Some(run), Some(from)) => retry_run(context, &client, run, from, args.dry_run).await?,
+            (None, Some(_)) => bail!(
+                "{} is no step of a pipeline; leave out --from",
+                reference(*kind, name)
+            ),
+            (_, None) => retry(context, &client, Arc::clone(&job), args.dry_run).await?,
+        }
     }
     Ok(())
 }
 
-/// The Job that a CronJob has started last or, if that is a part of a run, the failed Job of the latest run.
+/// The Job that a CronJob has started last.
 async fn latest_job(context: &CommandContext, client: &Client, name: &str) -> Result<Arc<Job>> {
     let key = Key::new(Kind::CronJob, context.namespace(), name);
     let jobs = controlled_by(client, &client.get(&key).await?, Kind::Job).await?;
@@ -79,36 +92,79 @@ async fn latest_job(context: &CommandContext, client: &Client, name: &str) -> Re
             reference(Kind::CronJob, name)
         );
     };
-    if step::run_of(latest.metadata()).is_some() {
-        return failed_step(context, client, name).await;
-    }
     Ok(Arc::clone(latest))
 }
 
-/// A failed Job of the latest run of a pipeline. The server extends its retry to the other steps.
-async fn failed_step(context: &CommandContext, client: &Client, name: &str) -> Result<Arc<Job>> {
+/// Retries the latest run of a pipeline. The server extends the retry of one step to the others.
+async fn retry_latest_run(context: &CommandContext, client: &Client, name: &str, args: &Args) -> Result<()> {
     let runs = pipeline_runs::find(client, context.namespace(), name).await?;
     let Some(run) = runs.first() else {
         bail!("no run of a pipeline has a step {name}; `bosun get cronjobs` lists the steps");
     };
-    let again = format!("`bosun trigger pipeline/{name}` starts a new run");
-    let Some(failed) = run.failed_job() else {
+    // Older servers know only the retry of a failed Job.
+    if let (None, Some(failed)) = (&args.from, run.failed_job()) {
+        match client.get_as::<Job>(context.namespace(), failed).await {
+            Err(error) if error.is_not_found() => {}
+            found => return retry(context, client, found?, args.dry_run).await,
+        }
+    }
+    let Some(from) = args.from.as_deref().or_else(|| run.step_to_retry()) else {
         let earlier = runs.iter().find_map(pipeline_runs::PipelineRun::failed_job);
-        let hint = earlier.map_or(again, |job| {
-            format!("`bosun retry job/{job}` retries an earlier run")
-        });
+        let hint = earlier.map_or_else(
+            || format!("--from STEP repeats a step, and `bosun trigger pipeline/{name}` starts a new run"),
+            |job| format!("`bosun retry job/{job}` retries an earlier run"),
+        );
         bail!(
             "the latest run, {}, has no failed step ({}); {hint}",
             run.name,
             run.summary()
         );
     };
-    match client.get_as::<Job>(context.namespace(), failed).await {
-        Err(error) if error.is_not_found() => {
-            bail!("the failed Job of the run {} is deleted; {again}", run.name)
-        }
-        found => Ok(found?),
+    retry_run(context, client, &run.name, from, args.dry_run).await
+}
+
+/// Retries a run from a step, which need not have a Job.
+async fn retry_run(
+    context: &CommandContext,
+    client: &Client,
+    run: &str,
+    from: &str,
+    dry_run: DryRun,
+) -> Result<()> {
+    let query = Query {
+        label_selector: format!("{}={run}", step::RUN_LABEL),
+        ..Query::new(Kind::Job, context.namespace())
+    };
+    let jobs = client.list(&query).await?.items;
+    let Some(newest) = jobs
+        .iter()
+        .filter_map(Job::from_object)
+        .max_by_key(|job| step::retry_of(job.metadata()))
+    else {
+        bail!("the Jobs of the run {run} are deleted; `bosun trigger pipeline/{from}` starts a new run");
+    };
+    let numbers = jobs.iter().map(|job| retry_number(&job.metadata().name));
+    let suffix = run.rsplit('-').next().unwrap_or_default();
+    let name = retry_name(
+        &format!("{from}-{suffix}"),
+        numbers.max().unwrap_or(0).saturating_add(1),
+    );
+    let request = Object::from(retry_from(newest, from, &name));
+    let checked = client.create(&request, true).await?.object;
+    if step::run_of(checked.metadata()).is_none() || owner_name(checked.metadata()) != Some(from) {
+        bail!(
+            "cannot retry the run {run} from {from}: its steps are no pipeline any more, or the servers are older than this program"
+        );
     }
+    let written = client.create(&request, dry_run.on()).await?;
+    let (created, what) = (
+        reference(Kind::Job, &name),
+        describe_steps(&written.object).unwrap_or_default(),
+    );
+    Ok(print_line(&format!(
+        "{created} created{}: {what}",
+        dry_run.suffix()
+    ))?)
 }
 
 /// Names the steps that the server has started together with this retry; `None` outside of a pipeline.
@@ -126,6 +182,9 @@ async fn retry(context: &CommandContext, client: &Client, job: Arc<Job>, dry_run
     let failed = reference(Kind::Job, &last.metadata().name);
     match job::outcome_of(&last) {
         Some(JobOutcome::Failed) => {}
+        Some(JobOutcome::Complete) if step::run_of(last.metadata()).is_some() => {
+            bail!("{failed} has succeeded; there is nothing to retry, but --from STEP repeats a step")
+        }
         Some(JobOutcome::Complete) if failed == asked => {
             bail!("{failed} has succeeded; there is nothing to retry")
         }

@@ -9,18 +9,22 @@ use crate::output::terminal::print_line;
 use crate::target::{self, Target};
 use crate::verbs::shared_options::DryRun;
 use anyhow::{Result, bail};
-use bosun_client::{Client, PatchKind, Query};
+use bosun_client::{Client, Query};
 use bosun_core::cron::{TimeZones, Zone};
 use bosun_core::kinds::cron_job::triggers::{self, TRIGGER_ANNOTATION, TRIGGERS_MAX, Trigger};
 use bosun_core::kinds::cron_job::{self, SCHEDULED_ANNOTATION};
 use bosun_core::kinds::is_controlled_by;
-use bosun_proto::batch_v1::CronJob;
+use bosun_core::kinds::job::retry::retry_number;
+use bosun_core::kinds::job::{self, step};
+use bosun_core::pipelines::{RunState, StepState};
+use bosun_proto::batch_v1::{CronJob, Job};
+use bosun_proto::records_v1::JobRecord;
 use bosun_proto::{Key, Kind, Object, Resource as _, Time};
 use chrono::{DateTime, FixedOffset, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta, Utc};
 use clap::Args as ClapArgs;
 use serde_json::json;
 use std::cmp::Ordering;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The arguments of `trigger`.
@@ -44,6 +48,9 @@ pub(crate) struct Args {
     /// Also run the due times of the range that have had a run
     #[arg(long, requires = "from")]
     again: bool,
+    /// Run only the due times of the range whose latest run has failed or was stopped
+    #[arg(long, requires = "from", conflicts_with = "again")]
+    failed: bool,
     #[command(flatten)]
     dry_run: DryRun,
 }
@@ -59,20 +66,12 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
         Some(from) => due_times(&cron_job, &zone, from, args.to, now)?,
         None => vec![now.whole_seconds()],
     };
-    check_server(&client, &key).await?;
+    pipeline_runs::check_server(&client, &key, TRIGGER_ANNOTATION, "trigger").await?;
     let had = if args.from.is_some() {
-        times_with_run(&client, &key).await?
+        select(context, &client, &key, &args, &mut times).await?
     } else {
         BTreeSet::new()
     };
-    let count = times.len();
-    times.retain(|due| args.again || !had.contains(due));
-    if times.len() < count {
-        let left_out = count - times.len();
-        context.terminal.note(&format!(
-            "{left_out} of {count} due times have a run already; --again runs them once more."
-        ));
-    }
     let numbered = times.iter().zip(DateTime::<Utc>::from(now).timestamp_micros()..);
     let new: Vec<Trigger> = numbered
         .map(|(due, number)| Trigger {
@@ -116,26 +115,122 @@ fn cron_job_name(words: &[String]) -> Result<String, UsageError> {
     }
 }
 
-/// An older server would store the annotation and start nothing. Only a server that knows the annotation refuses a wrong value.
-async fn check_server(client: &Client, key: &Key) -> Result<()> {
-    let wrong = json!({"metadata": {"annotations": {TRIGGER_ANNOTATION: "?"}}});
-    match client.patch(key, PatchKind::Merge, &wrong, true).await {
-        Ok(_) => {
-            bail!("the servers are older than this program, and cannot trigger runs; upgrade them first")
-        }
-        Err(error) if error.reason() == Some("Invalid") => Ok(()),
-        Err(error) => Err(error.into()),
+/// The due times whose latest run has failed or was stopped.
+async fn failed_times(client: &Client, key: &Key) -> Result<BTreeSet<Time>> {
+    let records = pipeline_runs::records_of(client, &key.namespace, &key.name).await?;
+    let jobs = client.list(&Query::new(Kind::Job, &key.namespace)).await?.items;
+    let mut attempts = attempts_without_pipeline(&records, &jobs, &key.name);
+    for run in pipeline_runs::find(client, &key.namespace, &key.name).await? {
+        attempts.push(Attempt {
+            end: run.end(),
+            due: run.due().to_owned(),
+            has_failed: matches!(run.state(), RunState::Failed | RunState::Stopped),
+        });
     }
+    // Times have whole seconds. Of two attempts in one second, the one that has not failed counts.
+    attempts.sort_by_key(|attempt| {
+        (
+            attempt.end.is_none() && !attempt.has_failed,
+            attempt.end,
+            !attempt.has_failed,
+        )
+    });
+    let latest: BTreeMap<Time, bool> = attempts
+        .iter()
+        .filter_map(|attempt| Some((attempt.due.parse().ok()?, attempt.has_failed)))
+        .collect();
+    Ok(latest
+        .into_iter()
+        .filter_map(|(due, has_failed)| has_failed.then_some(due))
+        .collect())
 }
 
-/// The due times whose run waits, has a Job or has a record, in any step. A run moves through them in this order, so none is overlooked.
-async fn times_with_run(client: &Client, key: &Key) -> Result<BTreeSet<Time>> {
+/// A run of a pipeline, or a Job of a CronJob that runs by itself.
+struct Attempt {
+    due: String,
+    end: Option<Time>,
+    has_failed: bool,
+}
+
+fn attempts_without_pipeline(records: &[JobRecord], jobs: &[Object], name: &str) -> Vec<Attempt> {
+    // The record of a retry has no due time, but its name has the suffix of the Job that it retries.
+    fn suffix_of(record: &JobRecord) -> Option<&str> {
+        let name = record.metadata.as_ref()?.name.as_str();
+        name.rsplit('-').nth(if retry_number(name) > 0 { 2 } else { 0 })
+    }
+    let dated = records.iter().filter(|record| !record.due_time.is_empty());
+    let due_times: BTreeMap<_, _> = dated
+        .map(|record| (suffix_of(record), record.due_time.as_str()))
+        .collect();
+    let single = records
+        .iter()
+        .filter(|record| record.metadata.as_ref().and_then(step::run_of).is_none());
+    let ended = single.filter_map(|record| {
+        Some(Attempt {
+            due: (*due_times.get(&suffix_of(record))?).to_owned(),
+            end: record.end_time,
+            has_failed: StepState::of_record(record).needs_retry(),
+        })
+    });
+    let own = jobs.iter().filter_map(Job::from_object).filter(|found| {
+        cron_job::owner_name(found.metadata()) == Some(name) && step::run_of(found.metadata()).is_none()
+    });
+    let present = own.filter_map(|found| {
+        Some(Attempt {
+            due: cron_job::due_time(found.metadata())?,
+            end: job::finished_at(job::status(found)),
+            has_failed: StepState::of_job(found).needs_retry(),
+        })
+    });
+    ended.chain(present).collect()
+}
+
+/// Leaves those due times of a range that the options ask for, and says why the others do not run. Returns those that have had a run.
+async fn select(
+    context: &CommandContext,
+    client: &Client,
+    key: &Key,
+    args: &Args,
+    times: &mut Vec<Time>,
+) -> Result<BTreeSet<Time>> {
+    let (waiting, mut had) = times_with_run(client, key).await?;
+    had.extend(&waiting);
+    if args.again {
+        return Ok(had);
+    }
+    let mut failed = failed_times(client, key).await?;
+    failed.retain(|due| times.contains(due) && !waiting.contains(due));
+    let (count, failures) = (times.len(), failed.len());
+    if args.failed {
+        times.retain(|due| failed.contains(due));
+        context
+            .terminal
+            .note(&format!("{failures} of {count} due times have failed."));
+        return Ok(failed);
+    }
+    times.retain(|due| !had.contains(due));
+    if times.len() < count {
+        let left_out = count - times.len();
+        context.terminal.note(&format!(
+            "{left_out} of {count} due times have a run already; --again runs them once more."
+        ));
+    }
+    if failures > 0 {
+        context.terminal.warning(&format!(
+            "{failures} of those runs have failed; --failed runs only those once more"
+        ));
+    }
+    Ok(had)
+}
+
+/// The due times whose run waits, and those with a Job or a record, in any step. A run moves through them in this order, so none is overlooked.
+async fn times_with_run(client: &Client, key: &Key) -> Result<(BTreeSet<Time>, BTreeSet<Time>)> {
     let cron_jobs = client
         .list(&Query::new(Kind::CronJob, &key.namespace))
         .await?
         .items;
     let jobs = client.list(&Query::new(Kind::Job, &key.namespace)).await?.items;
-    let mut times = BTreeSet::new();
+    let (mut waiting, mut times) = (BTreeSet::new(), BTreeSet::new());
     for step in linked(&cron_jobs, &key.name) {
         let records = pipeline_runs::records_of(client, &key.namespace, &step.metadata().name).await?;
         let own = jobs
@@ -145,9 +240,9 @@ async fn times_with_run(client: &Client, key: &Key) -> Result<BTreeSet<Time>> {
         let of_jobs = own.filter_map(|job| job.annotations.get(SCHEDULED_ANNOTATION));
         let started = of_jobs.chain(records.iter().map(|record| &record.due_time));
         times.extend(started.filter_map(|time| time.parse::<Time>().ok()));
-        times.extend(triggers::of(step).into_iter().map(|trigger| trigger.due));
+        waiting.extend(triggers::of(step).into_iter().map(|trigger| trigger.due));
     }
-    Ok(times)
+    Ok((waiting, times))
 }
 
 /// The CronJob of this name, and those that `bosun.dev/after` links with it.

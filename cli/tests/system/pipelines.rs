@@ -1,4 +1,4 @@
-//! Pipelines from the command line: trigger, history and retry.
+//! Pipelines from the command line: trigger, history, stop and retry.
 
 use serde_json::{Value, json};
 
@@ -66,4 +66,40 @@ fn a_past_run_fails_is_retried_and_is_not_run_twice() {
     );
     let told = cluster.bosun("trigger pipeline/second").stderr;
     assert!(told.contains("room for 0 of its 4 Jobs"), "{told}");
+}
+
+#[test]
+fn a_stopped_run_cleans_up_and_only_its_day_runs_again() {
+    needs::container_namespaces();
+    let cluster = Cluster::up();
+    let mut up = cron_job("up", "0 3 * * *", "true");
+    up["spec"]["suspend"] = json!(true);
+    cluster.apply(up);
+    let mut work = step("work", "up", "true");
+    work["spec"]["jobTemplate"]["spec"]["suspend"] = json!(true);
+    cluster.apply(work.clone());
+    cluster.apply(step("down", "work=finished", "true"));
+    let until = |text: &str| spin(text, || cluster.ok("history pipeline/up").contains(text));
+    let failed_days = "trigger pipeline/up --from 2020-01-01 --to 2020-01-03 --failed --dry-run=server";
+    cluster.ok("trigger pipeline/up --from 2020-01-02 --to 2020-01-02");
+    until("  waiting: work, down");
+    assert_eq!(
+        cluster.ok("stop pipeline/up"),
+        "job.batch/work-26298900 is being stopped\n"
+    );
+    until("stopped: work\n");
+    let days = cluster.ok(failed_days);
+    assert!(days.lines().count() == 1 && days.contains("2020-01-02"), "{days}");
+    work["spec"]["jobTemplate"]["spec"]["suspend"] = json!(false);
+    cluster.apply(work);
+    cluster
+        .bosun("retry pipeline/up --from typo")
+        .refused(&["has no step typo"]);
+    assert!(
+        cluster
+            .ok("retry pipeline/up --from up")
+            .contains("up, work, down")
+    );
+    until("all 3 steps have succeeded");
+    assert_eq!(cluster.ok(failed_days), "");
 }

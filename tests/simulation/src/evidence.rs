@@ -105,6 +105,8 @@ pub(crate) struct Notes {
     pub(crate) standstill: Vec<Arc<Pod>>,
     /// For each step of the drawn pipeline, the steps that it names.
     pub(crate) steps: BTreeMap<String, Vec<String>>,
+    /// When the run of the drawn pipeline had ended, and its retry was about to be asked for.
+    pub(crate) retried: Option<Duration>,
     /// When a server answered that a key has just started the Job of this name.
     pub(crate) started_by_key: Vec<(Duration, String)>,
     /// When the servers lost their disks, before the restore.

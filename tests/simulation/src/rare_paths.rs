@@ -30,6 +30,8 @@ pub(crate) enum RarePath {
     Preemption,
     OverQuota,
     SkippedStep,
+    StoppedStep,
+    RetriedRun,
     /// A server has answered that a key has started its Job before.
     KnownKey,
     Restored,
@@ -51,6 +53,8 @@ impl RarePath {
             Self::Preemption,
             Self::OverQuota,
             Self::SkippedStep,
+            Self::StoppedStep,
+            Self::RetriedRun,
             Self::KnownKey,
             Self::Restored,
         ];
@@ -74,6 +78,7 @@ impl RarePath {
                 }
             }
             Object::Job(found) if job::step::is_skipped(found) => Some(Self::SkippedStep),
+            Object::Job(found) if job::step::is_stopped(found) => Some(Self::StoppedStep),
             Object::Job(found) => {
                 job::has_condition(job::status(found), job::OVER_QUOTA).then_some(Self::OverQuota)
             }

@@ -38,12 +38,20 @@ pub(super) fn error(snapshot: &Snapshot, object: &Object) -> Option<FieldError> 
     ))
 }
 
-/// The warning about a CronJob that starts no Jobs as things are.
+/// The warning about a CronJob that starts no Jobs as things are, or that suspends the steps before it.
 pub(super) fn warning(snapshot: &Snapshot, object: &Object) -> Option<String> {
-    let why = obstacle(snapshot, CronJob::from_object(object)?)?;
-    Some(format!(
-        "{AFTER_FIELD}: the CronJob starts no Jobs for now: {why}"
-    ))
+    let new = CronJob::from_object(object)?;
+    let is_suspended = |step: &CronJob| cron_job::spec(step).suspend == Some(true);
+    match Membership::of(snapshot, new) {
+        Membership::Blocked(why) => Some(format!(
+            "{AFTER_FIELD}: the CronJob starts no Jobs for now: {why}"
+        )),
+        Membership::Step(pipeline) if is_suspended(new) && !is_suspended(pipeline.steps[0]) => Some(format!(
+            "spec.suspend: this suspends all steps of the pipeline {}",
+            pipeline.name()
+        )),
+        Membership::Alone | Membership::Step(_) => None,
+    }
 }
 
 /// The warning about a new trigger whose run has to wait for room in a quota.
@@ -96,10 +104,13 @@ pub(super) fn prepare_single_job(snapshot: &Snapshot, object: &mut Object) -> Op
         job::set_predecessors(metadata, &jobs);
     }
     let name = &owner.metadata().name;
-    let is_step = Membership::of(snapshot, owner).pipeline().is_some();
-    is_step.then(|| {
-        format!(
+    if Membership::of(snapshot, owner).pipeline().is_some() {
+        return Some(format!(
             "the Job runs one step of a pipeline by itself; `bosun trigger cronjob/{name}` runs all steps"
-        )
+        ));
+    }
+    let policy = &cron_job::spec(owner).concurrency_policy;
+    (policy != "Allow" && retried.is_none()).then(|| {
+        format!("the Job may overlap with other Jobs of the CronJob, in spite of concurrencyPolicy {policy}; `bosun trigger cronjob/{name}` obeys the policy")
     })
 }

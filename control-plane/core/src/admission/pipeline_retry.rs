@@ -1,20 +1,23 @@
 //! Turns the retry of one Job of a pipeline's run into new Jobs for all failed steps and the steps after them, in one transaction.
 //!
-//! The client's Job gives only its name. The work comes from the present templates, because a run could otherwise never get past a
-//! mistake in a manifest.
+//! The client's Job gives only its name and, perhaps, a step to begin at. The work comes from the present templates, because a run could
+//! otherwise never get past a mistake in a manifest.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bosun_proto::batch_v1::{CronJob, Job};
-use bosun_proto::{Object, Resource};
+use bosun_proto::{Object, Resource, Time};
 
 use super::{Admitted, job_retry};
 use crate::kinds;
 use crate::kinds::cron_job::{self, SCHEDULED_ANNOTATION};
 use crate::kinds::job::retry::{INSTANTIATE, RETRY_OF_ANNOTATION, retry_name, retry_of};
 use crate::kinds::job::{self, step};
-use crate::pipelines::{Membership, Pipeline, RUN_JOBS_MAX, Run, RunLayout, StepState, job_errors, job_for};
+use crate::pipelines::step_result::{self, INVALID_RESULT};
+use crate::pipelines::{
+    Membership, Pipeline, RUN_JOBS_MAX, Run, RunLayout, RunState, StepState, job_errors, job_for,
+};
 use crate::refusal::Refusal;
 use crate::stamp::Stamp;
 use crate::state::{Snapshot, Write};
@@ -28,11 +31,13 @@ pub(super) fn admit(
     let failed = job_retry::retried_job(snapshot, Job::from_object(asked)?.metadata())?.metadata();
     let run = Run::find(snapshot, &failed.namespace, step::run_of(failed)?);
     let owner = snapshot.controller::<CronJob>(failed)?;
-    for step in run
-        .steps
-        .iter()
-        .filter_map(|step| snapshot.find::<CronJob>(&failed.namespace, step.name))
-    {
+    let from = asked
+        .metadata()
+        .annotations
+        .get(step::RETRY_FROM_ANNOTATION)
+        .map(String::as_str);
+    let names = run.steps.iter().map(|step| step.name).chain(from);
+    for step in names.filter_map(|name| snapshot.find::<CronJob>(&failed.namespace, name)) {
         if let Membership::Blocked(why) = Membership::of(snapshot, step) {
             let why = format!("the step {} cannot start: {why}", step.metadata().name);
             return Some(Err(Refusal::Forbidden(asked.key(), why)));
@@ -44,10 +49,10 @@ pub(super) fn admit(
         snapshot,
         pipeline,
         settings: pipeline.with_settings(pipeline.steps[0].as_ref().clone()),
-        repeated: repeated_steps(pipeline, &run),
+        repeated: repeated_steps(pipeline, &run, from),
         run,
         due: cron_job::due_time(failed)?,
-        asked_step: &owner.metadata().name,
+        asked_step: from.unwrap_or(owner.metadata().name.as_str()),
         asked,
     };
     Some(match retry.obstacle() {
@@ -56,15 +61,15 @@ pub(super) fn admit(
     })
 }
 
-/// The steps that have failed or lost their Job, and all that come after one of them.
-fn repeated_steps<'a>(pipeline: &Pipeline<'a>, run: &Run<'_>) -> BTreeSet<&'a str> {
+/// The step `from`, the steps that need a retry, and all that come after one of them.
+fn repeated_steps<'a>(pipeline: &Pipeline<'a>, run: &Run<'_>, from: Option<&str>) -> BTreeSet<&'a str> {
     let mut repeated = BTreeSet::new();
     for &step in &pipeline.steps {
         let name = step.metadata().name.as_str();
         let follows = cron_job::predecessors(step)
             .iter()
             .any(|named| repeated.contains(named.job.as_str()));
-        if follows || matches!(run.state_of(name), StepState::Failed | StepState::Deleted) {
+        if follows || from == Some(name) || run.state_of(name).needs_retry() {
             repeated.insert(name);
         }
     }
@@ -86,6 +91,17 @@ struct RunRetry<'a> {
 impl RunRetry<'_> {
     fn obstacle(&self) -> Option<String> {
         let (run, pipeline) = (self.run.name, self.pipeline.name());
+        if !self
+            .pipeline
+            .steps
+            .iter()
+            .any(|step| step.metadata().name == self.asked_step)
+        {
+            return Some(format!(
+                "the pipeline {pipeline} has no step {}; `bosun get cronjobs` lists the steps",
+                self.asked_step
+            ));
+        }
         if !self.repeated.contains(self.asked_step) {
             return Some(format!(
                 "in the run {run}, neither the step {} nor a step before it needs a retry ({})",
@@ -107,7 +123,16 @@ impl RunRetry<'_> {
         {
             let name = &active.metadata().name;
             return Some(format!(
-                "job {name} comes after the failed step, and has not ended; retry when it has, or delete it"
+                "job {name} has to run again, but has not ended; retry when it has, or end it with `bosun stop job/{name}`"
+            ));
+        }
+        if let Some(pod) = self
+            .run
+            .leftover_pod(self.snapshot, &self.asked.metadata().namespace)
+        {
+            let name = &pod.metadata().name;
+            return Some(format!(
+                "pod {name} of a deleted Job still runs; retry when it has ended"
             ));
         }
         let policy = &cron_job::spec(&self.settings).concurrency_policy;
@@ -166,8 +191,7 @@ impl RunRetry<'_> {
             .filter_map(|step| step.job)
             .filter(|job| job::outcome_of(job).is_some())
         {
-            let (key, version) = (ended.key(), self.snapshot.version_of(&ended.key()));
-            admitted.writes.push(Write::Expect { key, version });
+            admitted.writes.push(reopen(self.snapshot, ended));
         }
         Ok(admitted)
     }
@@ -211,9 +235,33 @@ impl RunRetry<'_> {
         RunLayout {
             name: self.run.name,
             steps,
+            blocked: &self.pipeline.blocked,
             jobs,
             settings: &self.settings,
         }
+    }
+
+    /// The names before a step, direct or not, by the present templates. The step may be new to the run.
+    fn earlier_steps(&self, name: &str) -> BTreeSet<String> {
+        let mut earlier = BTreeSet::new();
+        for step in self.pipeline.steps.iter().rev() {
+            if step.metadata().name == name || earlier.contains(&step.metadata().name) {
+                earlier.extend(cron_job::predecessors(step).into_iter().map(|named| named.job));
+            }
+        }
+        earlier
+    }
+
+    /// The completed part of a failed Job counts only if its result is whole, and neither its template nor its input changes.
+    fn may_continue(&self, cron_job: &CronJob, old: &Job, now: Time) -> bool {
+        let status = job::status(old);
+        let has_new_input = cron_job::predecessors(cron_job)
+            .iter()
+            .any(|named| self.repeated.contains(named.job.as_str()));
+        status.succeeded > 0
+            && job::condition(status, "Failed").is_some_and(|failed| failed.reason != INVALID_RESULT)
+            && !has_new_input
+            && !job_retry::has_newer_template(cron_job, old, now)
     }
 
     fn new_job(
@@ -224,15 +272,7 @@ impl RunRetry<'_> {
     ) -> Result<Object, Refusal> {
         let step = cron_job.metadata().name.as_str();
         let (name, old) = (&layout.jobs[step], self.run.step(step).and_then(|step| step.job));
-        // The completed part of a failed Job counts only if neither its template nor its input changes.
-        let has_new_input = cron_job::predecessors(cron_job)
-            .iter()
-            .any(|named| self.repeated.contains(named.job.as_str()));
-        let continued = old.filter(|old| {
-            job::status(old).succeeded > 0
-                && !has_new_input
-                && !job_retry::has_newer_template(cron_job, old, stamp.now)
-        });
+        let continued = old.filter(|old| self.may_continue(cron_job, old, stamp.now));
         let mut object = Object::from(
             continued.map_or_else(|| job_for(cron_job, name, &self.due), |old| retry_of(old, name).0),
         );
@@ -244,12 +284,14 @@ impl RunRetry<'_> {
         stamp.complete(&mut object);
         kinds::prepare_create(&mut object, stamp.now);
         layout.link(cron_job, object.metadata_mut());
-        if let (Some(old), Some(new)) = (old, Job::from_object_mut(&mut object)) {
-            let kept = step::results(job::status(old)).filter(|(step, _)| !self.repeated.contains(step));
-            new.status
-                .get_or_insert_default()
-                .conditions
-                .extend(kept.map(|(_, result)| result.clone()));
+        if let Some(new) = Job::from_object_mut(&mut object) {
+            let kept = self
+                .earlier_steps(step)
+                .into_iter()
+                .filter(|earlier| !self.repeated.contains(earlier.as_str()));
+            let conditions = &mut new.status.get_or_insert_default().conditions;
+            conditions.extend(kept.filter_map(|earlier| self.run.result_of(&earlier).cloned()));
+            conditions.extend(continued.and_then(|old| step_result::of_job(self.snapshot, old)));
         }
         let wrong = job_errors(self.snapshot, &object);
         if wrong.is_empty() {
@@ -258,4 +300,16 @@ impl RunRetry<'_> {
             Err(Refusal::Invalid(object.key(), wrong))
         }
     }
+}
+
+/// Fails the retry if an ended Job changes meanwhile. A complete run also loses its end, or `ttlSecondsAfterFinished` would delete its Jobs.
+fn reopen(snapshot: &Snapshot, ended: &Arc<Job>) -> Write {
+    if RunState::recorded_in(ended) != RunState::Complete {
+        let (key, version) = (ended.key(), snapshot.version_of(&ended.key()));
+        return Write::Expect { key, version };
+    }
+    let mut reopened = ended.as_ref().clone();
+    let conditions = &mut reopened.status.get_or_insert_default().conditions;
+    conditions.retain(|condition| condition.r#type != step::RUN_ENDED);
+    Write::replace(&Object::from(ended.clone()), reopened)
 }

@@ -24,7 +24,7 @@ pub enum Membership<'a> {
     Alone,
     /// It is a step of this pipeline.
     Step(Pipeline<'a>),
-    /// It starts no Jobs, because they would wait for ever, for this reason. The steps before it still run.
+    /// It starts no Jobs, because they would wait for ever, for this reason. The steps before it still run, and their run fails.
     Blocked(String),
 }
 
@@ -63,8 +63,16 @@ impl<'a> Membership<'a> {
         // A blocked step may have been the only link between two parts.
         let own = connected(snapshot, cron_job, |name| able.contains(name));
         steps.retain(|step| own.contains_key(step.metadata().name.as_str()));
-        if steps.len() > 1 {
-            Self::Step(Pipeline { steps })
+        let blocked: Vec<&str> = if able.len() == all.len() {
+            Vec::new()
+        } else {
+            let linked = connected(snapshot, cron_job, |name| {
+                own.contains_key(name) || !able.contains(name)
+            });
+            linked.into_keys().filter(|name| !able.contains(name)).collect()
+        };
+        if steps.len() + blocked.len() > 1 {
+            Self::Step(Pipeline { steps, blocked })
         } else {
             Self::Alone
         }

@@ -7,6 +7,7 @@
 mod graph;
 mod new_jobs;
 mod run;
+pub mod step_result;
 
 use std::sync::Arc;
 
@@ -21,7 +22,7 @@ pub use new_jobs::RunLayout;
 pub use new_jobs::job_errors;
 pub use new_jobs::job_for;
 pub(crate) use run::RUN_JOBS_MAX;
-pub use run::Run;
+pub use run::{RUN_VARIABLE, Run, run_of_leftover};
 pub use run::{RunState, StepState};
 
 use crate::kinds::cron_job::{self, FAILED_JOBS_KEPT, RUN_OPTIONS, SUCCESSFUL_JOBS_KEPT};
@@ -29,11 +30,13 @@ use crate::kinds::cron_job::{self, FAILED_JOBS_KEPT, RUN_OPTIONS, SUCCESSFUL_JOB
 /// The entry format from which all servers know pipelines and triggers. An older leader would start each step by itself.
 pub const PIPELINES_FORMAT: u32 = 6;
 
-/// Two or more CronJobs that run together.
+/// CronJobs that run together. With the blocked ones, they are two or more.
 #[derive(Debug)]
 pub struct Pipeline<'a> {
     /// Each step comes after those that it waits for. The first one gives the pipeline its name.
     pub steps: Vec<&'a Arc<CronJob>>,
+    /// The steps that get no Job, because their wait could not end. A run without them fails.
+    pub blocked: Vec<&'a str>,
 }
 
 impl Pipeline<'_> {

@@ -19,6 +19,8 @@ pub struct RunLayout<'a> {
     pub name: &'a str,
     /// For [`step::STEPS_ANNOTATION`].
     pub steps: Vec<(&'a str, u32)>,
+    /// For [`step::BLOCKED_ANNOTATION`].
+    pub blocked: &'a [&'a str],
     /// The name of the Job of each step. A step without one has succeeded, and its Job is deleted.
     pub jobs: BTreeMap<&'a str, String>,
     /// From [`super::Pipeline::with_settings`].
@@ -29,6 +31,7 @@ impl RunLayout<'_> {
     /// Makes a new Job of `cron_job` a part of the run: it waits for the Jobs of the steps that the template names.
     pub fn link(&self, cron_job: &CronJob, metadata: &mut ObjectMeta) {
         step::mark(metadata, self.name, self.steps.iter().copied());
+        step::mark_blocked(metadata, self.blocked.iter().copied());
         let mut predecessors = cron_job::predecessors(cron_job);
         predecessors.retain_mut(|named| {
             if let Some(job) = self.jobs.get(named.job.as_str()) {
@@ -39,12 +42,8 @@ impl RunLayout<'_> {
             !(has_succeeded && named.wanted.is_met_by(job::JobOutcome::Complete))
         });
         job::set_predecessors(metadata, &predecessors);
-        // Alarms and cleanups have to run when the deadline has failed the steps before them.
-        let handles_failure = predecessors
-            .iter()
-            .any(|named| named.wanted.is_met_by(job::JobOutcome::Failed));
         let deadline = self.settings.metadata().annotations.get(RUN_DEADLINE_ANNOTATION);
-        if let Some(deadline) = deadline.filter(|_| !handles_failure) {
+        if let Some(deadline) = deadline.filter(|_| !step::is_cleanup(metadata)) {
             metadata
                 .annotations
                 .insert(RUN_DEADLINE_ANNOTATION.to_owned(), deadline.clone());

@@ -1,18 +1,24 @@
 //! The Jobs of one run of a pipeline, and how far the run is.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bosun_proto::Resource;
-use bosun_proto::batch_v1::Job;
+use bosun_proto::batch_v1::{CronJob, Job, JobCondition};
+use bosun_proto::core_v1::Pod;
 use bosun_proto::records_v1::JobRecord;
 
-use crate::kinds::cron_job::owner_name;
+use crate::kinds::cron_job::{self, owner_name};
 use crate::kinds::job::{self, JobOutcome, step};
+use crate::kinds::pod;
 use crate::plan::PLAN_OBJECTS_MAX;
 use crate::state::Snapshot;
 
 /// The most Jobs of a run with all its retries. One transaction records the end in all of them.
 pub(crate) const RUN_JOBS_MAX: usize = PLAN_OBJECTS_MAX - 1;
+
+/// The variable of a step's containers with the name of their run.
+pub const RUN_VARIABLE: &str = "BOSUN_RUN";
 
 /// The Jobs that exist of one run.
 #[derive(Debug)]
@@ -23,6 +29,8 @@ pub struct Run<'a> {
     pub jobs: Vec<&'a Arc<Job>>,
     /// The steps that the Job of the last retry lists.
     pub steps: Vec<RunStep<'a>>,
+    /// The steps that the same Job lists as blocked.
+    blocked: Vec<&'a str>,
 }
 
 /// One step in one run.
@@ -53,7 +61,16 @@ impl<'a> Run<'a> {
             RunStep { name, retry, job }
         });
         let steps = steps.collect();
-        Self { name, jobs, steps }
+        let blocked = newest
+            .into_iter()
+            .flat_map(|job| step::blocked_steps(job.metadata()))
+            .collect();
+        Self {
+            name,
+            jobs,
+            steps,
+            blocked,
+        }
     }
 
     /// The step of the CronJob with this name.
@@ -66,9 +83,7 @@ impl<'a> Run<'a> {
         if let Some(job) = self.step(name).and_then(|step| step.job) {
             return StepState::of_job(job);
         }
-        let current = self.steps.iter().filter_map(|step| step.job);
-        let mut results = current.flat_map(|job| step::results(job::status(job)));
-        if results.any(|(step, _)| step == name) {
+        if self.result_of(name).is_some() {
             StepState::Complete
         } else {
             StepState::Deleted
@@ -80,8 +95,70 @@ impl<'a> Run<'a> {
         self.steps
             .iter()
             .map(|step| (step.name, self.state_of(step.name)))
+            .chain(self.blocked.iter().map(|name| (*name, StepState::Blocked)))
             .collect()
     }
+
+    /// The result of a step that has succeeded. If its Job was deleted, another Job may have a copy from the same retry.
+    pub fn result_of(&self, name: &str) -> Option<&'a JobCondition> {
+        let wanted = self.step(name)?;
+        let result_in = |job: &'a Arc<Job>| {
+            let mut results = step::results(job::status(job));
+            results.find(|(step, _)| *step == name).map(|(_, result)| result)
+        };
+        if let Some(job) = wanted.job {
+            return result_in(job);
+        }
+        let jobs = self.jobs.iter().copied();
+        jobs.filter(|job| step::steps_of(job.metadata()).any(|entry| entry == (name, wanted.retry)))
+            .find_map(result_in)
+    }
+
+    /// The steps before this one, direct or not. The templates count too, because a deleted Job takes its links with it. Only steps that
+    /// the run lists earlier count, so an edit of the templates cannot close a cycle.
+    pub fn steps_before(&self, snapshot: &Snapshot, namespace: &str, name: &str) -> Vec<&RunStep<'a>> {
+        let (mut named, mut before) = (BTreeSet::from([name.to_owned()]), Vec::new());
+        for step in self.steps.iter().rev() {
+            let metadata = step.job.map(|job| job.metadata());
+            if !named.contains(step.name) && !metadata.is_some_and(|job| named.contains(&job.name)) {
+                continue;
+            }
+            let of_job = metadata.and_then(|metadata| job::predecessors(metadata).ok());
+            let of_template = snapshot
+                .find::<CronJob>(namespace, step.name)
+                .map(|found| cron_job::predecessors(found));
+            if of_job.is_none() && of_template.is_none() {
+                named.extend(self.steps.iter().map(|any| any.name.to_owned()));
+            }
+            named.extend(
+                of_job
+                    .into_iter()
+                    .chain(of_template)
+                    .flatten()
+                    .map(|link| link.job),
+            );
+            if step.name != name {
+                before.push(step);
+            }
+        }
+        before
+    }
+
+    /// A pod of this run that has not ended, although its Job is deleted. Reads all pods of the namespace if a Job is missing.
+    pub fn leftover_pod<'s>(&self, snapshot: &'s Snapshot, namespace: &str) -> Option<&'s Arc<Pod>> {
+        self.steps.iter().find(|step| step.job.is_none())?;
+        snapshot
+            .all::<Pod>(Some(namespace))
+            .find(|found| run_of_leftover(snapshot, found) == Some(self.name))
+    }
+}
+
+/// The run of a pod that has not ended, if the pod has no Job any more.
+pub fn run_of_leftover<'p>(snapshot: &Snapshot, found: &'p Pod) -> Option<&'p str> {
+    let mut variables = pod::spec(found).containers.first()?.env.iter();
+    let run = variables.find(|variable| variable.name == RUN_VARIABLE)?;
+    let is_leftover = !pod::is_finished(found) && snapshot.controller::<Job>(found.metadata()).is_none();
+    is_leftover.then_some(run.value.as_str())
 }
 
 /// How far a step of a run is.
@@ -99,6 +176,10 @@ pub enum StepState {
     Skipped,
     /// Its Job was deleted, and no success is known.
     Deleted,
+    /// A person has stopped it.
+    Stopped,
+    /// It has got no Job, because its wait could not end.
+    Blocked,
 }
 
 impl StepState {
@@ -107,6 +188,7 @@ impl StepState {
         match job::outcome_of(job) {
             Some(JobOutcome::Complete) => Self::Complete,
             Some(JobOutcome::Failed) if step::is_skipped(job) => Self::Skipped,
+            Some(JobOutcome::Failed) if step::is_stopped(job) => Self::Stopped,
             Some(JobOutcome::Failed) => Self::Failed,
             None if job::is_waiting(job) => Self::Waiting,
             None => Self::Running,
@@ -117,9 +199,18 @@ impl StepState {
     pub fn of_record(record: &JobRecord) -> Self {
         match record.result.as_str() {
             "Complete" => Self::Complete,
+            "Failed" if record.reason == step::STOPPED => Self::Stopped,
             "Failed" => Self::Failed,
             step::SKIPPED => Self::Skipped,
             _ => Self::Deleted,
+        }
+    }
+
+    /// Whether each retry of the run repeats the step.
+    pub fn needs_retry(self) -> bool {
+        match self {
+            Self::Failed | Self::Deleted | Self::Stopped | Self::Blocked => true,
+            Self::Waiting | Self::Running | Self::Complete | Self::Skipped => false,
         }
     }
 
@@ -127,6 +218,8 @@ impl StepState {
     pub fn summary(steps: &[(&str, Self)]) -> String {
         let words = [
             (Self::Failed, "failed"),
+            (Self::Blocked, "blocked"),
+            (Self::Stopped, "stopped"),
             (Self::Deleted, "deleted"),
             (Self::Running, "running"),
             (Self::Waiting, "waiting"),
@@ -156,9 +249,9 @@ pub enum RunState {
     Running,
     /// Each step has succeeded, or was not needed.
     Complete,
-    /// A step has failed.
+    /// A step has failed, or was blocked.
     Failed,
-    /// A person or `concurrencyPolicy: Replace` has deleted the Job of a step.
+    /// A step was stopped, or its Job was deleted.
     Stopped,
 }
 
@@ -168,9 +261,9 @@ impl RunState {
         let has = |wanted| steps.iter().any(|(_, state)| *state == wanted);
         if has(StepState::Waiting) || has(StepState::Running) {
             Self::Running
-        } else if has(StepState::Deleted) || steps.is_empty() {
+        } else if has(StepState::Deleted) || has(StepState::Stopped) || steps.is_empty() {
             Self::Stopped
-        } else if has(StepState::Failed) {
+        } else if has(StepState::Failed) || has(StepState::Blocked) {
             Self::Failed
         } else {
             Self::Complete

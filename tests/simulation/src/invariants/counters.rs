@@ -44,18 +44,20 @@ pub(super) fn check(evidence: &Evidence, notes: &Notes) -> Result<(), String> {
         let is = (of_phase("Succeeded"), of_phase("Failed"));
         // A preempted pod is deleted, and may have ended either way before that.
         let gone = preempted_and_gone(evidence, notes, job, &pods);
+        // A stop deletes the one pod of a step.
+        let deleted = gone.len() + usize::from(job::step::is_stopped(job));
         let more = |says: i32, is: usize| usize::try_from(says).ok()?.checked_sub(is);
         let is_right = more(says.0, is.0)
             .zip(more(says.1, is.1))
             .is_some_and(|(succeeded, failed)| {
-                succeeded <= gone.intersection(&well_ended).count() && succeeded + failed <= gone.len()
+                succeeded <= gone.intersection(&well_ended).count() && succeeded + failed <= deleted
             });
         if !is_right {
             return Err(format!(
                 "{key} counts {says:?} succeeded and failed or lost pods, there are {is:?}"
             ));
         }
-        lost_pods_were_on_their_nodes(job, &pods, gone.len())?;
+        lost_pods_were_on_their_nodes(job, &pods, deleted)?;
         let wanted = job.spec.as_ref().and_then(|spec| spec.completions).unwrap_or(1);
         if says.0 != wanted && job::outcome_of(job) != Some(JobOutcome::Failed) {
             return Err(format!("{key} is complete with {} of {wanted}", says.0));

@@ -31,7 +31,10 @@ fn check<'a>(notes: &'a Notes, steps_before: impl Fn(&str) -> BTreeSet<&'a Strin
     for ((run, step), life) in lives() {
         let before = steps_before(step);
         for ((_, earlier), other) in lives().filter(|((of, other), _)| of == run && before.contains(other)) {
-            if other.end.is_none_or(|(end, _)| end > life.from) {
+            let is_later_retry = notes
+                .retried
+                .is_some_and(|at| life.end.is_some_and(|(end, _)| end <= at) && at <= other.from);
+            if !is_later_retry && other.end.is_none_or(|(end, _)| end > life.from) {
                 return Err(format!(
                     "{step} started at {:?}, and {earlier} ran from {:?} to {:?}; the steps name {:?}",
                     life.from, other.from, other.end, notes.steps

@@ -1,15 +1,26 @@
-//! A pipeline with a drawn graph, whose steps take different times and sometimes fail.
+//! A pipeline with a drawn graph, whose steps take different times and sometimes fail. Its run may be stopped, and retried.
 
+use std::sync::Arc;
+use std::time::Duration;
+
+use bosun_client::{Client, PatchKind, Query};
+use bosun_core::kinds::job::retry::retry_from;
+use bosun_core::kinds::job::step::{STOP_ANNOTATION, is_cleanup, run_end};
+use bosun_proto::batch_v1::Job;
+use bosun_proto::{Kind, Object, Resource};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::manifests::object;
 use super::operator::Operator;
 use crate::dice::Dice;
+use crate::rare_paths::RarePath;
 use crate::settings::TRIGGERED_TIME;
-use crate::world::STEP;
+use crate::world::{STEP, elapsed};
 
 pub(crate) const NAMESPACE: &str = "branches";
+/// The pause between two lists of the Jobs.
+const LOOK: Duration = Duration::from_millis(500);
 
 /// Creates the steps, and triggers one run.
 pub(super) async fn run_branches(operator: &Operator) {
@@ -25,6 +36,40 @@ pub(super) async fn run_branches(operator: &Operator) {
         }
         operator.evidence.notes().steps.insert(name(index), earlier);
         operator.create(&object(step)).await;
+    }
+    if dice.one_in(3) {
+        let jobs = jobs_once(operator, |_| true).await;
+        sleep(dice.milliseconds(0..=1_500)).await;
+        for job in jobs.iter().rev().filter(|job| !is_cleanup(job.metadata())) {
+            let (key, patch) = (
+                &job.key(),
+                &json!({"metadata": {"annotations": {STOP_ANNOTATION: "true"}}}),
+            );
+            let stop =
+                |client: Client| async move { client.patch(key, PatchKind::Merge, patch, false).await };
+            operator.until_done(stop).await;
+        }
+    }
+    if dice.one_in(2) {
+        let jobs = jobs_once(operator, |job| run_end(job).is_some()).await;
+        let from = name(dice.index(jobs.len()));
+        operator.evidence.notes().retried = Some(elapsed());
+        let request = Object::from(retry_from(&jobs[0], &from, &format!("{from}-extra-retry-1")));
+        operator.create(&request).await;
+        operator.reach(RarePath::RetriedRun);
+    }
+}
+
+/// The Jobs of the run in the order of their steps, as soon as one of them meets the condition.
+async fn jobs_once(operator: &Operator, condition: fn(&Job) -> bool) -> Vec<Arc<Job>> {
+    loop {
+        let list = |client: Client| async move { client.list(&Query::new(Kind::Job, NAMESPACE)).await };
+        let listed = operator.until_done(list).await.items;
+        let jobs: Vec<Arc<Job>> = listed.iter().filter_map(Job::from_object).cloned().collect();
+        if jobs.iter().any(|job| condition(job)) {
+            return jobs;
+        }
+        sleep(LOOK).await;
     }
 }
 

@@ -204,10 +204,14 @@ pub(super) fn new_jobs(
     }
     let names = context.steps.iter().map(|step| step.metadata().name.as_str());
     let run = format!("{}-{suffix}", context.cron_job.metadata().name);
+    let pipeline = context.membership.pipeline();
     let layout = RunLayout {
         name: &run,
         steps: names.clone().map(|step| (step, 0)).collect(),
         jobs: names.map(|step| (step, format!("{step}-{suffix}"))).collect(),
+        blocked: pipeline
+            .map(|pipeline| pipeline.blocked.as_slice())
+            .unwrap_or_default(),
         settings: context.settings,
     };
     let mut jobs = Vec::new();
@@ -224,7 +228,7 @@ pub(super) fn new_jobs(
         }
         kinds::fill_defaults(&mut object);
         kinds::prepare_create(&mut object, context.now);
-        if context.steps.len() > 1 {
+        if pipeline.is_some() {
             layout.link(step, object.metadata_mut());
         }
         let wrong: Vec<String> = job_errors(context.snapshot, &object)

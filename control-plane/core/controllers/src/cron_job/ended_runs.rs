@@ -89,10 +89,15 @@ fn record_end(context: &mut CronJobContext<'_>, run: &Run<'_>) {
     };
     for &stored in &run.jobs {
         let mut job = stored.as_ref().clone();
-        if StepState::of_job(stored) == StepState::Failed {
+        if StepState::of_job(stored).needs_retry()
+            && run
+                .steps
+                .iter()
+                .filter_map(|step| step.job)
+                .any(|current| current.key() == stored.key())
+        {
             // A retry must not repeat another branch just because somebody has deleted its complete Jobs.
-            let current = run.steps.iter().filter_map(|step| step.job);
-            for (_, result) in current.flat_map(|other| step::results(job::status(other))) {
+            for result in run.steps.iter().filter_map(|step| run.result_of(step.name)) {
                 job::set_condition(job.status.get_or_insert_default(), result.clone());
             }
         }

@@ -126,7 +126,9 @@ fn decide_runs(context: &mut CronJobContext<'_>) {
     if let Membership::Blocked(why) = context.membership {
         context.note_state("BlockedStep", format!("the CronJob starts no Jobs: {why}"), true);
     }
-    due_times::start_due_jobs(context);
+    if !triggered::take_turn(context) {
+        due_times::start_due_jobs(context);
+    }
     if context.plan.writes.is_empty() {
         triggered::start_next(context);
     }
@@ -139,6 +141,7 @@ fn decide_runs(context: &mut CronJobContext<'_>) {
         context.now,
         context.snapshot.time_zones(),
     );
+    let next = next.filter(|_| !matches!(context.membership, Membership::Blocked(_)));
     for step in context.wanted_steps() {
         // Cut to whole seconds, as stored times are: an older server may have stored a creation time with a fraction,
         // and the difference would be written again and again.
@@ -250,7 +253,7 @@ impl<'a> CronJobContext<'a> {
     /// Adds a note about a state that lasts, not about an action: once, and again only after its Event has expired.
     fn note_state(&mut self, reason: &str, message: String, warning: bool) {
         let note = self.new_note(reason, message, warning);
-        if !event::is_recorded(self.snapshot, &note, NAME) {
+        if !event::is_recorded(self.snapshot, &note, NAME) && !self.plan.notes.contains(&note) {
             self.plan.notes.push(note);
         }
     }
@@ -276,7 +279,7 @@ impl<'a> CronJobContext<'a> {
                 0,
                 Write::replace(&Object::from(self.cron_job.clone()), self.wanted),
             );
-        } else if self.steps.len() > 1 && !self.plan.writes.is_empty() {
+        } else if self.membership.pipeline().is_some() && !self.plan.writes.is_empty() {
             // A retry writes the first step. A run that it has reopened must not be ended or deleted.
             let key = self.cron_job.key();
             let version = self.snapshot.version_of(&key);

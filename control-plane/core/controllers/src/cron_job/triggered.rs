@@ -1,7 +1,7 @@
 //! Starts the runs that people have asked for with `bosun trigger`, also while the schedule is suspended.
 
 use bosun_core::kinds::cron_job::triggers::{self, Trigger};
-use bosun_core::kinds::cron_job::{CatchUp, Options};
+use bosun_core::kinds::cron_job::{self, CatchUp, LAST_RESULT_ANNOTATION, Options};
 use bosun_core::pipelines::PIPELINES_FORMAT;
 use bosun_proto::Resource;
 use bosun_proto::batch_v1::Job;
@@ -9,6 +9,29 @@ use chrono::{DateTime, Utc};
 
 use super::create_job::{self, Origin};
 use super::{CronJobContext, due_times};
+
+/// With `Forbid`, a triggered run goes first after a scheduled one, so that neither kind starves the other. True if a run was started.
+pub(super) fn take_turn(context: &mut CronJobContext<'_>) -> bool {
+    let writes = context.plan.writes.len();
+    if context.spec().concurrency_policy == "Forbid" && has_turn(context) {
+        start_next(context);
+    }
+    context.plan.writes.len() > writes
+}
+
+fn has_turn(context: &CronJobContext<'_>) -> bool {
+    let next = context.steps.iter().flat_map(|step| triggers::of(step)).next();
+    let (Some(next), Some(scheduled)) = (next, cron_job::status(context.cron_job).last_schedule_time) else {
+        return false;
+    };
+    // The last Job may be deleted, but the last result ends with its name, and that with the second or the minute of its due time.
+    let last = context.wanted.metadata().annotations.get(LAST_RESULT_ANNOTATION);
+    let suffix = last.and_then(|last| last.rsplit('-').next()?.parse::<i64>().ok());
+    let seconds = DateTime::<Utc>::from(scheduled).timestamp();
+    // A due time that the schedule has yet to reach keeps its place in the schedule.
+    (next.suffix.is_some() || next.due <= scheduled)
+        && [Some(seconds), Some(seconds.div_euclid(60))].contains(&suffix)
+}
 
 /// Starts the first triggered run of any step. Unless runs may overlap, it waits for the active one: it never replaces a run.
 pub(super) fn start_next(context: &mut CronJobContext<'_>) {

@@ -98,6 +98,7 @@ impl Controller for JobController {
                     .filter_map(|pod| job_of(pod))
                     .collect();
                 keys.dedup();
+                keys.extend(pipeline_step::touched_by_pod(snapshot, old, new));
                 // The pod is a key of its own, so no other pods have to be searched.
                 keys.extend(
                     new.filter(|pod| uncounted_pods::is_abandoned(snapshot, pod))
@@ -129,7 +130,8 @@ impl Controller for JobController {
             if uncounted_pods::is_abandoned(snapshot, pod) {
                 return uncounted_pods::release_abandoned(pod);
             }
-            return adoption::release_finished(snapshot, pod);
+            return pipeline_step::keep_result(snapshot, pod)
+                .unwrap_or_else(|| adoption::release_finished(snapshot, pod));
         }
         let Some(job) = snapshot.find_key::<Job>(key) else {
             return Plan::default();

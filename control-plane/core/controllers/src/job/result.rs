@@ -45,9 +45,11 @@ pub(super) fn decide(context: &JobContext<'_>) -> Option<JobResult> {
         .or_else(|| deadline_passed(context))
         .or_else(|| start_deadline::deadline_passed(context))
         .or_else(|| too_many_failed_indexes(context))
-        .or_else(|| success_policy_met(context))
-        .or_else(|| completed(context))
-        .or_else(|| pipeline_step::deadline_passed(context))
+        .or_else(|| {
+            let success = success_policy_met(context).or_else(|| completed(context))?;
+            Some(pipeline_step::invalid_result(context).unwrap_or(success))
+        })
+        .or_else(|| pipeline_step::interruption(context))
 }
 
 /// When `activeDeadlineSeconds` runs out; `None` without it, before the start and while the Job is suspended.

@@ -3,7 +3,7 @@
 //! The rule: the first time that a named Job succeeds or fails after the waiting Job was created counts, even if that
 //! Job is deleted or recreated afterwards. So the transaction that finishes the named Job also writes the result into
 //! a condition of each waiting Job. If there is no Job of that name, or it was deleted before it finished, the next
-//! Job of that name counts. The Jobs of a pipeline's run are created together, so there a missing Job fails the waiting one.
+//! Job of that name counts. The Jobs of a pipeline's run are created together, so there a missing Job counts as failed.
 
 use bosun_core::job_dependencies;
 use bosun_core::kinds::cron_job;
@@ -21,12 +21,69 @@ use super::{PODS_PER_PLAN, finishing, pipeline_step, running};
 /// The reason of a Job whose wait cannot end as it should.
 const NOT_MET: &str = "AfterNotMet";
 
+/// How a Job has ended, for the Jobs that name it. Source: Airflow's trigger rules, where `upstream_failed` counts as a failure and
+/// `skipped` does not.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum End {
+    Succeeded,
+    /// The Job has failed, or was skipped because a step that it needs has failed.
+    Failed,
+    /// The Job was skipped without such a failure.
+    NotNeeded,
+}
+
+impl End {
+    fn of(job: &Job, outcome: JobOutcome) -> Self {
+        if outcome == JobOutcome::Complete {
+            return Self::Succeeded;
+        }
+        let status = job::status(job);
+        let is_skipped =
+            job::condition(status, "FailureTarget").is_some_and(|target| target.reason == step::SKIPPED);
+        let named = job::predecessors(job.metadata()).unwrap_or_default();
+        let unmet: Vec<Self> = named
+            .iter()
+            .filter_map(|named| noted_end(status, &named.job).filter(|end| !end.meets(named)))
+            .collect();
+        // Older releases did not always record the end that has caused a skip.
+        if is_skipped && !unmet.is_empty() && !unmet.contains(&Self::Failed) {
+            Self::NotNeeded
+        } else {
+            Self::Failed
+        }
+    }
+
+    fn meets(self, named: &Predecessor) -> bool {
+        match self {
+            Self::Succeeded => named.wanted.is_met_by(JobOutcome::Complete),
+            Self::Failed => named.wanted.is_met_by(JobOutcome::Failed),
+            Self::NotNeeded => Self::Succeeded.meets(named) && Self::Failed.meets(named),
+        }
+    }
+
+    fn reason(self) -> &'static str {
+        match self {
+            Self::Succeeded => "Succeeded",
+            Self::Failed => "Failed",
+            Self::NotNeeded => "NotNeeded",
+        }
+    }
+
+    fn words(self) -> &'static str {
+        match self {
+            Self::Succeeded => "has succeeded",
+            Self::Failed => "has failed",
+            Self::NotNeeded => "was not needed",
+        }
+    }
+}
+
 /// Starts the Job, fails it, or writes into its conditions what it waits for.
 pub(super) fn plan(context: &JobContext<'_>) -> Plan {
     if context.is_being_deleted() {
         return running::update_counts(context);
     }
-    if let Some(result) = pipeline_step::deadline_passed(context) {
+    if let Some(result) = pipeline_step::interruption(context) {
         return finishing::plan(context, &result);
     }
     if context.is_suspended() {
@@ -35,7 +92,12 @@ pub(super) fn plan(context: &JobContext<'_>) -> Plan {
     let mut draft = context.draft();
     let awaited = match check_predecessors(context, &mut draft.status) {
         Ok(awaited) => awaited,
-        Err(result) => return finishing::plan(context, &result),
+        Err(result) => {
+            // The recorded ends tell later steps why this one was skipped.
+            let mut noted = JobContext::new(context.snapshot, context.job, context.now);
+            noted.status = draft.status;
+            return finishing::plan(&noted, &result);
+        }
     };
     let (status, reason, message) = if awaited.is_empty() {
         (
@@ -76,36 +138,63 @@ fn check_predecessors(context: &JobContext<'_>, status: &mut JobStatus) -> Resul
     if let Some(cycle) = job_dependencies::cycle(context.snapshot, context.job) {
         return Err(JobResult::failure(NOT_MET, cycle));
     }
-    let mut awaited = Vec::new();
-    for Predecessor { job: name, wanted } in predecessors {
-        let other = context.snapshot.find::<Job>(&metadata.namespace, &name);
-        let end = noted_end(status, &name).or_else(|| {
-            let end = job::outcome_of(other?)?;
-            put(status, note_of(&name, end, context.now));
-            pipeline_step::pass_results(job::status(other?), status);
-            Some(end)
-        });
-        match end {
-            Some(end) if wanted.is_met_by(end) => {}
+    let run = step::run_of(metadata);
+    let (mut awaited, mut skip) = (Vec::new(), None);
+    for named in &predecessors {
+        let (name, wanted) = (&named.job, named.wanted.words());
+        let other = context.snapshot.find::<Job>(&metadata.namespace, name);
+        match record_end(context, status, name) {
+            Some(end) if end.meets(named) => {}
             Some(end) => {
-                let (wanted, end) = (wanted.words(), words(end));
-                let run = step::run_of(metadata);
+                let why = format!(
+                    "it was to start once job {name} {wanted}, and that {}",
+                    end.words()
+                );
+                // A skip must not hide the failure of a Job that the run does not show.
                 let is_in_run =
-                    run.is_some() && other.is_some_and(|other| step::run_of(other.metadata()) == run);
-                let reason = if is_in_run { step::SKIPPED } else { NOT_MET };
-                return Err(JobResult::failure(
-                    reason,
-                    format!("it was to start once job {name} {wanted}, and that {end}"),
-                ));
+                    other.map_or(end != End::Failed, |other| step::run_of(other.metadata()) == run);
+                if run.is_none() || !is_in_run {
+                    return Err(JobResult::failure(NOT_MET, why));
+                }
+                skip.get_or_insert(why);
             }
-            None if other.is_some() => awaited.push(format!("job {name} {}", wanted.words())),
+            None if other.is_some() => awaited.push(format!("job {name} {wanted}")),
+            None if run.is_some() && End::Failed.meets(named) => {}
             None => {
-                check_may_come(context, &name)?;
-                awaited.push(format!("job {name} {} (there is none yet)", wanted.words()));
+                check_may_come(context, name)?;
+                awaited.push(format!("job {name} {wanted} (there is none yet)"));
             }
         }
     }
+    // A skip waits for all named Jobs too, because a later failure among them has to reach the steps with `=failed`.
+    if awaited.is_empty() {
+        if let Some(why) = skip {
+            return Err(JobResult::failure(step::SKIPPED, why));
+        }
+        awaited.extend(pipeline_step::await_earlier_steps(context, status));
+    }
     Ok(awaited)
+}
+
+/// The end of a named Job. Records it in the status when it is first seen.
+fn record_end(context: &JobContext<'_>, status: &mut JobStatus, name: &str) -> Option<End> {
+    if let Some(end) = noted_end(status, name) {
+        return Some(end);
+    }
+    let end = if let Some(other) = context
+        .snapshot
+        .find::<Job>(&context.job.metadata().namespace, name)
+    {
+        let end = End::of(other, job::outcome_of(other)?);
+        pipeline_step::pass_results(job::status(other), status);
+        end
+    } else {
+        // A retry names the step itself if that has succeeded and its Job is deleted.
+        step::results(status).find(|(step, _)| *step == name)?;
+        End::Succeeded
+    };
+    put(status, note_of(name, end, context.now));
+    Some(end)
 }
 
 /// Fails the waiting Job if nothing will create the missing Job of this name.
@@ -128,7 +217,8 @@ fn check_may_come(context: &JobContext<'_>, name: &str) -> Result<(), JobResult>
 
 /// The writes that record the Job's result in the Jobs that wait for it, and whether these are all: a plan may be too
 /// small for them.
-pub(super) fn note_end(context: &JobContext<'_>, end: JobOutcome) -> (Vec<Write>, bool) {
+pub(super) fn note_end(context: &JobContext<'_>, outcome: JobOutcome) -> (Vec<Write>, bool) {
+    let end = End::of(context.job, outcome);
     let name = &context.job.metadata().name;
     let waiting = context.snapshot.successors_of::<Job>(&context.key());
     let untold = waiting.filter(|job| is_waiting(job) && noted_end(job::status(job), name).is_none());
@@ -147,7 +237,7 @@ pub(super) fn note_end(context: &JobContext<'_>, end: JobOutcome) -> (Vec<Write>
     (writes, all)
 }
 
-/// The Jobs that wait for the changed Job, if it has just finished, or was created or deleted.
+/// The Jobs that may wait for the changed Job, if it has just finished, or was created or deleted.
 pub(super) fn touched_by(change: &Change, snapshot: &Snapshot) -> Vec<Key> {
     let state = |object: &Option<Object>| {
         let job = object.as_ref().and_then(Job::from_object);
@@ -156,10 +246,14 @@ pub(super) fn touched_by(change: &Change, snapshot: &Snapshot) -> Vec<Key> {
     if state(&change.old) == state(&change.new) {
         return Vec::new();
     }
-    snapshot
+    let mut keys: Vec<Key> = snapshot
         .successors_of::<Job>(&change.key)
         .map(|job| job.key())
-        .collect()
+        .collect();
+    if let Some(run) = change.old.as_ref().and_then(|old| step::run_of(old.metadata())) {
+        keys.extend(pipeline_step::waiting_jobs(snapshot, &change.key.namespace, run));
+    }
+    keys
 }
 
 /// The type of the condition that records the result of a named Job.
@@ -167,28 +261,16 @@ fn note_type(name: &str) -> String {
     format!("{AFTER_ANNOTATION}.{name}")
 }
 
-fn note_of(name: &str, end: JobOutcome, now: Time) -> JobCondition {
-    let reason = match end {
-        JobOutcome::Complete => "Succeeded",
-        JobOutcome::Failed => "Failed",
-    };
-    let message = format!("job {name} {}", words(end));
-    condition(&note_type(name), "True", reason, message, now)
+fn note_of(name: &str, end: End, now: Time) -> JobCondition {
+    let message = format!("job {name} {}", end.words());
+    condition(&note_type(name), "True", end.reason(), message, now)
 }
 
-fn noted_end(status: &JobStatus, name: &str) -> Option<JobOutcome> {
-    match job::condition(status, &note_type(name))?.reason.as_str() {
-        "Succeeded" => Some(JobOutcome::Complete),
-        "Failed" => Some(JobOutcome::Failed),
-        _ => None,
-    }
-}
-
-fn words(end: JobOutcome) -> &'static str {
-    match end {
-        JobOutcome::Complete => "has succeeded",
-        JobOutcome::Failed => "has failed",
-    }
+fn noted_end(status: &JobStatus, name: &str) -> Option<End> {
+    let note = job::condition(status, &note_type(name))?;
+    [End::Succeeded, End::Failed, End::NotNeeded]
+        .into_iter()
+        .find(|end| end.reason() == note.reason)
 }
 
 pub(super) fn condition(name: &str, status: &str, reason: &str, message: String, now: Time) -> JobCondition {

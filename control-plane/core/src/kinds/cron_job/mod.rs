@@ -1,5 +1,6 @@
 //! CronJobs: defaults, checks, columns.
 
+pub mod crontab;
 pub mod last_result;
 mod options;
 pub mod since;
@@ -105,6 +106,10 @@ impl Rules for CronJob {
             options::check(check, self);
             check.at("spec", |check| check_spec(check, spec(self)));
         })
+    }
+
+    fn validate_update(&self, old: &Self) -> Vec<FieldError> {
+        crontab::validate_update(old.metadata(), self.metadata())
     }
 
     fn validate_time_zone(&self, time_zones: &TimeZones) -> Option<FieldError> {
@@ -273,8 +278,11 @@ fn next_schedule(cron_job: &CronJob, now: Time) -> String {
     }
     let is_seen = since::recorded(cron_job).is_some_and(|(_, in_force)| in_force);
     let told = status(cron_job).next_schedule_time;
+    // The step is blocked, or another step has suspended the pipeline.
+    let is_held = is_seen && told.is_none();
     let told = told.filter(|next| is_seen && *next > now);
     match told.or_else(|| next_start(cron_job, now, &TimeZones::default())) {
+        Some(_) if is_held => or_none(""),
         Some(next) => format!("in {}", age::since(Some(now), next)),
         None => "never".into(),
     }

@@ -127,6 +127,15 @@ pub fn retry_of(job: &Job, name: &str) -> (Job, Unfinished) {
     (retry, unfinished)
 }
 
+/// The request to run `step` and the steps after it again. `job` is any Job of the run; admission takes the work from the templates.
+pub fn retry_from(job: &Job, step: &str, name: &str) -> Job {
+    let mut retry = copy_of(job, name);
+    let annotations = &mut retry.metadata_mut().annotations;
+    annotations.insert(RETRY_OF_ANNOTATION.to_owned(), job.metadata().uid.clone());
+    annotations.insert(super::step::RETRY_FROM_ANNOTATION.to_owned(), step.to_owned());
+    retry
+}
+
 fn unfinished(job: &Job) -> Unfinished {
     let (spec, status) = (spec(job), status(job));
     match spec.completions {

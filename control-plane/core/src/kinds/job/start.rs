@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use bosun_proto::meta_v1::ObjectMeta;
 
 use super::JobOutcome;
+use super::step::STOP_ANNOTATION;
 use crate::cron::duration;
 use crate::kinds::check::Check;
 use crate::kinds::names;
@@ -127,8 +128,18 @@ pub fn start_deadline_seconds(metadata: &ObjectMeta) -> Result<Option<i64>, Stri
     }
 }
 
-/// Checks both annotations, at the place of the metadata.
+/// Checks the annotations about the start and the stop, at the place of the metadata.
 pub(in crate::kinds) fn check_annotations(check: &mut Check, metadata: &ObjectMeta) {
+    if metadata
+        .annotations
+        .get(STOP_ANNOTATION)
+        .is_some_and(|value| value != "true")
+    {
+        check.invalid(
+            &format!("annotations[{STOP_ANNOTATION}]"),
+            "must be \"true\"; `bosun stop` writes this annotation",
+        );
+    }
     if let Err(problem) = predecessors(metadata) {
         check.invalid(&format!("annotations[{AFTER_ANNOTATION}]"), problem);
     }

@@ -3,7 +3,7 @@
 use bosun_proto::batch_v1::{Job, JobCondition, JobStatus};
 use bosun_proto::meta_v1::ObjectMeta;
 
-use super::{condition, status};
+use super::{JobOutcome, condition, predecessors, status};
 use crate::cron;
 
 /// Label: the name of the run, which is that of the first Job of its first step.
@@ -11,6 +11,12 @@ pub const RUN_LABEL: &str = "bosun.dev/pipeline-run";
 /// Annotation: the steps of the run in order, each with the number of the last retry that ran it: `extract,load=1,report=1`.
 /// It shows which Jobs are missing from a run.
 pub const STEPS_ANNOTATION: &str = "bosun.dev/pipeline-steps";
+/// Annotation: the steps that have no Job in the run, because their wait could not end: `report,mail`.
+pub const BLOCKED_ANNOTATION: &str = "bosun.dev/blocked-steps";
+/// Annotation with the value `true`: a person asks to stop this step.
+pub const STOP_ANNOTATION: &str = "bosun.dev/stop";
+/// Annotation of a client's retry: the step that runs again, however it has ended.
+pub const RETRY_FROM_ANNOTATION: &str = "bosun.dev/retry-from";
 /// Annotation of a CronJob, copied to the Jobs of a run: how long the whole run may take.
 pub const RUN_DEADLINE_ANNOTATION: &str = "bosun.dev/run-deadline";
 /// The condition that all Jobs of a run get when the last one has ended. Its reason is the result of the run.
@@ -19,6 +25,8 @@ pub const RUN_ENDED: &str = "bosun.dev/RunEnded";
 pub const RESULT_PREFIX: &str = "bosun.dev/result.";
 /// The reason of a Job that did not start, because an earlier step has ended the other way.
 pub const SKIPPED: &str = "Skipped";
+/// The reason of a Job that has ended because of [`STOP_ANNOTATION`].
+pub const STOPPED: &str = "Stopped";
 
 /// The name of the run that a Job or its record belongs to.
 pub fn run_of(metadata: &ObjectMeta) -> Option<&str> {
@@ -56,17 +64,50 @@ pub fn mark<'a>(metadata: &mut ObjectMeta, run: &str, steps: impl Iterator<Item 
     metadata.annotations.insert(STEPS_ANNOTATION.to_owned(), text);
 }
 
+/// The entries of [`BLOCKED_ANNOTATION`].
+pub fn blocked_steps(metadata: &ObjectMeta) -> impl Iterator<Item = &str> {
+    let text = metadata.annotations.get(BLOCKED_ANNOTATION);
+    text.into_iter().flat_map(|text| text.split(','))
+}
+
+/// Writes [`BLOCKED_ANNOTATION`] into a Job or its record, if there are such steps.
+pub fn mark_blocked<'a>(metadata: &mut ObjectMeta, steps: impl Iterator<Item = &'a str>) {
+    let text = steps.collect::<Vec<_>>().join(",");
+    if !text.is_empty() {
+        metadata.annotations.insert(BLOCKED_ANNOTATION.to_owned(), text);
+    }
+}
+
+/// Whether a Job names a step with `=failed` or `=finished`. Such alarms and cleanups outlast the stop and the deadline of their run.
+pub fn is_cleanup(metadata: &ObjectMeta) -> bool {
+    let named = predecessors(metadata).unwrap_or_default();
+    named
+        .iter()
+        .any(|named| named.wanted.is_met_by(JobOutcome::Failed))
+}
+
 /// Takes the copy of a Job out of the run of its original.
 pub fn unmark(metadata: &mut ObjectMeta) {
     if metadata.labels.remove(RUN_LABEL).is_some() {
-        metadata.annotations.remove(STEPS_ANNOTATION);
-        metadata.annotations.remove(RUN_DEADLINE_ANNOTATION);
+        for name in [
+            STEPS_ANNOTATION,
+            BLOCKED_ANNOTATION,
+            STOP_ANNOTATION,
+            RUN_DEADLINE_ANNOTATION,
+        ] {
+            metadata.annotations.remove(name);
+        }
     }
 }
 
 /// Whether a Job has ended as [`SKIPPED`].
 pub fn is_skipped(job: &Job) -> bool {
     condition(status(job), "Failed").is_some_and(|failed| failed.reason == SKIPPED)
+}
+
+/// Whether a Job has ended as [`STOPPED`].
+pub fn is_stopped(job: &Job) -> bool {
+    condition(status(job), "Failed").is_some_and(|failed| failed.reason == STOPPED)
 }
 
 /// The condition [`RUN_ENDED`].

@@ -1,3 +1,5 @@
 //! Tests of pipelines.
 
+mod model;
+mod model_tests;
 pub(crate) mod pipelines_tests;

@@ -3,8 +3,8 @@
 use bosun_controllers::Controller;
 use bosun_controllers::cron_job::CronJobController;
 use bosun_core::admission;
-use bosun_core::kinds::job::retry::{manual_run, retry_name, retry_number, retry_of};
-use bosun_core::kinds::{job, pod};
+use bosun_core::kinds::job::retry::{manual_run, retry_from, retry_name, retry_number, retry_of};
+use bosun_core::kinds::{self, job, pod};
 use bosun_core::pipelines::{Run, RunState, StepState};
 use bosun_proto::batch_v1::{CronJob, Job};
 use bosun_proto::{Key, Kind, Resource};
@@ -14,7 +14,7 @@ use crate::Fixture;
 const HOUR: i64 = 3_600;
 
 /// An hourly CronJob. The last three arguments go into its annotations, its spec and the spec of its Jobs.
-fn step(name: &str, after: &str, annotations: &str, spec: &str, job: &str) -> String {
+pub(super) fn step(name: &str, after: &str, annotations: &str, spec: &str, job: &str) -> String {
     let after = if after.is_empty() {
         String::new()
     } else {
@@ -128,7 +128,7 @@ fn branches_join_and_a_step_for_failures_is_not_needed() {
 fn a_retry_runs_the_failed_and_later_steps_with_the_results_and_the_new_template() {
     let mut fixture = chain("", "");
     fixture.advance(HOUR);
-    fixture.succeed_with(&fixture.pod_names()[0], "$(HOME)\0 7\n");
+    fixture.succeed_with(&fixture.pod_names()[0], "$(HOME) 7\n");
     fixture.settle();
     delete(&mut fixture, Kind::Job, "a-29453820");
     for _ in 0..2 {
@@ -205,6 +205,12 @@ fn a_run_that_is_cut_short_is_not_complete() {
             "2 Stopped, failed: b; deleted: a; skipped: c",
         ],
     );
+    assert!(
+        retry(&mut fixture, "b", 2)
+            .unwrap_err()
+            .contains("of a deleted Job still runs")
+    );
+    fixture.stop_ending();
     retry(&mut fixture, "b", 2).unwrap();
     end_steps(&mut fixture, "a b", 2, 0);
     // The skipped Job of the first attempt does not stand in for this one.
@@ -364,4 +370,92 @@ fn failed_runs_outlast_a_mistake_in_a_manifest_and_a_retry_repeats_no_other_bran
             "2 Failed, failed: b; skipped: c",
         ],
     );
+}
+
+#[test]
+fn a_result_that_is_not_whole_fails_its_step_and_a_retry_runs_it_again() {
+    let mut fixture = chain("", "");
+    fixture.apply(&step("a", "", "", "", "completions: 1, completionMode: Indexed"));
+    fixture.advance(HOUR);
+    for message in ["x".repeat(4_096).as_str(), "a\0b", "a\u{fffd}b"] {
+        let pods = fixture.pods_of(Kind::Job, &job_of(&fixture, "a", 1));
+        fixture.succeed_with(&pods[0].metadata().name, message);
+        fixture.settle();
+        check(&fixture, &["1 Failed, failed: a; skipped: b, c"]);
+        retry(&mut fixture, "a", 1).unwrap();
+    }
+}
+
+#[test]
+fn a_result_outlasts_its_pod_and_the_retries_of_other_indexes() {
+    let mut fixture = chain("", "");
+    fixture.apply(&step("a", "", "", "", "completions: 2, completionMode: Indexed"));
+    fixture.advance(HOUR);
+    let first = fixture.pod_names().remove(0);
+    fixture.succeed_with(&first, "v42");
+    fixture.settle();
+    delete(&mut fixture, Kind::Pod, &first);
+    for _ in 0..2 {
+        end_steps(&mut fixture, "a", 1, 1);
+        retry(&mut fixture, "a", 1).unwrap();
+    }
+    end_steps(&mut fixture, "a", 1, 0);
+    assert_eq!(variable(&fixture, "b", "BOSUN_RESULT_A"), "v42");
+}
+
+#[test]
+fn a_run_without_its_blocked_steps_fails_and_goes_on_after_the_correction() {
+    let mut fixture = chain("", "");
+    fixture.apply(&step("b", "a", "", "timeZone: Asia/Tokyo", ""));
+    for hour in [1, 2] {
+        fixture.advance(HOUR);
+        end_steps(&mut fixture, "a", hour, 0);
+    }
+    check(&fixture, &["2 Failed, blocked: b, c"]);
+    let request = retry_from(&fixture.job("a-29453880"), "b", "b-29453880-retry-1");
+    assert!(fixture.try_create(request.clone()).is_err());
+    add_chain(&mut fixture, "", "");
+    fixture.create(request);
+    fixture.settle();
+    end_steps(&mut fixture, "b c", 2, 0);
+    check(&fixture, &["2 Complete, all 3 steps have succeeded"]);
+}
+
+#[test]
+fn a_step_that_will_not_run_shows_no_next_run() {
+    for (spec, expected) in [
+        ("suspend: true", [false; 3]),
+        ("timeZone: Asia/Tokyo", [true, false, false]),
+    ] {
+        let fixture = chain("", spec);
+        let has_next = |name| {
+            kinds::cells(&fixture.cron_job(name).into(), fixture.now())
+                .iter()
+                .any(|cell| cell.starts_with("in "))
+        };
+        assert_eq!(["a", "b", "c"].map(has_next), expected);
+    }
+}
+
+#[test]
+fn scheduled_and_triggered_runs_alternate_if_each_outlasts_the_period() {
+    let mut fixture = chain("", "concurrencyPolicy: Forbid, successfulJobsHistoryLimit: 0");
+    fixture.advance(HOUR);
+    trigger(&mut fixture, "a", "2025-12-31T22:00:00Z 2025-12-31T23:00:00Z");
+    for hour in [1, -2, 3, -1, 5] {
+        fixture.advance(HOUR);
+        check(&fixture, &[&format!("{hour} Running, running: a; waiting: b, c")]);
+        end_steps(&mut fixture, "a b c", hour, 0);
+    }
+}
+
+#[test]
+fn a_job_that_ignores_the_concurrency_policy_gets_a_warning() {
+    let mut fixture = Fixture::with_node();
+    fixture.apply(&step("a", "", "", "concurrencyPolicy: Forbid", ""));
+    let (snapshot, now) = (fixture.snapshot(), manual_run(&fixture.cron_job("a"), "now"));
+    let admitted = fixture
+        .stamp(|stamp| admission::create(&snapshot, now.into(), stamp))
+        .unwrap();
+    assert!(admitted.warnings.concat().contains("concurrencyPolicy Forbid"));
 }

@@ -1,0 +1,232 @@
+//! Compares the real controllers with the model, on drawn graphs, outcomes, stops, deletions and retries.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bosun_core::kinds::job::retry::retry_from;
+use bosun_core::kinds::job::step;
+use bosun_core::kinds::{job, pod};
+use bosun_core::pipelines::{Run, RunState};
+use bosun_proto::Resource;
+use bosun_proto::batch_v1::Job;
+use bosun_proto::core_v1::Pod;
+
+use super::model::{Model, State};
+use super::pipelines_tests;
+use crate::Fixture;
+use crate::fixture::next_random;
+
+const SEEDS: u64 = 40;
+const ACTIONS: usize = 20;
+const RUN: &str = "s0-29453820";
+
+#[test]
+fn runs_follow_the_model() {
+    let mut reached = BTreeSet::new();
+    for seed in 0..SEEDS {
+        let mut trial = Trial::new(seed);
+        for _ in 0..ACTIONS {
+            trial.act();
+            trial.fixture.settle();
+            trial.check_pods();
+            trial.fixture.stop_ending();
+            trial.check_pods();
+            trial.check_states();
+            reached.extend(trial.model.states.iter().map(|state| format!("{state:?}")));
+        }
+    }
+    assert_eq!(reached.len(), 8, "some state was never reached: {reached:?}");
+}
+
+struct Trial {
+    fixture: Fixture,
+    model: Model,
+    random: u64,
+    /// What each step wrote when it last succeeded.
+    results: BTreeMap<usize, String>,
+    /// For the message of a failure.
+    log: Vec<String>,
+}
+
+fn draw(random: &mut u64, count: usize) -> usize {
+    usize::try_from(next_random(random) >> 32).unwrap() % count
+}
+
+impl Trial {
+    fn new(seed: u64) -> Self {
+        let (mut fixture, mut random, mut links) = (Fixture::with_node(), seed, Vec::new());
+        for index in 0..4 + draw(&mut random, 4) {
+            let mut named = BTreeMap::new();
+            for _ in 0..index.min(1 + draw(&mut random, 3)) {
+                let how = ["succeeded", "succeeded", "failed", "finished"][draw(&mut random, 4)];
+                named.insert(draw(&mut random, index), how);
+            }
+            let after: Vec<String> = named
+                .iter()
+                .map(|(earlier, how)| format!("s{earlier}={how}"))
+                .collect();
+            fixture.apply(&pipelines_tests::step(
+                &format!("s{index}"),
+                &after.join(","),
+                "",
+                "",
+                "",
+            ));
+            links.push(Vec::from_iter(named));
+        }
+        fixture.advance(3_600);
+        let log = vec![format!("seed {seed}: {links:?}")];
+        let mut model = Model {
+            states: vec![State::Waiting; links.len()],
+            links,
+        };
+        model.settle();
+        Self {
+            fixture,
+            model,
+            random,
+            results: BTreeMap::new(),
+            log,
+        }
+    }
+
+    fn act(&mut self) {
+        let count = self.model.states.len();
+        let (action, any) = (draw(&mut self.random, 16), draw(&mut self.random, count));
+        let running = (any..count)
+            .chain(0..any)
+            .find(|index| self.model.states[*index] == State::Running);
+        self.log
+            .push(format!("action {action} on s{any} in {:?}", self.model.states));
+        let snapshot = self.fixture.snapshot();
+        let run = Run::find(&snapshot, "default", RUN);
+        let drawn = run
+            .step(&format!("s{any}"))
+            .unwrap()
+            .job
+            .filter(|_| self.model.states[any].is_open());
+        // Only its Jobs say that a retry took place, so one of them stays.
+        let newest = run.steps.iter().map(|step| step.retry).max();
+        let of_newest = run
+            .steps
+            .iter()
+            .filter(|step| step.job.is_some() && Some(step.retry) == newest)
+            .count();
+        match (action, running, drawn) {
+            (_, None, _) | (0, ..) => {
+                let request = retry_from(
+                    run.jobs[0],
+                    &format!("s{any}"),
+                    &format!("s{any}-again-{}", self.log.len()),
+                );
+                let refusal = self.fixture.try_create(request).err();
+                assert_eq!(
+                    refusal.is_none(),
+                    self.model.retry(any),
+                    "{refusal:?} {:#?}",
+                    self.log
+                );
+            }
+            (1, ..) => {
+                for found in &run.jobs {
+                    if job::outcome_of(found).is_none() && !step::is_cleanup(found.metadata()) {
+                        self.stop(found);
+                    }
+                }
+                self.model.stop();
+            }
+            (2, _, Some(found)) => {
+                self.stop(found);
+                self.model.states[any] = State::Stopped;
+            }
+            (3 | 4, _, Some(found)) if of_newest > 1 => {
+                self.fixture
+                    .delete(&found.key(), Some(["Background", "Foreground"][action - 3]));
+                self.model.states[any] = State::Deleted;
+            }
+            (5, ..) => self.fixture.change_leader(),
+            (6..=8, Some(index), _) => {
+                let name = self.open_pods()[&index].metadata().name.clone();
+                self.fixture.fail(&name);
+                self.model.states[index] = State::Failed;
+            }
+            (_, Some(index), _) => {
+                let name = self.open_pods()[&index].metadata().name.clone();
+                self.fixture.succeed_with(&name, &name);
+                self.results.insert(index, name);
+                self.model.states[index] = State::Complete;
+            }
+        }
+        self.model.settle();
+    }
+
+    fn stop(&mut self, found: &Job) {
+        self.fixture.update(&found.metadata().name, |job: &mut Job| {
+            job.metadata_mut()
+                .annotations
+                .insert(step::STOP_ANNOTATION.into(), "true".into());
+        });
+    }
+
+    /// The pods that have not ended, by their step.
+    fn open_pods(&self) -> BTreeMap<usize, Pod> {
+        let open = self
+            .fixture
+            .pods()
+            .into_iter()
+            .filter(|found| !pod::is_finished(found));
+        open.map(|found| (found.metadata().name[1..2].parse().unwrap(), found))
+            .collect()
+    }
+
+    /// No pod runs beside one of an earlier step, and each has exactly the latest results of the earlier steps.
+    fn check_pods(&self) {
+        let pods = self.open_pods();
+        for (index, found) in &pods {
+            let before = self.model.before(*index);
+            assert!(
+                !before.iter().any(|earlier| pods.contains_key(earlier)),
+                "s{index} is early: {:#?}",
+                self.log
+            );
+            let variables = pod::spec(found).containers[0].env.iter();
+            let got: BTreeMap<usize, &String> = variables
+                .filter_map(|variable| {
+                    Some((
+                        variable.name.strip_prefix("BOSUN_RESULT_S")?.parse().ok()?,
+                        &variable.value,
+                    ))
+                })
+                .collect();
+            let complete = before
+                .into_iter()
+                .filter(|earlier| self.model.states[*earlier] == State::Complete);
+            let expected: BTreeMap<usize, &String> = complete
+                .map(|earlier| (earlier, &self.results[&earlier]))
+                .collect();
+            assert_eq!(got, expected, "s{index}: {:#?}", self.log);
+        }
+    }
+
+    fn check_states(&self) {
+        let snapshot = self.fixture.snapshot();
+        let run = Run::find(&snapshot, "default", RUN);
+        let states = BTreeMap::from_iter(run.states());
+        let got: Vec<String> = states.values().map(|state| format!("{state:?}")).collect();
+        let expected = self.model.states.iter().map(|state| match state {
+            State::UpstreamFailed | State::NotNeeded => "Skipped".to_owned(),
+            other => format!("{other:?}"),
+        });
+        assert_eq!(got, expected.collect::<Vec<_>>(), "{:#?}", self.log);
+        let newest = run
+            .jobs
+            .iter()
+            .max_by_key(|found| step::retry_of(found.metadata()))
+            .unwrap();
+        assert_eq!(
+            RunState::recorded_in(newest).word(),
+            self.model.result(),
+            "{:#?}",
+            self.log
+        );
+    }
+}

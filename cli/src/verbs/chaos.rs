@@ -35,7 +35,7 @@ const APPLY_MAX: Duration = Duration::from_secs(30);
 #[derive(Debug, ClapArgs)]
 #[command(
     after_help = "Three servers and three nodes run as processes. Images are pulled before the first fault. The exit code is 0 if \
-                  everything held, 1 if not, and 2 if there was no trial.\n\nExamples:\n  bosun chaos app.yaml\n  bosun chaos app.yaml --faults \
+                  nothing broke, 1 if something did, and 2 if there was no trial.\n\nExamples:\n  bosun chaos app.yaml\n  bosun chaos app.yaml --faults \
                   kill-node,kill-both --duration 5m\n  bosun chaos app.yaml --check './verify.sh' --html report.html"
 )]
 pub(crate) struct Args {
@@ -52,10 +52,10 @@ pub(crate) struct Args {
     /// are possible]
     #[arg(long, value_name = "FAULTS", value_delimiter = ',', value_parser = fault_parser())]
     faults: Vec<Choice>,
-    /// For how long to go on with faults [default: until each kind was made once]
+    /// For how long to go on with faults [default: until each kind has hit each workload]
     #[arg(long, value_name = "TIME", value_parser = duration::parse)]
     duration: Option<Duration>,
-    /// How long Jobs may take to finish after the last fault, and workloads to be whole again
+    /// How long workloads may take to start, and to finish or be whole again after the last fault
     #[arg(long, value_name = "TIME", default_value = "2m", value_parser = duration::parse)]
     settle: Duration,
     /// Decides the order, the lengths and the victims of the faults [default: a new one]
@@ -65,6 +65,9 @@ pub(crate) struct Args {
     /// times
     #[arg(long, value_name = "COMMAND")]
     check: Vec<String>,
+    /// Also exit with 1 if something is untested
+    #[arg(long)]
+    strict: bool,
     /// Write the report as JSON
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
@@ -183,8 +186,10 @@ fn in_own_thread(
             let mut cluster = layout.start(network)?;
             let mut report = try_out(context, &mut cluster, objects, &plan).await?;
             for command in &args.check {
-                report.add(check(context, &cluster, &directory, command).await?);
+                let finding = check(context, &cluster, &directory, &report, command).await?;
+                report.add(finding);
             }
+            report.command = command_line(args, &plan);
             anyhow::Ok(report)
         };
         tokio::select! {
@@ -202,13 +207,45 @@ fn in_own_thread(
     conclude(&report?, args, context.terminal)
 }
 
+/// The files and options that decide a trial. The options about registries are left out, because they may hold passwords.
+fn command_line(args: &Args, plan: &Plan) -> String {
+    let mut words = vec!["bosun chaos".to_owned()];
+    words.extend(
+        args.files
+            .iter()
+            .chain(&args.filename)
+            .map(|file| file.display().to_string()),
+    );
+    words.extend(
+        args.kustomize
+            .iter()
+            .map(|folder| format!("-k {}", folder.display())),
+    );
+    let faults: Vec<&str> = plan.faults.iter().map(|choice| choice.name).collect();
+    words.push(format!(
+        "--runtime {} --faults {}",
+        args.runtime,
+        faults.join(",")
+    ));
+    words.extend(
+        plan.duration
+            .map(|duration| format!("--duration {}s", duration.as_secs())),
+    );
+    words.push(format!(
+        "--settle {}s --seed {}",
+        plan.settle.as_secs(),
+        plan.seed
+    ));
+    words.join(" ")
+}
+
 /// Removes the cluster's directory, also the files that containers have written as other users.
 fn remove(directory: &std::path::Path) -> anyhow::Result<()> {
     let retry = |error| bosun_runtime::images::retry_removal(directory, error);
     remove_directory(directory).or_else(|error| Ok(retry(error.downcast()?)?))
 }
 
-/// Writes the reports and prints the verdict. Fails unless everything has held.
+/// Writes the reports and prints the verdict. Fails if something broke or, with `--strict`, is untested.
 #[expect(clippy::disallowed_methods, reason = "the user has named these files")]
 fn conclude(report: &Report, args: &Args, terminal: Terminal) -> Result<()> {
     let json = serde_json::to_string_pretty(report)? + "\n";
@@ -220,10 +257,10 @@ fn conclude(report: &Report, args: &Args, terminal: Terminal) -> Result<()> {
     });
     print_verdict(report, terminal)?;
     written.into_iter().collect::<Result<()>>()?;
-    if report.held {
-        Ok(())
-    } else {
-        Err(ExitWith(1).into())
+    match report.status {
+        Status::Held => Ok(()),
+        Status::Untested if !args.strict => Ok(()),
+        Status::Untested | Status::Broken => Err(ExitWith(1).into()),
     }
 }
 
@@ -305,6 +342,7 @@ async fn check(
     context: &CommandContext,
     cluster: &Cluster,
     directory: &Path,
+    report: &Report,
     command: &str,
 ) -> Result<Finding> {
     let config = directory.join("kubeconfig");
@@ -316,15 +354,15 @@ async fn check(
         .env("BOSUN_SERVER", cluster.addresses.join(","))
         .env("KUBECONFIG", config);
     let ended = shell.status().await.context("--check: cannot start sh")?;
-    let status = if ended.success() {
-        Status::Held
-    } else {
-        Status::Broken
+    let (status, remark) = match (ended.success(), report.has_hit) {
+        (true, true) => (Status::Held, ""),
+        (true, false) => (Status::Untested, "; no fault hit any workload"),
+        (false, _) => (Status::Broken, ""),
     };
     Ok(Finding::new(
         "check".into(),
         status,
-        format!("{command}: {ended}"),
+        format!("{command}: {ended}{remark}"),
     ))
 }
 
@@ -361,15 +399,7 @@ fn print_verdict(report: &Report, terminal: Terminal) -> Result<()> {
             text.replace(char::is_control, " ")
         ))?;
     }
-    let has = |status| report.findings.iter().any(|finding| finding.status == status);
-    let verdict = match (
-        has(Status::Broken),
-        has(Status::Untested) || report.findings.is_empty(),
-    ) {
-        (true, _) => "Not everything held",
-        (false, true) => "Nothing broke, but not everything was tested",
-        (false, false) => "Everything held",
-    };
+    let verdict = report.status.headline();
     Ok(print_line(&format!(
         "{verdict}. --seed {} repeats these faults.",
         report.seed

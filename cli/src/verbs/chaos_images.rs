@@ -33,7 +33,10 @@ pub(super) async fn pull(
     let runtime = match runtime {
         RuntimeKind::Mixed => NodeRuntime::Mixed,
         RuntimeKind::Builtin => NodeRuntime::Builtin,
-        RuntimeKind::Process | RuntimeKind::Containerd(_) | RuntimeKind::Docker(_) => return Ok(Vec::new()),
+        RuntimeKind::Process | RuntimeKind::Containerd(_) | RuntimeKind::Docker(_) => {
+            manifests.iter().try_for_each(check_host_process)?;
+            return Ok(Vec::new());
+        }
     };
     let mut objects: Vec<Object> = manifests.iter().map(|manifest| manifest.object.clone()).collect();
     objects.iter_mut().for_each(kinds::fill_defaults);
@@ -71,6 +74,18 @@ pub(super) async fn pull(
         }
     }
     Ok(locks)
+}
+
+/// Fails for a manifest whose pods cannot run without their images.
+fn check_host_process(manifest: &ManifestObject) -> Result<()> {
+    let need = kinds::pod_spec_and_path(&manifest.object).map(|(spec, _)| ImageNeed::of_spec(spec));
+    if need.is_some_and(|need| need.gets_image(NodeRuntime::Mixed) == Some(true)) {
+        bail!(
+            "{} cannot run without its image; leave out --runtime process",
+            manifest.reference()
+        );
+    }
+    Ok(())
 }
 
 fn wanted(objects: &[Object], runtime: NodeRuntime, is_file: impl Fn(&Path) -> bool) -> Vec<Wanted> {

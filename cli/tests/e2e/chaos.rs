@@ -48,7 +48,7 @@ fn a_job_that_may_not_be_tried_again_gets_a_failing_verdict_without_root() {
     let expected = json!([
         ["job/fragile", "broken"],
         ["replicaset/web", "held"],
-        ["fencing", "held"],
+        ["fencing", "untested"],
         ["check", "held"]
     ]);
     assert_eq!((&report["held"], verdict), (&json!(false), expected));
@@ -58,6 +58,27 @@ fn a_job_that_may_not_be_tried_again_gets_a_failing_verdict_without_root() {
             .contains("<div class=bad")
     );
     assert_nothing_is_left(&place);
+}
+
+#[test]
+fn an_untested_subject_fails_a_strict_trial_in_all_three_reports() {
+    let place = TestDirectory::new();
+    let file = place.file("job.yaml", job("x", "true").to_string());
+    let (report, page) = (text(&place.path("report.json")), text(&place.path("report.html")));
+    let output = place.bosun(&format!(
+        "chaos {file} --strict --faults kill-agent --duration 0s --check true --json {report} --html {page}"
+    ));
+    assert_eq!(output.code, Some(1), "{output:#?}");
+    let report: Value = serde_json::from_slice(&std::fs::read(report).expect("a report")).expect("JSON");
+    assert_eq!(
+        json!([report["held"], report["status"], report["findings"][2]["status"]]),
+        json!([true, "untested", "untested"])
+    );
+    let page = std::fs::read_to_string(page).expect("a page");
+    assert!(page.contains(&file) && page.contains("server/server-3"), "{page}");
+    for said in [output.stdout, page] {
+        assert!(said.contains("not everything was tested"), "{said}");
+    }
 }
 
 #[test]
@@ -82,7 +103,11 @@ fn an_interrupted_trial_leaves_nothing_behind() {
 fn a_trial_that_cannot_begin_is_no_verdict() {
     let place = TestDirectory::new();
     let file = place.file("job.yaml", job("x", "true").to_string());
+    let mut from_image = job("x", "true");
+    from_image["spec"]["template"]["spec"]["containers"][0]["command"] = json!([]);
+    let from_image = place.file("image.yaml", from_image.to_string());
     for (words, expected) in [
+        (format!("{from_image} --runtime process"), "without its image"),
         ("missing.yaml".to_owned(), "missing.yaml"),
         (format!("{file} --faults flood"), "kill-node"),
         (

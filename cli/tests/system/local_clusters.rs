@@ -67,12 +67,17 @@ fn a_pod_from_an_image_is_not_the_owner_with_or_without_root() {
 fn chaos_pulls_a_private_image_for_nodes_that_reach_no_registry() {
     needs::root();
     let (place, registry) = (TestDirectory::new(), Registry::start());
-    registry.push("team/app:latest", &TestImage::busybox());
+    registry.push(
+        "team/app:latest",
+        &TestImage::busybox().cmd(&["httpd", "-f", "-h", "/tmp"]),
+    );
     registry.require_login("team/app", "alice", "secret");
     let logins = json!({"auths": {registry.address(): {"username": "alice", "password": "secret"}}});
     let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "login"},
         "type": "kubernetes.io/dockerconfigjson", "stringData": {".dockerconfigjson": logins.to_string()}});
-    let mut web = replica_set("web", 2);
+    let mut web = replica_set("web", 3);
+    let mut fenced = replica_set("fenced", 3);
+    fenced["spec"]["template"]["metadata"]["annotations"] = json!({"bosun.dev/on-node-loss": "pause"});
     let service = json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": "web"},
         "spec": {"selector": web["spec"]["selector"]["matchLabels"], "ports": [{"port": 80}]}});
     web["spec"]["template"]["spec"] = json!({"imagePullSecrets": [{"name": "login"}],
@@ -80,7 +85,7 @@ fn chaos_pulls_a_private_image_for_nodes_that_reach_no_registry() {
     let chaos = |manifests: String| {
         let file = place.file("all.yaml", manifests);
         place.bosun(&format!(
-            "chaos {file} --faults cut-leader --seed 1 --settle 20s --registry-mirror {}",
+            "chaos {file} --strict --faults cut-node --seed 1 --settle 20s --registry-mirror {}",
             registry.url()
         ))
     };
@@ -89,8 +94,16 @@ fn chaos_pulls_a_private_image_for_nodes_that_reach_no_registry() {
         refused.code == Some(2) && refused.stderr.contains("cannot pull image"),
         "{refused:#?}"
     );
-    // The Service holds only if the trial finds the processes of its pods.
-    let said = chaos(format!("{secret}\n---\n{web}\n---\n{service}")).succeeded();
-    assert!(said.contains("service/web"), "{said}");
+    // The Service holds only if the trial finds the processes of its pods, and connects inside their networks.
+    let said = chaos(format!("{secret}\n---\n{web}\n---\n{service}\n---\n{fenced}")).succeeded();
+    for part in [
+        "service/web",
+        "connections failed",
+        "warning: pod/web-",
+        "outlived a lease",
+    ] {
+        assert!(said.contains(part), "no {part:?} in {said}");
+    }
+    assert!(!said.contains("warning: pod/fenced-"), "{said}");
     assert_eq!(place.left_in_tmp(), [""; 0]);
 }

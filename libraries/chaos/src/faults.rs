@@ -190,7 +190,8 @@ impl Faults {
         self
     }
 
-    fn next(&mut self) -> Fault {
+    /// The kind whose turn it is.
+    pub fn next_kind(&mut self) -> Fault {
         if self.coming.is_empty() {
             self.coming.clone_from(&self.kinds);
             self.random.shuffle(&mut self.coming);
@@ -198,9 +199,9 @@ impl Faults {
         self.coming.pop().expect("there are kinds of faults")
     }
 
-    /// Draws the next fault. One of a node hits one of the `preferred`, if there are any.
-    pub async fn draw(&mut self, cluster: &Cluster, preferred: &[usize]) -> PlannedFault {
-        let (fault, servers) = (self.next(), cluster.servers.len());
+    /// Draws the victims and the length of a fault. A fault of a node hits one of the `preferred`, if there are any.
+    pub async fn draw(&mut self, cluster: &Cluster, fault: Fault, preferred: &[usize]) -> PlannedFault {
+        let servers = cluster.servers.len();
         let any = self.random.below(servers);
         let server = match fault {
             Fault::KillServer | Fault::ReplaceServer => any,

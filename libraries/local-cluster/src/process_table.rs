@@ -13,7 +13,8 @@ const CGROUPS: &str = "/sys/fs/cgroup";
 /// A process of a machine.
 #[derive(Clone, Debug)]
 pub struct Entry {
-    pub(crate) pid: i32,
+    /// Its process id.
+    pub pid: i32,
     /// It is the server, the agent, the supervisor or the network daemon.
     pub(crate) is_bosun: bool,
     /// The output of its container, if it belongs to one.
@@ -105,17 +106,21 @@ fn assign_to_images(processes: &mut [Entry]) {
 }
 
 impl Entry {
-    /// The uid of the pod for which it may be running instructions now.
-    pub fn running_pod(&self) -> Option<&str> {
+    /// The uid of its pod. The init process of a container has none: it is Bosun's, and is not paused with the container.
+    pub fn pod(&self) -> Option<&str> {
         let uid = self.output.as_ref()?.parent()?.file_name()?.to_str()?;
+        (!self.is_init()).then_some(uid)
+    }
+
+    /// Whether it is neither stopped nor frozen.
+    pub fn is_running(&self) -> bool {
         let is_frozen = |group: &PathBuf| {
             let says = |file, value: &str| {
                 std::fs::read_to_string(group.join(file)).is_ok_and(|text| text.trim() == value)
             };
             says("freezer.state", "FROZEN") || says("cgroup.freeze", "1")
         };
-        // The init process of a container is Bosun's, and is not paused with it.
-        (!self.is_stopped && !self.is_init() && !self.control_groups().iter().any(is_frozen)).then_some(uid)
+        !self.is_stopped && !self.control_groups().iter().any(is_frozen)
     }
 
     fn is_init(&self) -> bool {

@@ -9,6 +9,7 @@ mod container;
 mod login;
 mod run;
 mod settings;
+mod verdicts;
 
 use std::sync::Mutex;
 

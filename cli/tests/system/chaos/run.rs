@@ -66,7 +66,8 @@ async fn chaos(settings: &Settings, cluster: &mut Cluster) -> Result<Vec<String>
     let end = Instant::now() + settings.length;
     while Instant::now() < end {
         tokio::time::sleep(faults.calm()).await;
-        let planned = faults.draw(cluster, &[]).await;
+        let kind = faults.next_kind();
+        let planned = faults.draw(cluster, kind, &[]).await;
         let (server, node) = (
             cluster.servers[planned.server].name(),
             cluster.nodes[planned.node].name(),

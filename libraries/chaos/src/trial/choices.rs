@@ -1,5 +1,7 @@
 //! The faults that users can choose, with their names and how the timeline tells them.
 
+use std::time::Duration;
+
 use bosun_local_cluster::Cluster;
 
 use crate::faults::{Fault, PlannedFault};
@@ -49,14 +51,67 @@ pub const CHOICES: [Choice; 10] = [
     choice("cut-node", Fault::CutOffNode, "NODE is cut off from the servers"),
 ];
 
-/// The name of a fault, and a sentence about it.
-pub(super) fn describe(cluster: &Cluster, planned: PlannedFault) -> (&'static str, String) {
-    let choice = CHOICES.iter().find(|choice| choice.fault == planned.fault);
-    let choice = choice.expect("a plan has only choices");
-    let text = choice.text.replace("NODE", cluster.nodes[planned.node].name());
-    let text = text.replace("SERVER", cluster.servers[planned.server].name());
-    (
-        choice.name,
-        format!("{text} for {:.1} s", planned.length.as_secs_f32()),
-    )
+impl Choice {
+    /// The choice for a fault of a plan.
+    pub(super) fn of(fault: Fault) -> Self {
+        let choice = CHOICES.into_iter().find(|choice| choice.fault == fault);
+        choice.expect("a plan has only choices")
+    }
+
+    /// Whether it kills, stops or cuts off the pods of one node. Pods do not notice the restart of an agent.
+    pub(super) fn hits_node(self) -> bool {
+        self.isolates_node()
+            || matches!(
+                self.fault,
+                Fault::KillNode | Fault::KillLeaderAndNode | Fault::PauseNode
+            )
+    }
+
+    /// Whether the servers lose a node whose pods can run on. Only such a fault tests fencing.
+    pub(super) fn isolates_node(self) -> bool {
+        matches!(self.fault, Fault::PauseAgent | Fault::CutOffNode)
+    }
+
+    /// Whether it takes the leader away, which starts the Jobs of CronJobs.
+    pub(super) fn hits_servers(self) -> bool {
+        matches!(
+            self.fault,
+            Fault::KillLeader
+                | Fault::KillLeaderAndNode
+                | Fault::LongOutage
+                | Fault::PauseLeader
+                | Fault::CutOffLeader
+        )
+    }
+
+    /// A shorter fault would test nothing.
+    pub(super) fn length_min(self) -> Duration {
+        if self.isolates_node() || self.fault == Fault::PauseNode {
+            // The node is lost after 10 s, and then the replacements have to start.
+            Duration::from_secs(14)
+        } else if self.hits_servers() {
+            // It has to last beyond the due time at which it is aimed.
+            Duration::from_secs(3)
+        } else {
+            Duration::ZERO
+        }
+    }
+
+    /// The names of the servers that it hits.
+    pub(super) fn servers(self, cluster: &Cluster, planned: PlannedFault) -> Vec<String> {
+        let servers = cluster.servers.iter().enumerate();
+        servers
+            .filter(|(index, _)| {
+                self.fault == Fault::LongOutage || (self.hits_servers() && *index == planned.server)
+            })
+            .map(|(_, server)| server.name().to_owned())
+            .collect()
+    }
+
+    /// A sentence for the timeline.
+    pub(super) fn describe(self, cluster: &Cluster, planned: PlannedFault) -> String {
+        let text = self.text.replace("NODE", cluster.nodes[planned.node].name());
+        let text = text.replace("SERVER", cluster.servers[planned.server].name());
+        format!("{text} for {:.1} s", planned.length.as_secs_f32())
+    }
 }

@@ -4,30 +4,49 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bosun_client::{Change, ChangeKind};
 use bosun_core::kinds::job::node_losses::lost_pods;
-use bosun_core::kinds::{controller_of, endpoint_slice, job, node, pod, service};
+use bosun_core::kinds::{controller_of, job, node, pod, service};
 use bosun_proto::batch_v1::Job;
 use bosun_proto::core_v1::Pod;
-use bosun_proto::discovery_v1::EndpointSlice;
-use bosun_proto::{Kind, Object, Resource as _, node_loss};
+use bosun_proto::{Object, Resource as _, Time};
 
+use super::aim;
+use super::choices::Choice;
+use super::connections::Connections;
 use super::report::{Moment, Span};
+
+/// How many owners above a pod are followed. References can form a cycle.
+const OWNERS_MAX: usize = 4;
 
 /// Times are seconds since the beginning of the trial.
 pub(super) struct History {
     /// The beginning, in seconds since the machine was booted.
     pub(super) origin: f64,
     pub(super) now: f64,
+    /// The wall clock, in whole seconds.
+    pub(super) wall: Time,
     /// By uid, also the deleted ones.
     pub(super) objects: BTreeMap<String, Seen>,
-    /// The nodes of the pods that run now, by their uids.
-    running: BTreeMap<String, String>,
+    /// By the uid of each pod that has processes: those that run. A paused pod has none that run.
+    pub(super) processes: BTreeMap<String, Vec<i32>>,
     /// By the uids of the earlier and the later copy.
     pub(super) overlaps: BTreeMap<(String, String), Vec<f64>>,
     /// The pairs of the latest sample. A sample takes time, so a pair counts when the next one has it too.
     suspects: BTreeSet<(String, String)>,
-    pub(super) faults: Vec<Span>,
+    pub(super) faults: Vec<Strike>,
     pub(super) timeline: Vec<Moment>,
     show: Box<dyn Fn(&Moment) + Send>,
+}
+
+/// A fault that was made.
+pub(super) struct Strike {
+    pub(super) choice: Choice,
+    pub(super) span: Span,
+    /// Its beginning and its end by the wall clock.
+    pub(super) wall: (Time, Time),
+    /// The names of the servers that it hit.
+    pub(super) servers: Vec<String>,
+    /// The pods that it hit: see [`aim::exposed`].
+    pub(super) exposed: Vec<(String, String)>,
 }
 
 /// An object as it last was.
@@ -36,13 +55,33 @@ pub(super) struct Seen {
     pub(super) since: f64,
     /// When it finished or was deleted.
     pub(super) until: Option<f64>,
-    /// When a workload first had all its replicas, a Service a backend, or a pod of a Job first ran.
+    /// When a workload first had all its replicas, a Service first worked, or a pod of a Job or CronJob first ran.
     pub(super) started: Option<f64>,
-    /// When a workload was below its replicas afterwards, a Service had no backend, or a node was not ready.
+    /// When a workload was below its replicas afterwards, a Service had an outage, or a node was not ready.
     pub(super) lows: Vec<Span>,
+    /// When a pod first and last had processes, running or paused.
+    pub(super) alive: Option<(f64, f64)>,
+    /// Only a Service has any.
+    pub(super) connections: Connections,
+    /// The last lines of a subject's crashed container.
+    pub(super) output: String,
 }
 
 impl Seen {
+    pub(super) fn uid(&self) -> &str {
+        &self.object.metadata().uid
+    }
+
+    /// Whether it is a pod that has succeeded.
+    pub(super) fn has_succeeded(&self) -> bool {
+        matches!(&self.object, Object::Pod(found) if pod::status(found).phase == pod::phase::SUCCEEDED)
+    }
+
+    /// Whether it is a suspended Job.
+    pub(super) fn is_suspended(&self) -> bool {
+        matches!(&self.object, Object::Job(found) if job::spec(found).suspend == Some(true))
+    }
+
     pub(super) fn is_low(&self) -> bool {
         self.lows.last().is_some_and(|low| low.to.is_none())
     }
@@ -67,7 +106,12 @@ impl Seen {
             Object::Deployment(set) => set.spec.as_ref()?.replicas,
             Object::ReplicaSet(set) => set.spec.as_ref()?.replicas,
             Object::StatefulSet(set) => set.spec.as_ref()?.replicas,
-            Object::DaemonSet(set) => Some(set.status.as_ref()?.desired_number_scheduled.max(1)),
+            Object::DaemonSet(set) => Some(
+                set.status
+                    .as_ref()
+                    .map_or(1, |status| status.desired_number_scheduled.max(1)),
+            ),
+            Object::Pod(_) => Some(1),
             _ => None,
         }
     }
@@ -79,7 +123,7 @@ impl Seen {
     }
 
     /// Begins or ends a low. True if that is a change.
-    fn set_low(&mut self, is_low: bool, now: f64, label: &str) -> bool {
+    pub(super) fn set_low(&mut self, is_low: bool, now: f64, label: &str) -> bool {
         let is_change = is_low != self.is_low();
         match self.lows.last_mut() {
             _ if !is_change => {}
@@ -95,8 +139,9 @@ impl History {
         Self {
             origin,
             now: 0.0,
+            wall: Time::from_seconds(0),
             objects: BTreeMap::new(),
-            running: BTreeMap::new(),
+            processes: BTreeMap::new(),
             overlaps: BTreeMap::new(),
             suspects: BTreeSet::new(),
             faults: Vec::new(),
@@ -115,14 +160,25 @@ impl History {
         }
     }
 
-    pub(super) fn begin_fault(&mut self, name: &'static str, text: String) {
-        self.faults.push(Span::open(self.now, name));
-        self.add_moment(Some(name), text);
+    pub(super) fn begin_fault(&mut self, choice: Choice, node: &str, servers: Vec<String>, text: String) {
+        let exposed = aim::exposed(self, choice, node);
+        self.faults.push(Strike {
+            choice,
+            span: Span::open(self.now, choice.name),
+            wall: (self.wall, self.wall),
+            servers,
+            exposed,
+        });
+        self.add_moment(Some(choice.name), text);
     }
 
     pub(super) fn end_fault(&mut self) {
-        if let Some(fault) = self.faults.last_mut() {
-            fault.to = Some(self.now);
+        if let Some(strike) = self.faults.last_mut() {
+            (strike.span.to, strike.wall.1) = (Some(self.now), self.wall);
+            // A node reports nothing during its fault, so such a pod had ended just before.
+            strike
+                .exposed
+                .retain(|(pod, _)| !self.objects[pod].has_succeeded());
         }
     }
 
@@ -136,33 +192,43 @@ impl History {
         self.timeline.push(moment);
     }
 
-    /// The nodes that run pods of Jobs or, if none does, any pods.
-    pub(super) fn busy_nodes(&self) -> BTreeSet<String> {
-        let is_of_job = |uid: &String| {
-            let owner = self
-                .objects
-                .get(uid)
-                .and_then(|pod| self.objects.get(pod.owner()?));
-            owner.is_some_and(|owner| owner.object.kind() == Kind::Job)
-        };
-        let has_jobs = self.running.keys().any(is_of_job);
-        let busy = self.running.iter().filter(|(uid, _)| !has_jobs || is_of_job(uid));
-        busy.map(|(_, node)| node.clone()).collect()
+    /// The objects without an owner.
+    pub(super) fn subjects(&self) -> impl Iterator<Item = &Seen> {
+        self.objects.values().filter(|seen| seen.owner().is_none())
     }
 
-    /// The objects that this one controls, also through a ReplicaSet.
+    pub(super) fn owner_of(&self, seen: &Seen) -> Option<&Seen> {
+        self.objects.get(seen.owner()?)
+    }
+
+    /// The topmost known owner of an object, or the object itself.
+    pub(super) fn subject_of<'a>(&'a self, seen: &'a Seen) -> &'a Seen {
+        (0..OWNERS_MAX).fold(seen, |below, _| self.owner_of(below).unwrap_or(below))
+    }
+
+    /// A subject, and all objects below it.
+    pub(super) fn parts_of<'a>(&'a self, subject: &'a Seen) -> impl Iterator<Item = &'a Seen> {
+        self.objects
+            .values()
+            .filter(move |seen| self.subject_of(seen).uid() == subject.uid())
+    }
+
+    /// The objects that this one controls directly.
     pub(super) fn controlled_by<'a>(&'a self, uid: &'a str) -> impl Iterator<Item = &'a Seen> {
         self.objects
             .values()
-            .filter(move |seen| self.workload_of(seen) == Some(uid))
+            .filter(move |seen| seen.owner() == Some(uid))
     }
 
-    fn workload_of<'a>(&'a self, seen: &'a Seen) -> Option<&'a str> {
-        let set = self
-            .objects
-            .get(seen.owner()?)
-            .filter(|owner| owner.object.kind() == Kind::ReplicaSet);
-        set.and_then(Seen::owner).or(seen.owner())
+    pub(super) fn is_running(&self, pod: &Seen) -> bool {
+        self.processes.get(pod.uid()).is_some_and(|pids| !pids.is_empty())
+    }
+
+    pub(super) fn running_pods(&self) -> impl Iterator<Item = (&Seen, &Pod)> {
+        self.processes.keys().filter_map(move |uid| {
+            let seen = self.objects.get(uid).filter(|seen| self.is_running(seen))?;
+            Some((seen, &**Pod::from_object(&seen.object)?))
+        })
     }
 
     /// Takes in a change of an object.
@@ -177,6 +243,9 @@ impl History {
                 until: None,
                 started: None,
                 lows: Vec::new(),
+                alive: None,
+                connections: Connections::default(),
+                output: String::new(),
             });
         let old = std::mem::replace(&mut seen.object, object.clone());
         let (has_ended, news) = match &object {
@@ -207,14 +276,15 @@ impl History {
         }
     }
 
-    /// Takes in which pods have processes that run, and on which nodes.
-    pub(super) fn sample(&mut self, running: BTreeMap<String, String>) {
-        self.running = running;
-        let pods: Vec<&Seen> = self
-            .running
-            .keys()
-            .filter_map(|uid| self.objects.get(uid))
-            .collect();
+    /// Takes in the [processes](Self::processes) of pods.
+    pub(super) fn sample(&mut self, processes: BTreeMap<String, Vec<i32>>) {
+        for uid in processes.keys() {
+            if let Some(seen) = self.objects.get_mut(uid) {
+                seen.alive.get_or_insert((self.now, self.now)).1 = self.now;
+            }
+        }
+        self.processes = processes;
+        let pods: Vec<&Seen> = self.running_pods().map(|(seen, _)| seen).collect();
         let pairs = pods
             .iter()
             .flat_map(|earlier| pods.iter().map(move |later| (*earlier, *later)));
@@ -223,14 +293,11 @@ impl History {
             .filter(|(earlier, later)| replaces(earlier, later))
             .map(|(earlier, later)| (uid(earlier), uid(later)))
             .collect();
-        // By the uid of each owner: how many of its pods run, and are ready.
+        // By the uid of each subject: how many of its pods run, and are ready.
         let mut ready = BTreeMap::<String, i32>::new();
-        for seen in pods {
-            if let Some(owner) = self.workload_of(seen) {
-                let is_ready = seen.until.is_none()
-                    && Pod::from_object(&seen.object).is_some_and(|pod| pod::is_ready(pod));
-                *ready.entry(owner.to_owned()).or_default() += i32::from(is_ready);
-            }
+        for (seen, pod) in self.running_pods() {
+            *ready.entry(uid(self.subject_of(seen))).or_default() +=
+                i32::from(seen.until.is_none() && pod::is_ready(pod));
         }
         for pair in pairs.intersection(&self.suspects) {
             self.overlaps.entry(pair.clone()).or_default().push(self.now);
@@ -247,46 +314,11 @@ impl History {
             if let (Some(wanted), Some(_)) = (wanted, seen.started)
                 && (seen.set_low(!is_whole, self.now, "below its replicas") || is_first)
             {
-                news.push(format!(
-                    "{} has {} of {wanted} replicas",
-                    seen.name(),
-                    count.unwrap_or(0)
-                ));
-            }
-        }
-        for text in news {
-            self.tell(text);
-        }
-        self.sample_services();
-    }
-
-    /// A backend counts if a slice calls it ready, and its processes really run.
-    fn sample_services(&mut self) {
-        let existing = self.objects.values().filter(|seen| seen.until.is_none());
-        let slices = existing.filter_map(|seen| EndpointSlice::from_object(&seen.object));
-        let serving = slices.filter(|slice| {
-            let ready = slice
-                .endpoints
-                .iter()
-                .filter(|endpoint| endpoint_slice::is_ready(endpoint));
-            ready
-                .filter_map(|endpoint| endpoint.target_ref.as_ref())
-                .any(|pod| self.running.contains_key(&pod.uid))
-        });
-        let served: BTreeSet<_> = serving
-            .filter_map(|slice| endpoint_slice::service_of(slice))
-            .collect();
-        let mut news = Vec::new();
-        for seen in self.objects.values_mut().filter(|seen| seen.needs_backends()) {
-            let is_served = served.contains(&seen.object.key());
-            seen.started = seen.started.or(is_served.then_some(self.now));
-            if seen.started.is_some() && seen.set_low(!is_served, self.now, "without a ready backend") {
-                let state = if is_served {
-                    "a ready backend again"
-                } else {
-                    "no ready backend"
-                };
-                news.push(format!("{} has {state}", seen.name()));
+                news.push(match wanted {
+                    1 if is_whole => format!("{} is ready", seen.name()),
+                    1 => format!("{} is not ready", seen.name()),
+                    _ => format!("{} has {} of {wanted} replicas", seen.name(), count.unwrap_or(0)),
+                });
             }
         }
         for text in news {
@@ -295,12 +327,12 @@ impl History {
     }
 }
 
-/// Whether `later` is another copy of the fenced pod `earlier`: it has its name or its index or, without those, came after its end.
-fn replaces(earlier: &Seen, later: &Seen) -> bool {
+/// Whether `later` is another copy of the pod `earlier`: it has its name or its index or, without those, came after its end.
+pub(super) fn replaces(earlier: &Seen, later: &Seen) -> bool {
     let (Some(old), Some(new)) = (Pod::from_object(&earlier.object), Pod::from_object(&later.object)) else {
         return false;
     };
-    if later.since <= earlier.since || earlier.owner() != later.owner() || !node_loss::is_fenced(old) {
+    if later.since <= earlier.since || earlier.owner() != later.owner() {
         return false;
     }
     match controller_of(old.metadata()).map(|owner| owner.kind.as_str()) {
@@ -312,11 +344,17 @@ fn replaces(earlier: &Seen, later: &Seen) -> bool {
     }
 }
 
+/// Whether a Job has not started because a Job before it ended the other way. If that was a failure, the earlier Job is broken.
+pub(super) fn was_not_needed(job: &Job) -> bool {
+    let failure = job::condition(job::status(job), "Failed");
+    job::step::is_skipped(job) || failure.is_some_and(|failure| failure.reason == "AfterNotMet")
+}
+
 /// What the timeline says about a change of a Job. The runs of a CronJob that go well would fill it.
 fn job_news(old: &Job, new: &Job) -> Option<String> {
     let (before, status) = (job::status(old), job::status(new));
     match job::outcome_of(new).filter(|_| job::outcome_of(old).is_none()) {
-        Some(job::JobOutcome::Failed) => Some("has failed".into()),
+        Some(job::JobOutcome::Failed) => (!was_not_needed(new)).then(|| "has failed".into()),
         Some(job::JobOutcome::Complete) => controller_of(new.metadata())
             .is_none()
             .then(|| "is complete".into()),

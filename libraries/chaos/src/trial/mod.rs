@@ -1,40 +1,46 @@
 //! A trial of somebody's workloads: makes faults while they run, watches them, and judges how they did.
 //!
-//! [`history`] takes in what the API and the process table show, and [`verdict`] judges it. Both are pure.
+//! [`observers`] feed the [`history`], [`aim`] chooses the victims by it, and [`verdict`] judges it. The last three are pure.
 
+mod aim;
 mod choices;
+mod connections;
 mod history;
 mod html;
+mod observers;
 mod report;
+mod schedule;
 mod verdict;
 #[cfg(test)]
 mod verdict_tests;
 
-use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::Result;
-use bosun_client::{Client, Query, Step};
-use bosun_local_cluster::{Cluster, now_ms, process_table, uptime_seconds};
+use anyhow::{Result, bail};
+use bosun_client::{Client, Query};
+use bosun_local_cluster::{Cluster, Machine, PodPorts, uptime_seconds};
+use bosun_proto::Kind;
 use bosun_proto::api::FindJobRecordsRequest;
-use bosun_proto::{Kind, Time};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 pub use choices::{CHOICES, Choice};
-use history::History;
+use history::{History, Seen};
+use observers::{SAMPLE_INTERVAL, SharedHistory, connect, follow, sample};
 pub use report::{Finding, Moment, Report, Status};
+use verdict::reasons::unusable_image;
 
 use crate::faults::Faults;
 use crate::random::Random;
 
-/// The pause between two looks at the processes.
-const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
-/// How long the first fault waits for the workloads to run.
-const START_MAX: Duration = Duration::from_secs(30);
+/// How long the first fault waits for Jobs to run. One Job may be waiting for the room of another.
+const JOB_START_MAX: Duration = Duration::from_secs(30);
+/// For how long all has to be well at the end. The API still calls a pod ready that has just started again, and is about to crash.
+const SETTLED_SECONDS: f64 = 3.0;
+/// How often one kind of fault is made in a row: once for each node, and once for pods that have started meanwhile.
+const REPEATS_MAX: usize = 4;
 /// How long a request may be repeated: longer than any fault.
 const RETRY_MAX: Duration = Duration::from_mins(2);
 /// The kinds that the verdict needs.
@@ -56,9 +62,9 @@ const KINDS: [Kind; 10] = [
 pub struct Plan {
     /// The kinds of faults, at least one. The first one comes first.
     pub faults: Vec<Choice>,
-    /// For how long faults begin; `None` makes each kind once.
+    /// For how long faults begin; `None` makes each kind until it has hit each subject.
     pub duration: Option<Duration>,
-    /// How long the workloads may take afterwards to finish or to be whole again.
+    /// How long the workloads may take to start, and afterwards to finish or to be whole again.
     pub settle: Duration,
     /// Decides the order of the faults, their lengths and their victims.
     pub seed: u64,
@@ -70,18 +76,6 @@ pub struct Trial {
     client: Client,
     /// They end when this is dropped.
     _watchers: JoinSet<()>,
-}
-
-#[derive(Clone)]
-struct SharedHistory(Arc<Mutex<History>>);
-
-impl SharedHistory {
-    /// The history, with its clock at the present.
-    fn now(&self) -> MutexGuard<'_, History> {
-        let mut history = self.0.lock();
-        history.set_clock(uptime_seconds().unwrap_or_default());
-        history
-    }
 }
 
 impl Trial {
@@ -104,6 +98,8 @@ impl Trial {
                 sample(node.program.clone(), directory.to_owned(), history.clone()),
             );
         }
+        let ports = Arc::new(PodPorts::before_any_pod());
+        bosun_host::spawn_in(&mut watchers, connect(ports, history.clone()));
         Ok(Self {
             history,
             client,
@@ -113,34 +109,26 @@ impl Trial {
 
     /// Makes the faults, waits for the workloads, and judges them.
     pub async fn run(self, cluster: &mut Cluster, plan: &Plan) -> Result<Report> {
-        self.until(START_MAX, verdict::has_started).await;
+        self.wait_for_start(plan).await?;
         let kinds = plan.faults.iter().map(|choice| choice.fault).collect();
         let mut faults = Faults::new(Random::new(plan.seed, 2), kinds).beginning_with_first_kind();
-        let (begun, mut made) = (Instant::now(), 0);
-        while plan
-            .duration
-            .map_or(made < plan.faults.len(), |duration| begun.elapsed() < duration)
-        {
-            // A fault of an idle node would prove nothing.
-            let busy = self.history.now().busy_nodes();
-            let busy: Vec<usize> = (0..cluster.nodes.len())
-                .filter(|node| busy.contains(cluster.nodes[*node].name()))
-                .collect();
-            let planned = faults.draw(cluster, &busy).await;
-            let (name, text) = choices::describe(cluster, planned);
-            self.history.now().begin_fault(name, text);
-            faults.make(cluster, planned).await?;
-            self.history.now().end_fault();
-            sleep(faults.calm()).await;
-            made += 1;
+        self.strike_in_turn(cluster, plan, &mut faults).await?;
+        if plan.duration.is_none() {
+            self.strike_late_jobs(cluster, plan, &mut faults).await?;
         }
-        let end = Time::from_seconds(now_ms() / 1_000);
+        let end = self.history.now().wall;
         self.history
             .now()
             .tell("no more faults; waiting for the workloads".into());
-        cluster.ready().await?;
-        self.until(plan.settle, |history| verdict::is_settled(history, end))
-            .await;
+        let mut unsettled_at = self.history.now().now;
+        self.until(plan.settle, |history| {
+            if !verdict::is_settled(history, end) {
+                unsettled_at = history.now;
+            }
+            history.now - unsettled_at >= SETTLED_SECONDS
+        })
+        .await;
+        observers::read_crash_output(&self.client, &self.history).await;
         // A Job may have come and gone while no server answered this process.
         let records = self
             .client
@@ -149,10 +137,98 @@ impl Trial {
             .records;
         let history = self.history.now();
         let findings = verdict::findings(&history, &records, cluster.awakenings(), end);
-        Ok(Report::new(plan.seed, &history, findings))
+        Ok(Report::new(
+            plan.seed,
+            &history,
+            &names(&cluster.servers),
+            findings,
+        ))
     }
 
-    async fn until(&self, limit: Duration, holds: impl Fn(&History) -> bool) {
+    /// Waits until the subjects work, because an earlier fault would not test them. Fails if a pod cannot have its image.
+    async fn wait_for_start(&self, plan: &Plan) -> Result<()> {
+        // The watches may not have delivered the manifests yet.
+        let mut applied = Vec::new();
+        for kind in KINDS {
+            applied.extend(self.client.list(&Query::new(kind, "")).await?.items);
+        }
+        let begun = Instant::now();
+        self.until(plan.settle.max(JOB_START_MAX), |history| {
+            let is_known = applied
+                .iter()
+                .all(|object| history.objects.contains_key(&object.metadata().uid));
+            let is_excused =
+                |seen: &Seen| seen.object.kind() == Kind::Job && begun.elapsed() >= JOB_START_MAX;
+            unusable_image(history).is_some() || (is_known && verdict::starting(history).all(is_excused))
+        })
+        .await;
+        let mut history = self.history.now();
+        if let Some(problem) = unusable_image(&history) {
+            bail!(problem);
+        }
+        let mut late: Vec<String> = verdict::starting(&history).map(Seen::name).collect();
+        late.sort();
+        for name in late {
+            history.tell(format!("{name} has not started; the faults begin without it"));
+        }
+        Ok(())
+    }
+
+    /// Makes each kind of fault, and repeats a fault of a node until that kind has hit each subject that runs.
+    async fn strike_in_turn(&self, cluster: &mut Cluster, plan: &Plan, faults: &mut Faults) -> Result<()> {
+        let (begun, nodes) = (Instant::now(), names(&cluster.nodes));
+        for _ in 0..plan.duration.map_or(plan.faults.len(), |_| usize::MAX) {
+            let choice = Choice::of(faults.next_kind());
+            for _ in 0..REPEATS_MAX {
+                if plan.duration.is_some_and(|duration| begun.elapsed() >= duration) {
+                    return Ok(());
+                }
+                self.strike(cluster, faults, choice).await?;
+                if !choice.hits_node() || aim::next_nodes(&self.history.now(), choice, &nodes).is_empty() {
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits for the Jobs and due times that no fault has hit because they come later, and makes a fault for each.
+    async fn strike_late_jobs(&self, cluster: &mut Cluster, plan: &Plan, faults: &mut Faults) -> Result<()> {
+        let (begun, nodes) = (Instant::now(), names(&cluster.nodes));
+        let since = self.history.now().wall;
+        while begun.elapsed() < plan.settle && aim::expects_chance(&self.history.now(), &plan.faults, since) {
+            let chance = aim::chance(&self.history.now(), &plan.faults, &nodes);
+            match chance {
+                Some(choice) => self.strike(cluster, faults, choice).await?,
+                None => sleep(SAMPLE_INTERVAL).await,
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes one fault and undoes it.
+    async fn strike(&self, cluster: &mut Cluster, faults: &mut Faults, choice: Choice) -> Result<()> {
+        let nodes = names(&cluster.nodes);
+        let preferred = aim::victims(&self.history.now(), choice, &nodes);
+        let mut planned = faults.draw(cluster, choice.fault, &preferred).await;
+        planned.length = planned.length.max(choice.length_min());
+        let (servers, text) = (
+            choice.servers(cluster, planned),
+            choice.describe(cluster, planned),
+        );
+        self.history
+            .now()
+            .begin_fault(choice, &nodes[planned.node], servers, text);
+        faults.make(cluster, planned).await?;
+        self.history.now().end_fault();
+        let calm = sleep(faults.calm());
+        // Otherwise the next fault could take a second node or server away.
+        cluster.ready().await?;
+        calm.await;
+        Ok(())
+    }
+
+    async fn until(&self, limit: Duration, mut holds: impl FnMut(&History) -> bool) {
         let deadline = Instant::now() + limit;
         loop {
             // First, so that the history has what was just done.
@@ -164,32 +240,6 @@ impl Trial {
     }
 }
 
-async fn follow(client: Client, kind: Kind, history: SharedHistory) {
-    let mut follow = client.follow(Query::new(kind, ""));
-    loop {
-        match follow.next().await {
-            Ok(Step::Change(change)) => history.now().note(change),
-            Ok(Step::CaughtUp) => {}
-            // If the servers stay away, `Trial::run` fails.
-            Err(_) => sleep(SAMPLE_INTERVAL).await,
-        }
-    }
-}
-
-/// Looks which pods really run, and where. The API cannot know that of a node that is cut off.
-async fn sample(program: PathBuf, directory: PathBuf, history: SharedHistory) {
-    loop {
-        let mut running = BTreeMap::new();
-        for process in process_table::below(&program, &directory) {
-            let node = process
-                .output
-                .as_ref()
-                .and_then(|output| output.strip_prefix(&directory).ok()?.iter().next());
-            if let (Some(uid), Some(node)) = (process.running_pod(), node) {
-                running.insert(uid.to_owned(), node.to_string_lossy().into_owned());
-            }
-        }
-        history.now().sample(running);
-        sleep(SAMPLE_INTERVAL).await;
-    }
+fn names(machines: &[Box<dyn Machine>]) -> Vec<String> {
+    machines.iter().map(|machine| machine.name().to_owned()).collect()
 }

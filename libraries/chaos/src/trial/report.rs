@@ -3,16 +3,25 @@
 use std::collections::BTreeMap;
 
 use bosun_core::kinds::job::{self, JobOutcome};
-use bosun_proto::Object;
+use bosun_proto::core_v1::Pod;
+use bosun_proto::{Object, Resource as _};
 use serde::Serialize;
 
-use super::history::{History, Seen};
+use super::aim;
+use super::history::{History, Seen, was_not_needed};
 
 /// Times are seconds since the beginning of the trial.
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
     /// No finding is [`Status::Broken`].
     pub held: bool,
+    /// The worst status of any finding. Without findings, nothing was tested.
+    pub status: Status,
+    /// A command line that repeats the trial.
+    pub command: String,
+    /// Some fault has hit some subject.
+    #[serde(skip)]
+    pub has_hit: bool,
     /// The same seed makes the same faults.
     pub seed: u64,
     /// How long the trial took.
@@ -21,7 +30,7 @@ pub struct Report {
     pub findings: Vec<Finding>,
     /// What happened, in order.
     pub timeline: Vec<Moment>,
-    /// The same as stretches of time: the faults, and then each node and workload.
+    /// The same as stretches of time: the faults, and then each node, workload and server.
     pub(super) lanes: Vec<Lane>,
 }
 
@@ -40,11 +49,11 @@ pub struct Finding {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Status {
-    /// It did.
+    /// A fault put it at risk, and it survived.
     Held,
-    /// It did not.
+    /// It does not work.
     Broken,
-    /// It met no fault.
+    /// The trial has shown neither.
     Untested,
 }
 
@@ -87,6 +96,15 @@ impl Span {
 }
 
 impl Status {
+    /// The headline of a report with this status.
+    pub fn headline(self) -> &'static str {
+        match self {
+            Self::Held => "Everything held",
+            Self::Broken => "Not everything held",
+            Self::Untested => "Nothing broke, but not everything was tested",
+        }
+    }
+
     /// As the verdict prints it.
     pub fn word(self) -> &'static str {
         match self {
@@ -109,17 +127,27 @@ impl Finding {
 }
 
 impl Report {
-    pub(super) fn new(seed: u64, history: &History, findings: Vec<Finding>) -> Self {
+    pub(super) fn new(seed: u64, history: &History, servers: &[String], findings: Vec<Finding>) -> Self {
         let faults = Lane {
             name: "faults".into(),
             good: Vec::new(),
-            bad: history.faults.clone(),
+            bad: history.faults.iter().map(|strike| strike.span.clone()).collect(),
         };
-        let without_owner = history.objects.values().filter(|seen| seen.owner().is_none());
+        let servers = servers.iter().map(|name| {
+            let strikes = history
+                .faults
+                .iter()
+                .filter(|strike| strike.servers.contains(name));
+            Lane {
+                name: format!("server/{name}"),
+                good: vec![Span::open(0.0, name)],
+                bad: strikes.map(|strike| strike.span.clone()).collect(),
+            }
+        });
         let has_lane = |seen: &&Seen| {
             seen.needs_backends() || !matches!(seen.object, Object::Service(_) | Object::EndpointSlice(_))
         };
-        let lanes = without_owner.filter(has_lane).map(|seen| {
+        let lanes = history.subjects().filter(has_lane).map(|seen| {
             (
                 (!matches!(seen.object, Object::Node(_)), seen.name()),
                 lane(history, seen),
@@ -127,6 +155,11 @@ impl Report {
         });
         let mut report = Self {
             held: true,
+            status: Status::Untested,
+            command: String::new(),
+            has_hit: history
+                .subjects()
+                .any(|seen| aim::hits(history, seen).next().is_some()),
             seed,
             seconds: history.now,
             findings: Vec::new(),
@@ -134,6 +167,7 @@ impl Report {
             lanes: [faults]
                 .into_iter()
                 .chain(lanes.collect::<BTreeMap<_, _>>().into_values())
+                .chain(servers)
                 .collect(),
         };
         for finding in findings {
@@ -145,6 +179,9 @@ impl Report {
     /// Adds a finding to the verdict.
     pub fn add(&mut self, finding: Finding) {
         self.held &= finding.status != Status::Broken;
+        if self.findings.is_empty() || self.status == Status::Held || finding.status == Status::Broken {
+            self.status = finding.status;
+        }
         self.findings.push(finding);
     }
 }
@@ -161,6 +198,7 @@ fn lane(history: &History, seen: &Seen) -> Lane {
     };
     for run in runs {
         let has_failed = match &run.object {
+            Object::Job(job) if was_not_needed(job) => continue,
             Object::Job(job) => job::outcome_of(job) == Some(JobOutcome::Failed),
             _ => (run.replicas().is_some() || run.needs_backends()) && run.started.is_none(),
         };
@@ -170,5 +208,24 @@ fn lane(history: &History, seen: &Seen) -> Lane {
             ..Span::open(run.since, &run.name())
         });
     }
+    // The processes of a pod end a moment before the API says that the pod has succeeded.
+    lane.bad.retain(|low| low.to.is_some() || !seen.has_succeeded());
+    if matches!(seen.object, Object::Job(_) | Object::CronJob(_)) {
+        lane.bad
+            .extend(history.parts_of(seen).filter_map(|pod| loss(history, pod)));
+    }
     lane
+}
+
+/// For a pod that was lost with its node: from the fault until the cluster gave the pod up.
+fn loss(history: &History, seen: &Seen) -> Option<Span> {
+    job::node_losses::scheduled_time_if_lost(Pod::from_object(&seen.object)?)?;
+    let strike = history
+        .faults
+        .iter()
+        .rfind(|strike| Some(strike.span.from) < seen.until)?;
+    Some(Span {
+        to: seen.until,
+        ..Span::open(strike.span.from, &format!("{} is lost", seen.name()))
+    })
 }

@@ -746,3 +746,111 @@ unsupported change of a shared annotation after a new name:
     {apiVersion: batch/v1, kind: Job, metadata: {name: a}}
   p: |
     {apiVersion: batch/v1, kind: Job, metadata: {name: a, annotations: {a: c}}}
+line breaks of folded blocks:
+  top: |
+    {resources: [r], patches: [{path: p}]}
+  r: |
+    apiVersion: v1
+    kind: ConfigMap
+    metadata:
+      name: a
+      annotations:
+        old: >
+          a
+           b
+    data:
+      k0: >
+        a
+          b
+        c
+      k1: >+
+        a
+
+      k2: >-
+        a
+
+          b
+      k3: >
+        a 
+          b
+      k4: >2
+         a
+        b
+
+        c
+
+
+        d
+      k5: >
+
+        a
+         b
+      k6: >
+        a😀
+         b
+      k7: >+
+        a
+         b
+
+      k8: >
+        a
+
+        b
+  p: |
+    apiVersion: v1
+    kind: ConfigMap
+    metadata:
+      name: a
+      annotations:
+        new: >
+          a
+           b
+unsupported folded block in a patch:
+  top: |
+    {resources: [r], patches: [{path: p}]}
+  r: |
+    apiVersion: v1
+    kind: ConfigMap
+    metadata:
+      name: a
+  p: |
+    apiVersion: v1
+    kind: ConfigMap
+    metadata:
+      name: a
+    data:
+      k: >
+        a
+         b
+unsupported patch of a folded block:
+  top: |
+    {resources: [r], patches: [{path: p}]}
+  r: |
+    apiVersion: v1
+    kind: ConfigMap
+    metadata:
+      name: a
+    data:
+      k: >
+        a
+  p: |
+    apiVersion: v1
+    kind: ConfigMap
+    metadata:
+      name: a
+    data:
+      k: |
+        a
+         b
+unsupported folded block under a generator:
+  top: |
+    {resources: [r], configMapGenerator: [{name: a, behavior: merge}]}
+  r: |
+    apiVersion: v1
+    kind: ConfigMap
+    metadata:
+      name: a
+    data:
+      k: >
+        a
+         b

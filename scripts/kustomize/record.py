@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Records what `kustomize build` makes of the cases of edges.yaml and generate.py.
+"""Records what `kustomize build` makes of the cases of edges.yaml, endings.py and generate.py.
 
 cli/src/manifest/kustomization/recorded_tests.rs compares Bosun with the recording.
 Needs kustomize on the PATH, and PyYAML. docs/use/kustomize.md has the commands.
@@ -13,6 +13,7 @@ import tempfile
 from pathlib import Path
 
 import yaml
+from endings import COMBINATIONS, RECORDED, endings
 from generate import generate
 
 HERE = Path(__file__).resolve().parent
@@ -55,7 +56,7 @@ def compact(value: object) -> str:
 
 def show(name: str) -> None:
     is_generated = name.startswith("seed ")
-    files = generate(int(name.split()[1])) if is_generated else edges()[name]
+    files = generate(int(name.split()[1])) if is_generated else (edges() | endings(COMBINATIONS))[name]
     for path, text in files.items():
         print(f"# {path}\n{text}")
     result = build(files)
@@ -66,6 +67,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--first-seed", type=int, default=0)
     parser.add_argument("--seeds", type=int, default=SEEDS_RECORDED)
+    parser.add_argument("--all-endings", action="store_true")
     parser.add_argument("--output", type=Path, default=RECORDING)
     parser.add_argument("--show", metavar="NAME", help="print one case and its result")
     options = parser.parse_args()
@@ -74,6 +76,7 @@ def main() -> None:
         return
     seeds = range(options.first_seed, options.first_seed + options.seeds)
     cases = edges() | {f"seed {seed}": generate(seed) for seed in seeds}
+    cases |= endings(COMBINATIONS if options.all_endings else RECORDED)
     version = subprocess.check_output(["kustomize", "version"], text=True).strip()
     lines = [compact({"kustomize": version})]
     for name, files in cases.items():

@@ -90,7 +90,7 @@ pub(super) fn read(texts: &[Text], namespace: Namespace<'_>, purpose: Purpose) -
     for Text { source, text } in texts {
         reader.text = text.as_deref().unwrap_or_default();
         let documents = match text {
-            Ok(text) => bosun_yaml::each_document(text),
+            Ok(text) => bosun_yaml::each_document(&bosun_yaml::with_final_newline(text)),
             Err(error) => vec![Err(error.clone())],
         };
         let several = documents.len() > 1;

@@ -140,7 +140,9 @@ impl Builder {
         if matches!(node.content, YamlContent::Bool(_) | YamlContent::Number(_)) {
             node.written = Some(text.into());
         }
-        if style != ScalarStyle::Plain {
+        if style == ScalarStyle::Folded {
+            node.style = YamlStyle::Folded;
+        } else if style != ScalarStyle::Plain {
             node.style = YamlStyle::Quoted;
         } else if text.is_empty() {
             node.style = YamlStyle::Omitted;

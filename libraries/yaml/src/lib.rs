@@ -16,6 +16,7 @@ pub use tree::{YamlContent, YamlField, YamlNode, YamlStyle};
 
 use builder::Builder;
 use granit_parser::{ErrorKind, Event, Marker, Options, Parser, ScalarStyle, ScanError};
+use std::borrow::Cow;
 
 /// Why text is not a readable document, and where.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,6 +50,15 @@ pub fn documents_within(text: &str, values_max: usize) -> Result<Vec<YamlNode>, 
 /// out.
 pub fn each_document(text: &str) -> Vec<Result<YamlNode, YamlError>> {
     read(text, ERRORS_MAX, builder::VALUES_MAX)
+}
+
+/// A manifest as `kubectl apply -f` reads it. kubectl completes the last line, and so a block that ends there. Kustomize does not.
+pub fn with_final_newline(text: &str) -> Cow<'_, str> {
+    if text.ends_with('\n') {
+        Cow::Borrowed(text)
+    } else {
+        Cow::Owned(format!("{text}\n"))
+    }
 }
 
 fn read(text: &str, errors_max: usize, values_max: usize) -> Vec<Result<YamlNode, YamlError>> {
@@ -102,6 +112,8 @@ impl Reader<'_> {
         let text = self.text;
         let mut options = Options::default();
         options.set_emit_comments(false);
+        // As in the YAML libraries of Kubernetes, a block ends where the text ends.
+        options.block_scalar_eof_without_line_feed = true;
         let mut parser = Parser::new_from_str_with_options(&text[from.byte..], options);
         let mut has_just_ended = false;
         while let Some(next) = parser.next_event() {

@@ -21,8 +21,10 @@ pub struct YamlNode {
 pub enum YamlStyle {
     /// None of the others.
     Plain,
-    /// A text in quotes, or in a block after `|` or `>`.
+    /// A text in quotes, or in a block after `|`.
     Quoted,
+    /// A text in a block after `>`.
+    Folded,
     /// A null without any text, as in `env:`.
     Omitted,
     /// A mapping in braces.

@@ -1,6 +1,6 @@
 //! What the YAML reader takes, refuses, and how it bounds hostile input.
 
-use super::{documents, each_document};
+use super::{documents, each_document, with_final_newline};
 use serde_json::{Value, json};
 
 fn read(text: &str) -> Vec<Value> {
@@ -92,9 +92,27 @@ fn block_scalars_end_with_their_text() {
         ("a: >\n  x\n  y\n  ", "x y\n"),
         ("a: |-\n  x\n  ", "x"),
         ("a: |+\n  x\n  \n", "x\n\n"),
-        ("a: |\n  x\n   ", "x\n \n"),
     ] {
         assert_eq!(read(text), [json!({"a": expected})], "{text:?}");
+    }
+}
+
+/// The answers of Kustomize, and of `kubectl apply -f`.
+#[test]
+fn only_kubectl_completes_the_last_line_of_a_block() {
+    for (text, as_written, completed) in [
+        ("a: |\n  x", "x", "x\n"),
+        ("a: >\r\n  x\r\n  y", "x y", "x y\n"),
+        ("a: |\n  x\n   ", "x\n ", "x\n \n"),
+        ("a: |+\n  x\n ", "x\n", "x\n\n"),
+        ("a: |+\n  x\n", "x\n", "x\n"),
+    ] {
+        assert_eq!(read(text), [json!({"a": as_written})], "{text:?}");
+        assert_eq!(
+            read(&with_final_newline(text)),
+            [json!({"a": completed})],
+            "{text:?}"
+        );
     }
 }
 

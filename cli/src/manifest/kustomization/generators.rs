@@ -237,6 +237,7 @@ fn add(new: Resource, behavior: &str, layer: &mut Layer) -> Result<()> {
                 inherit(&mut json["metadata"], &before["metadata"], field)?;
             }
             if behavior == "merge" {
+                super::folded::refuse_changes(&old.document)?;
                 inherit(&mut json, before, "data")?;
                 inherit(&mut json, before, "binaryData")?;
             }

@@ -6,6 +6,7 @@
 
 mod document;
 mod fields;
+mod folded;
 mod generators;
 mod installed;
 mod json_patch;
@@ -17,6 +18,7 @@ mod overrides;
 mod patches;
 mod pattern;
 mod references;
+mod renamed_steps;
 mod resource;
 mod shared_values;
 mod strategic_merge;
@@ -65,8 +67,11 @@ pub(crate) fn load_kustomization(
         Err(error) if error.is::<Unsupported>() => installed::build(folder, &error)?,
         Err(error) => return Err(error),
     };
-    manifests(documents, namespace, purpose)
-        .checked(purpose, || format!("{}: no object in it", folder.display()))
+    let manifests = manifests(documents, namespace, purpose);
+    for warning in renamed_steps::warnings(manifests.objects.iter().map(|found| &found.object)) {
+        terminal.warning(&warning);
+    }
+    manifests.checked(purpose, || format!("{}: no object in it", folder.display()))
 }
 
 /// Checks finished documents like those of `-f`.

@@ -3,7 +3,7 @@
 //! imitates the first, and notices where the second may matter.
 
 use super::document::Document;
-use super::{Unsupported, strategic_merge};
+use super::{Unsupported, folded, strategic_merge};
 use anyhow::{Result, bail};
 use bosun_yaml::{YamlContent, YamlField, YamlNode, YamlStyle};
 use serde_json::Value;
@@ -14,6 +14,8 @@ use std::collections::BTreeSet;
 pub(super) struct Notation {
     /// The names of the fields that may have quotes, anywhere in the resource.
     quoted: BTreeSet<String>,
+    /// The names of the fields that may be blocks after `>`. A new value inherits that style.
+    folded: BTreeSet<String>,
     /// Whether a part of the resource may be in braces.
     has_braces: bool,
     /// No patch has changed the resource yet, so its lists still have the written order.
@@ -40,6 +42,11 @@ impl Notation {
             inherits_quotes,
             "Kustomize turns this value into text if the old value has quotes; remove them",
         )?;
+        let inherits_folding = |_: &str, field: &YamlField| {
+            self.folded.contains(&field.name) && field.value.text().and_then(folded::changed).is_some()
+        };
+        refuse(patch, inherits_folding, folded::UNSURE)?;
+        folded::refuse_changes(patch)?;
         self.note(patch);
         if std::mem::take(&mut self.is_unpatched) {
             // Kustomize converts some Lists to JSON first, and some of its steps turn annotations into text.
@@ -81,7 +88,12 @@ impl Notation {
         self.has_braces |= document.is_item || document.tree.style == YamlStyle::Braces;
         for (_, YamlField { name, value, .. }) in fields(&document.tree) {
             self.has_braces |= value.style == YamlStyle::Braces;
-            if value.style == YamlStyle::Quoted || document.is_item && value.text().is_some() {
+            if value.style == YamlStyle::Folded {
+                self.folded.insert(name.clone());
+            }
+            if matches!(value.style, YamlStyle::Quoted | YamlStyle::Folded)
+                || document.is_item && value.text().is_some()
+            {
                 self.quoted.insert(name.clone());
             }
         }

@@ -60,6 +60,8 @@ fn apply_entry(kustomization: &Kustomization, field: Field, entry: &Value, layer
     );
     let patches = match (path.is_empty(), text.trim().is_empty()) {
         (false, true) => layer.read(kustomization, &path)?,
+        // Kustomize trims only the patches of this field, so a block at their end loses its last newline.
+        (true, false) if field == Field::Patches => document::parse("patch", text.trim_end())?,
         (true, false) => document::parse("patch", &text)?,
         _ => bail!("expected either path or patch"),
     };

@@ -1,9 +1,9 @@
 //! A document on its way through the layers of a Kustomization, with the names that it has had.
 
-use super::Unsupported;
 use super::document::Document;
 use super::notation::Notation;
 use super::shared_values::SharedValues;
+use super::{Unsupported, folded};
 use anyhow::{Result, bail};
 use bosun_proto::Kind;
 use serde_json::{Map, Value};
@@ -87,6 +87,7 @@ impl Resource {
             );
         }
         document.check_scalars()?;
+        folded::imitate(&mut document)?;
         document.spell_out("annotations")?;
         Ok(Self {
             notation: Notation::of(&document),

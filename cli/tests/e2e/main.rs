@@ -17,6 +17,7 @@ mod bad_input;
 mod chaos;
 mod command_line;
 mod conformance;
+mod cp;
 mod cron_jobs;
 mod crontab;
 mod crowded_node;

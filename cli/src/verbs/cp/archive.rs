@@ -1,4 +1,4 @@
-//! The local end of a copy: packs and unpacks archives. Blocks.
+//! The local end of a copy: sends and unpacks archives. Blocks.
 //!
 //! A container decides what its archive contains. So the archive is unpacked in an empty folder, which the crate `tar` does not
 //! leave, and only the requested file or folder is moved out of it.
@@ -7,6 +7,8 @@
     reason = "the user's files have links and modes, which the host's disk does not know"
 )]
 
+use super::merge::merge;
+use super::pack::pack;
 use anyhow::{Result, ensure};
 use bytes::{Buf as _, Bytes};
 use std::fs;
@@ -29,11 +31,6 @@ pub(super) fn check_source(path: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Whether a folder is at the path.
-pub(super) fn is_folder(path: &Path) -> bool {
-    path.is_dir()
-}
-
 /// Where the copy of something called `name` goes, if the user has named `destination`.
 pub(super) fn target(destination: &str, name: &str) -> Result<PathBuf> {
     let path = fs::canonicalize(destination).or_else(|_| std::path::absolute(destination))?;
@@ -47,19 +44,12 @@ pub(super) fn target(destination: &str, name: &str) -> Result<PathBuf> {
     Ok(path)
 }
 
-/// Sends an archive that has `source` under this name. With an empty name, the archive has the content of the folder.
-pub(super) fn pack(source: &Path, name: &str, chunks: mpsc::Sender<Bytes>) -> io::Result<()> {
-    let mut builder = tar::Builder::new(BufWriter::with_capacity(CHUNK_BYTES_MAX, ChunkWriter(chunks)));
-    builder.follow_symlinks(false);
-    // The tar of BusyBox cannot read sparse files.
-    builder.sparse(false);
-    let source = source.canonicalize()?;
-    if source.is_dir() {
-        builder.append_dir_all(name, source)?;
-    } else {
-        builder.append_path_with_name(source, name)?;
-    }
-    builder.into_inner()?.flush()
+/// Sends the archive of a file or folder. Returns the paths that it leaves out.
+pub(super) fn send(source: &Path, chunks: mpsc::Sender<Bytes>) -> Result<Vec<PathBuf>> {
+    pack(
+        source,
+        BufWriter::with_capacity(CHUNK_BYTES_MAX, ChunkWriter(chunks)),
+    )
 }
 
 /// Unpacks an archive into a new folder. Succeeds only after the last chunk. Returns the named pipes and devices, which it leaves out.
@@ -68,9 +58,10 @@ pub(super) fn unpack(chunks: mpsc::Receiver<Bytes>, folder: &Path) -> io::Result
         chunks,
         rest: Bytes::new(),
     });
-    // Everybody may write in a volume, but not in its copy.
-    archive.set_mask(0o022);
     fs::create_dir_all(folder)?;
+    // The new folder shows the umask, which a process cannot read without changing it.
+    let allowed = folder.metadata()?.permissions().mode() & 0o777;
+    archive.set_mask(!allowed & 0o777);
     let (mut folders, mut left_out) = (Vec::new(), Vec::new());
     for entry in archive.entries()? {
         let mut entry = entry?;
@@ -85,6 +76,13 @@ pub(super) fn unpack(chunks: mpsc::Receiver<Bytes>, folder: &Path) -> io::Result
     folders.sort_by(|one, other| other.path_bytes().cmp(&one.path_bytes()));
     for mut entry in folders {
         entry.unpack_in(folder)?;
+        // The crate skips the entry of the folder itself.
+        if *entry.path()? == *Path::new(".") {
+            fs::set_permissions(
+                folder,
+                fs::Permissions::from_mode(entry.header().mode()? & allowed),
+            )?;
+        }
     }
     io::copy(&mut archive.into_inner(), &mut io::sink())?;
     Ok(left_out)
@@ -94,15 +92,24 @@ pub(super) fn unpack(chunks: mpsc::Receiver<Bytes>, folder: &Path) -> io::Result
 pub(super) struct Staging(PathBuf);
 
 impl Staging {
-    /// Creates the folder, with `id` in its name.
-    pub(super) fn near(target: &Path, id: &str) -> io::Result<Self> {
+    /// Creates the folder under this name.
+    pub(super) fn near(target: &Path, name: &str) -> io::Result<Self> {
         let parent = target
             .ancestors()
             .find(|folder| folder.is_dir())
             .unwrap_or(target);
-        let path = parent.join(format!(".bosun-cp-{id}"));
-        fs::DirBuilder::new().mode(0o700).create(&path)?;
-        Ok(Self(path))
+        let create_in = |folder: &Path| {
+            let path = folder.join(name);
+            fs::DirBuilder::new()
+                .mode(0o700)
+                .create(&path)
+                .map(|()| Self(path))
+        };
+        match create_in(parent) {
+            // A file may be writable although its folder is not.
+            Err(_) if target.exists() => create_in(&std::env::temp_dir()),
+            created => created,
+        }
     }
 
     /// Where to unpack.
@@ -111,15 +118,15 @@ impl Staging {
     }
 
     /// Moves the file `member` to `target`, or everything if `member` is empty.
-    pub(super) fn finish(self, member: &str, target: &Path) -> io::Result<()> {
+    pub(super) fn finish(self, member: &str, target: &Path) -> Result<()> {
         let source = self.content().join(member);
-        if !member.is_empty() && !fs::symlink_metadata(&source).is_ok_and(|found| found.is_file()) {
-            return Err(io::Error::other(format!(
-                "the container has sent no file {member}"
-            )));
-        }
-        fs::create_dir_all(target.parent().unwrap_or(target))?;
-        merge(&source, target)
+        ensure!(
+            member.is_empty() || fs::symlink_metadata(&source).is_ok_and(|found| found.is_file()),
+            "the container has sent no file {member}"
+        );
+        let parent = target.parent().unwrap_or(target);
+        fs::create_dir_all(parent)?;
+        merge(&source, target, if member.is_empty() { target } else { parent })
     }
 }
 
@@ -129,36 +136,6 @@ impl Drop for Staging {
             tracing::warn!(%error, path = %self.0.display(), "cannot remove a temporary folder");
         }
     }
-}
-
-/// Moves `source` to `target`, and joins folders that both have. Follows no link: an earlier download may have made it.
-fn merge(source: &Path, target: &Path) -> io::Result<()> {
-    let found = fs::symlink_metadata(source)?;
-    if found.is_dir() {
-        // A read-only folder can be neither moved nor emptied.
-        fs::set_permissions(
-            source,
-            fs::Permissions::from_mode(found.permissions().mode() | 0o700),
-        )?;
-        if fs::symlink_metadata(target).is_ok_and(|existing| existing.is_dir()) {
-            for entry in source.read_dir()? {
-                let entry = entry?;
-                merge(&entry.path(), &target.join(entry.file_name()))?;
-            }
-            return Ok(());
-        }
-    }
-    if let Ok(existing) = fs::symlink_metadata(target)
-        && existing.is_file()
-        && found.is_file()
-    {
-        // A private file stays private.
-        fs::set_permissions(
-            source,
-            fs::Permissions::from_mode(existing.permissions().mode() & 0o777),
-        )?;
-    }
-    fs::rename(source, target).map_err(|error| io::Error::other(format!("{}: {error}", target.display())))
 }
 
 struct ChunkWriter(mpsc::Sender<Bytes>);

@@ -21,9 +21,10 @@ use std::time::Duration;
 
 /// Where the temporary pod has the claim. Nodes have this folder, so a host process leaves no new one behind.
 const MOUNT_PATH: &str = "/mnt";
-/// The pod ends by itself when nothing is copied, because this program may be killed before it deletes the pod.
-const WHILE_COPYING: &str =
-    "trap exit TERM; while sleep 60 & wait; grep -qsx tar /proc/[0-9]*/comm; do :; done";
+/// The pod ends by itself when nothing is copied, because this program may be killed before it deletes the pod. After an
+/// interrupted upload, it gives `receive.sh` a moment to remove its files.
+const WHILE_COPYING: &str = "busy() { grep -qsw 'ta[r]' /proc/[0-9]*/cmdline; }; trap 'busy && sleep 1; exit 0' TERM; \
+                             while sleep 60 & wait; busy; do :; done";
 /// How long the pod may take to start.
 const START_TIMEOUT: Duration = Duration::from_mins(2);
 /// How long to wait until the pod is gone, and its share of a quota is free for the next copy.

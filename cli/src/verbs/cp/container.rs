@@ -1,4 +1,4 @@
-//! Copies to and from a running container, with its programs `tar`, `test` and `mkdir`. Names follow the rules of `cp -r`.
+//! Copies to and from a running container, with its own programs. Names follow the rules of `cp -r`.
 
 use super::archive;
 use super::{Direction, Transfer};
@@ -17,6 +17,9 @@ use tokio::sync::mpsc;
 const CHUNKS_WAITING_MAX: usize = 16;
 /// How much of a program's standard error is kept.
 const ERROR_BYTES_MAX: usize = 4_096;
+
+/// The script that receives an upload.
+const RECEIVE: &str = include_str!("receive.sh");
 
 /// A running container.
 pub(super) struct Container<'a> {
@@ -65,10 +68,10 @@ impl Container<'_> {
                     .await
             }
             Direction::Upload if is_folder || remote.ends_with('/') || name.is_empty() => {
-                self.upload(transfer.local, &remote, split(transfer.local).1)
-                    .await
+                let target = format!("{remote}/{}", split(transfer.local).1);
+                self.upload(transfer.local, &target).await
             }
-            Direction::Upload => self.upload(transfer.local, parent, name).await,
+            Direction::Upload => self.upload(transfer.local, &remote).await,
         }
     }
 
@@ -76,8 +79,7 @@ impl Container<'_> {
     async fn download(&self, words: &[&str], member: &str, target: &Path) -> Result<()> {
         let host = &self.context.host;
         let unwritable = || format!("cannot write {}", target.display());
-        let staging =
-            archive::Staging::near(target, &host.entropy.uuid().to_string()).with_context(unwritable)?;
+        let staging = archive::Staging::near(target, &self.staging_name()).with_context(unwritable)?;
         let (sender, receiver) = mpsc::channel(CHUNKS_WAITING_MAX);
         let folder = staging.content();
         let unpacking = host
@@ -98,54 +100,57 @@ impl Container<'_> {
             }
             exit => exit?.check()?,
         }
-        for path in unpacked?.with_context(unwritable)? {
-            let path = path.to_string_lossy();
-            let warning = format!(
-                "{} is left out, because it is a named pipe or a device",
-                path.escape_debug()
-            );
-            self.context.terminal.warning(&warning);
-        }
+        self.warn_of(&unpacked?.with_context(unwritable)?, "a named pipe or a device");
         staging.finish(member, target).with_context(unwritable)
     }
 
-    async fn upload(&self, local: &str, folder: &str, name: &str) -> Result<()> {
-        // tar would replace an existing link to a folder, and change the mode of an existing folder.
-        let target = format!("{folder}/{name}");
-        let joins = archive::is_folder(Path::new(local))
-            && self.run(&["test", "-d", &target], None).await?.is_success;
-        let (folder, name) = if joins {
-            (target.as_str(), "")
-        } else {
-            (folder, name)
-        };
-        self.run(&["mkdir", "-p", folder], None).await?.check()?;
-        // With -o, the files belong to the container's user.
+    fn staging_name(&self) -> String {
+        format!(".bosun-cp-{}", self.context.host.entropy.uuid())
+    }
+
+    fn warn_of(&self, left_out: &[PathBuf], kinds: &str) {
+        for path in left_out {
+            let path = path.to_string_lossy();
+            let warning = format!("{} is left out, because it is {kinds}", path.escape_debug());
+            self.context.terminal.warning(&warning);
+        }
+    }
+
+    async fn upload(&self, local: &str, target: &str) -> Result<()> {
         let start = DialogueStart {
             stdin: true,
             ..self.start.clone()
         };
-        let (input, output) = self.exec(start, &["tar", "-xof", "-", "-C", folder]).await?;
+        let staging = self.staging_name();
+        let (input, output) = self
+            .exec(start, &["sh", "-c", RECEIVE, "sh", target, &staging])
+            .await?;
         let (sender, mut receiver) = mpsc::channel(CHUNKS_WAITING_MAX);
-        let (source, name) = (PathBuf::from(local), name.to_owned());
+        let source = PathBuf::from(local);
         let packing = self
             .context
             .host
             .workers
-            .run("bosun-pack", move || archive::pack(&source, &name, sender));
-        let packing = async { packing.await?.with_context(|| format!("cannot read {local}")) };
+            .run("bosun-pack", move || archive::send(&source, sender));
         let sending = async {
             while let Some(chunk) = receiver.recv().await {
-                // If tar has ended, its exit says why.
+                // If the script has ended, its exit says why.
                 if input.send(Input::Data(chunk)).await.is_err() {
-                    tracing::debug!("tar has ended before its input");
+                    tracing::debug!("the script has ended before its input");
                 }
             }
+        };
+        let mut packed = Ok(Vec::new());
+        let feeding = async {
+            packed = tokio::join!(packing, sending).0?;
+            // Also after a failure, so that the script removes what has arrived.
             input.send(Input::End(DataEnd {})).await.unwrap_or_default();
             anyhow::Ok(())
         };
-        tokio::try_join!(packing, sending, async { self.wait(output, None).await?.check() })?;
-        Ok(())
+        let received = tokio::try_join!(feeding, async { self.wait(output, None).await?.check() });
+        let left_out = packed.with_context(|| format!("cannot read {local}"))?;
+        self.warn_of(&left_out, "a socket or a device");
+        received.map(drop)
     }
 
     async fn run(&self, words: &[&str], stdout: Option<mpsc::Sender<Bytes>>) -> Result<Exit> {

@@ -6,6 +6,8 @@
 mod archive;
 mod claim;
 mod container;
+mod merge;
+mod pack;
 
 use super::exec::{running_pod, start_of};
 use crate::command_context::CommandContext;
@@ -22,7 +24,7 @@ use std::path::Path;
 /// The arguments of `cp`.
 #[derive(Debug, ClapArgs)]
 #[command(
-    after_help = "One side is POD:PATH, KIND/NAME:PATH for what owns pods, or pvc/NAME:PATH. A container needs `tar`.\n\nExamples:\n  \
+    after_help = "One side is POD:PATH, KIND/NAME:PATH for what owns pods, or pvc/NAME:PATH. A container needs `tar` and `sh`.\n\nExamples:\n  \
                   bosun cp pvc/backups:dump.sql .\n  bosun cp deploy/web:/var/log logs\n  bosun cp settings.ini db-0:/tmp"
 )]
 pub(crate) struct Args {

@@ -1,6 +1,6 @@
 //! `bosun import crontab`.
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::cluster::Cluster;
 use crate::program::{Output, TestDirectory, text};
@@ -8,7 +8,10 @@ use crate::program::{Output, TestDirectory, text};
 const EXAMPLE: &str = include_str!("../../../examples/crontab");
 
 fn import(options: &str, crontab: impl AsRef<[u8]>) -> Output {
-    let place = TestDirectory::new();
+    import_in(&TestDirectory::new(), options, crontab)
+}
+
+fn import_in(place: &TestDirectory, options: &str, crontab: impl AsRef<[u8]>) -> Output {
     let file = place.file("tab", crontab);
     place.bosun(&format!("import crontab {file} --time-zone Asia/Tokyo {options}"))
 }
@@ -35,6 +38,12 @@ fn commands_print_what_they_print_under_cron() {
         (r"cat%one%%t\%wo $A \x%", "one\n\nt%wo $A \\x\n"),
         (r"cat%a\\%b\", "a\\%b\\\n"),
         ("seq 300000 | tail -n 1 & # comment", "300000\n"),
+        // Background work of a script, and work that leaves the process group.
+        (
+            "sh -c 'tail -s 0.2 --pid $$ -f /dev/null && echo sent &'",
+            "sent\n",
+        ),
+        ("setsid -f sh -c 'seq 3000000 | tail -n 1'", "3000000\n"),
     ];
     let cluster = Cluster::up();
     for (number, (command, expected)) in cases.iter().enumerate() {
@@ -53,6 +62,43 @@ fn commands_print_what_they_print_under_cron() {
 }
 
 #[test]
+fn a_daemon_is_ended_with_an_event_or_with_its_pod() {
+    let cluster = Cluster::up();
+    let crontab =
+        "@yearly setsid -f tail -f /etc/passwd\nBOSUN_BACKGROUND_SECONDS=0\n@yearly tail -f /dev/null &";
+    cluster.apply(import("", crontab).succeeded());
+    cluster.ok("create job late --from=cronjob/tab-tail");
+    cluster.wait("job/late", "condition=Failed");
+    cluster.begin("get events --watch").until("BackgroundKilled");
+
+    cluster.ok("create job stopped --from=cronjob/tab-setsid");
+    let pod = cluster.wait_pod_of("stopped");
+    cluster.wait_line(&pod, "root");
+    cluster.ok(&format!("delete pod {pod} --grace-period 3000"));
+}
+
+#[test]
+fn a_cron_job_from_another_source_is_not_overwritten() {
+    let cluster = Cluster::of_server_alone();
+    let shop = TestDirectory::new();
+    cluster.apply(import_in(&shop, "", "@yearly echo shop").succeeded());
+    cluster.apply(import_in(&shop, "", "@monthly echo shop").succeeded());
+    let blog = import("", "@yearly echo blog").succeeded();
+    cluster
+        .pipe("apply -f -", &blog)
+        .refused(&[&text(&shop.path("tab")), "--name"]);
+    assert_eq!(cluster.get("cronjob/tab-echo")["spec"]["schedule"], "@monthly");
+    // Now it is like the import of an older release.
+    cluster.ok("annotate cronjob tab-echo bosun.dev/crontab-source-");
+    cluster.apply(&blog);
+
+    cluster.ok("create cronjob tab-date --schedule @yearly -- date");
+    cluster
+        .pipe("apply -f -", import("", "@yearly date").succeeded())
+        .refused(&["was not imported"]);
+}
+
+#[test]
 fn schedules_and_zones_are_translated() {
     let crontab = "0 1 * * 5-7 a\n-0 1 7 JUL Mon-7/2 a\nCRON_TZ=Europe/Berlin\n@daily a\nCRON_TZ=\"\"\n9~9 07 */2 * 7 a";
     let manifests = import("", crontab).succeeded();
@@ -66,14 +112,20 @@ fn schedules_and_zones_are_translated() {
     );
     assert_eq!(fields(&manifests, "/metadata/name")[..2], ["tab-a", "tab-a-2"]);
     assert_eq!(
-        fields(&manifests, "/metadata/annotations")[0],
-        json!({"bosun.dev/schedule-rules": "cron"})
+        fields(&manifests, "/metadata/annotations/bosun.dev~1schedule-rules")[0],
+        "cron"
+    );
+    let manifests = import("", "0 3 * * sat-sun a\n0 3 * * 2,5-0 a\n0 3 * * sun-sun a").succeeded();
+    assert_eq!(
+        fields(&manifests, "/spec/schedule"),
+        ["0 3 * * 6,0", "0 3 * * 2,5,6,0", "0 3 * * sun-sun"]
     );
 }
 
 #[test]
 fn a_file_may_come_from_any_editor() {
-    let plain = import("", EXAMPLE).succeeded();
+    let place = TestDirectory::new();
+    let plain = import_in(&place, "", EXAMPLE).succeeded();
     assert_eq!(
         fields(&plain, "/metadata/name"),
         ["tab-echo", "tab-date", "tab-sort", "tab-df"]
@@ -85,7 +137,10 @@ fn a_file_may_come_from_any_editor() {
         EXAMPLE.replace('\n', "\r").into_bytes(),
         [&b"# caf\xe9\n"[..], EXAMPLE.trim_end().as_bytes()].concat(),
     ] {
-        assert_eq!(fields(&import("", bytes).succeeded(), ""), fields(&plain, ""));
+        assert_eq!(
+            fields(&import_in(&place, "", bytes).succeeded(), ""),
+            fields(&plain, "")
+        );
     }
 }
 
@@ -95,7 +150,7 @@ fn a_line_that_is_left_out_is_named_and_the_rest_is_kept() {
         ("@reboot a", "@reboot"),
         ("61 * * * * a", "61"),
         ("5/10 * * * * a", "5-59/10"),
-        ("0 0 * * sat-sun a", "backwards"),
+        ("0 0 * * sat-mon a", "backwards"),
         ("0 0 30 2 * a", "never"),
         ("0 0 * * * * a", "more than five"),
         ("0 0 * * *", "a command"),
@@ -118,6 +173,15 @@ fn system_crontabs_name_their_users() {
         [0, 65_534]
     );
     import("", "@daily nobody b").refused(&["--system", "--user"]);
+    let warnings = import(
+        "",
+        "@daily no-such-user /bin/sh a\n@daily umask 077; a\n@daily cat a",
+    )
+    .stderr;
+    assert!(
+        warnings.contains("line 1: \"no-such-user\"") && warnings.matches("--system").count() == 1,
+        "{warnings}"
+    );
     import("--system", "@daily no-such-user b").refused(&["line 1", "no-such-user"]);
     let place = TestDirectory::new();
     std::fs::create_dir(place.path("cron.d")).unwrap();

@@ -7,12 +7,14 @@ use crate::verbs::command_pod::CommandPod;
 use anyhow::{Context as _, Result, ensure};
 use bosun_core::cron::TimeZones;
 use bosun_core::kinds::cron_job::SCHEDULE_RULES_ANNOTATION;
+use bosun_core::kinds::cron_job::crontab::{LABEL, SOURCE_ANNOTATION};
+use bosun_proto::pod_runtime::BACKGROUND_SECONDS;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-/// Label: the crontab that a CronJob comes from.
-const CRONTAB_LABEL: &str = "bosun.dev/crontab";
+/// How long background processes may outlive their command: enough for a mail or an upload.
+pub(super) const BACKGROUND_SECONDS_DEFAULT: u32 = 3600;
 /// How much of the crontab's and the program's name is kept. With a number, they fit the 52 characters of a CronJob's name.
 const PREFIX_MAX: usize = 28;
 const PROGRAM_MAX: usize = 17;
@@ -30,6 +32,8 @@ const STARTERS: [&str; 11] = [
 pub(super) struct Crontab {
     /// What messages call it.
     pub(super) source: String,
+    /// Tells it from other crontabs, and is the same at each import.
+    pub(super) origin: String,
     /// What the names of its CronJobs begin with.
     pub(super) name: String,
     /// The user of all commands; `None` if each line names its own.
@@ -78,12 +82,18 @@ impl<'a> Converter<'a> {
                         .extend(warning.map(|text| (number, format!("{name} {text}"))));
                     variables.insert(name.clone(), value.clone());
                 }
-                Ok(Line::Entry { schedule, rest }) => {
-                    if rest.contains("+%") && self.machine.dialect != Dialect::Busybox {
-                        let warning =
-                            r"the command ends at the first %, as in cron; write \% in the format of a date";
-                        converted.warnings.push((number, warning.to_owned()));
+                Ok(Line::Entry {
+                    schedule,
+                    has_range_to_sunday,
+                    rest,
+                }) => {
+                    let mut warnings = self.command_warnings(crontab, rest, &variables["PATH"]);
+                    if *has_range_to_sunday && self.machine.dialect == Dialect::Debian {
+                        warnings.push("the range of days up to Sunday takes effect, as in cronie; Debian's cron skips it".to_owned());
                     }
+                    converted
+                        .warnings
+                        .extend(warnings.into_iter().map(|text| (number, text)));
                     match self.cron_job(crontab, schedule, rest, &variables) {
                         Ok(cron_job) => converted.cron_jobs.push((number, cron_job)),
                         Err(error) => converted.left_out.push((number, format!("{error:#}"))),
@@ -93,6 +103,28 @@ impl<'a> Converter<'a> {
             }
         }
         converted
+    }
+
+    fn command_warnings(&self, crontab: &Crontab, rest: &str, path: &str) -> Vec<String> {
+        let mut warnings = Vec::new();
+        if rest.contains("+%") && self.machine.dialect != Dialect::Busybox {
+            warnings.push(
+                r"the command ends at the first %, as in cron; write \% in the format of a date".to_owned(),
+            );
+        }
+        let (word, arguments) = line::first_word(rest);
+        let is_user_guessed = crontab.owner.is_some() && self.options.user.is_none();
+        if is_user_guessed
+            && !arguments.is_empty()
+            && !PREPARATIONS.contains(&word)
+            && self.machine.may_be_user(word, path)
+        {
+            warnings.push(format!(
+                "{word:?} is taken for a program, but is not on the PATH of this line; add --system if the lines name their users, \
+                 or else --user NAME"
+            ));
+        }
+        warnings
     }
 
     fn cron_job(
@@ -117,7 +149,7 @@ impl<'a> Converter<'a> {
         };
         let zone = variable("CRON_TZ").unwrap_or(self.zone);
         TimeZones::default().find(Some(zone)).context("CRON_TZ")?;
-        let mut annotations = json!({SCHEDULE_RULES_ANNOTATION: "cron"});
+        let mut annotations = json!({SCHEDULE_RULES_ANNOTATION: "cron", SOURCE_ANNOTATION: crontab.origin});
         if let Some(text) = variable("RANDOM_DELAY").filter(|text| *text != "0") {
             let minutes = text
                 .parse::<u32>()
@@ -135,7 +167,7 @@ impl<'a> Converter<'a> {
         let mut cron_job = json!({
             "apiVersion": "batch/v1",
             "kind": "CronJob",
-            "metadata": {"name": name, "labels": {CRONTAB_LABEL: prefix}, "annotations": annotations},
+            "metadata": {"name": name, "labels": {LABEL: prefix}, "annotations": annotations},
             "spec": {
                 "schedule": schedule,
                 "timeZone": zone,
@@ -164,6 +196,13 @@ impl<'a> Converter<'a> {
         variables
             .entry("USER".to_owned())
             .or_insert_with(|| user_name.to_owned());
+        let seconds = variables
+            .entry(BACKGROUND_SECONDS.to_owned())
+            .or_insert_with(|| BACKGROUND_SECONDS_DEFAULT.to_string());
+        ensure!(
+            seconds.parse::<u32>().is_ok(),
+            "{BACKGROUND_SECONDS} is {seconds:?}; give a number of seconds"
+        );
         let home = variables.entry("HOME".to_owned()).or_insert(user.home);
         let is_on_host = self.options.image.is_none();
         // Debian's cron also runs the commands of users without a home, such as nobody.
@@ -213,9 +252,13 @@ fn variable_warning(name: &str, value: &str, dialect: Dialect) -> Option<&'stati
 }
 
 fn shell_words(shell: &str, command: &str, input: &str) -> Vec<String> {
-    // The end of the shell would end the container, and with it a command in the background.
+    // The variable is still set where the runtime does not wait for background processes: in an image, and under an older agent.
     let may_fork = command.replace("&&", "").replace(">&", "").contains('&');
-    let command = format!("{}{command}", if may_fork { "trap wait EXIT; " } else { "" });
+    let command = if may_fork {
+        format!(r#"[ -z "${BACKGROUND_SECONDS}" ] || trap wait EXIT; {command}"#)
+    } else {
+        command.to_owned()
+    };
     let mut words = Vec::new();
     if !input.is_empty() {
         words.extend(["/bin/sh", "-c", r#"printf %s "$1" | "$2" "$3" "$4""#, "sh", input]);

@@ -11,7 +11,11 @@ pub(super) enum Line {
     /// A variable for the entries below.
     Variable { name: String, value: String },
     /// The schedule as a CronJob has it, and the rest: the command, or a user and the command.
-    Entry { schedule: String, rest: String },
+    Entry {
+        schedule: String,
+        has_range_to_sunday: bool,
+        rest: String,
+    },
 }
 
 /// Whose rules count where the programs differ.
@@ -79,6 +83,7 @@ pub(super) fn parse(line: &str) -> Result<Line> {
     );
     Ok(Line::Entry {
         schedule: schedule::translate(&fields, rest)?,
+        has_range_to_sunday: schedule::has_range_to_sunday(&fields),
         rest: rest.to_owned(),
     })
 }

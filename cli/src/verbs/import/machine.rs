@@ -38,6 +38,8 @@ pub(super) struct Machine {
     pub(super) variables: BTreeMap<String, String>,
     /// The users that were looked up.
     users: RefCell<BTreeMap<String, Option<User>>>,
+    /// Whether the shell knows a command, for each PATH and name that was looked up.
+    commands: RefCell<BTreeMap<(String, String), bool>>,
 }
 
 impl Machine {
@@ -69,6 +71,7 @@ impl Machine {
             dialect,
             variables,
             users: RefCell::default(),
+            commands: RefCell::default(),
         }
     }
 
@@ -79,6 +82,20 @@ impl Machine {
         user.clone().with_context(|| {
             format!("this machine has no user {name:?}; import the file on the machine where cron runs it")
         })
+    }
+
+    /// Whether a word has the form of a user's name, and is no command for a shell with this PATH.
+    pub(super) fn may_be_user(&self, word: &str, path: &str) -> bool {
+        let is_command = || {
+            let mut shell = Command::new("/bin/sh");
+            shell.args(["-c", r#"command -v "$0""#, word]).env("PATH", path);
+            shell.output().is_ok_and(|output| output.status.success())
+        };
+        let mut commands = self.commands.borrow_mut();
+        is_user_name(word)
+            && !*commands
+                .entry((path.to_owned(), word.to_owned()))
+                .or_insert_with(is_command)
     }
 
     /// The paths, with each folder replaced by the files in it that cron reads.
@@ -138,6 +155,22 @@ pub(super) fn read_crontab(path: &Path) -> Result<Vec<u8>> {
     Ok(bytes)
 }
 
+/// The absolute path of a crontab; `None` for a pipe. A link keeps its name, because `current` may lead to another release each time.
+pub(super) fn full_path(path: &Path) -> Option<PathBuf> {
+    let path = if path == Path::new("-") {
+        Path::new("/dev/stdin")
+    } else {
+        path
+    };
+    let is_indirect = path.starts_with("/dev") || path.iter().any(|part| part == "..");
+    let full = if is_indirect {
+        fs::canonicalize(path)
+    } else {
+        std::path::absolute(path)
+    };
+    full.ok().filter(|full| full.is_file())
+}
+
 /// The name of the machine's time zone. The variable TZ of this process does not count, because cron does not have it.
 pub(super) fn time_zone() -> Result<String> {
     let linked = match fs::read_link("/etc/localtime") {
@@ -170,11 +203,7 @@ pub(super) fn own_name() -> Result<String> {
 /// Asks the system's programs, because users of a directory service are not in /etc/passwd.
 fn look_up(name: &str) -> Option<User> {
     // The name becomes part of a script: `~name` works only without quotes.
-    let is_name = name.starts_with(|first: char| first.is_ascii_alphabetic() || first == '_')
-        && name
-            .chars()
-            .all(|char| char.is_ascii_alphanumeric() || "-_.@".contains(char));
-    if !is_name {
+    if !is_user_name(name) {
         return None;
     }
     let output = shell_output(&format!(
@@ -193,6 +222,13 @@ fn look_up(name: &str) -> Option<User> {
         groups: groups.filter(|group| *group != gid).collect(),
         home: lines.next()?.to_owned(),
     })
+}
+
+fn is_user_name(word: &str) -> bool {
+    word.starts_with(|first: char| first.is_ascii_alphabetic() || first == '_')
+        && word
+            .chars()
+            .all(|char| char.is_ascii_alphanumeric() || "-_.@".contains(char))
 }
 
 fn shell_output(script: &str) -> Option<String> {

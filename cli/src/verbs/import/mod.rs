@@ -9,12 +9,14 @@ mod schedule;
 
 use crate::command_context::CommandContext;
 use crate::failure::{AlreadyReported, UsageError};
+use crate::host_names::hostname;
 use crate::output::terminal::print_bytes;
 use crate::output::yaml;
 use anyhow::{Context as _, Result, bail};
 use bosun_core::cron::TimeZones;
+use bosun_proto::pod_runtime::BACKGROUND_SECONDS;
 use clap::{Args as ClapArgs, Subcommand};
-use cron_jobs::{Converter, Crontab};
+use cron_jobs::{BACKGROUND_SECONDS_DEFAULT, Converter, Crontab};
 use line::Line;
 use machine::Machine;
 use serde_json::json;
@@ -100,6 +102,9 @@ pub(crate) fn run(context: &CommandContext, args: &Args) -> Result<()> {
         printed += count;
         is_complete &= converted.left_out.is_empty();
     }
+    if printed > 0 {
+        terminal.note(&differences(options));
+    }
     if printed > 0 && options.node.is_none() && options.image.is_none() {
         terminal.note(
             "The commands may run on any node. If they need the files of one machine, add --node NAME.",
@@ -112,6 +117,20 @@ pub(crate) fn run(context: &CommandContext, args: &Args) -> Result<()> {
         bail!("nothing to import: no line has a schedule and a command");
     }
     Ok(())
+}
+
+/// What differs from cron for every line.
+fn differences(options: &Options) -> String {
+    let background = if options.image.is_some() {
+        "In an image, background processes end with the command, unless the line itself starts them with &."
+            .to_owned()
+    } else {
+        format!(
+            "Background processes are killed {BACKGROUND_SECONDS_DEFAULT} s after their command, and the run fails; a line \
+             {BACKGROUND_SECONDS}=N changes that time."
+        )
+    };
+    format!("Unlike under cron, no mail is sent, and /etc/security/limits.conf does not apply. {background}")
 }
 
 fn read(path: &Path, options: &Options, machine: &Machine) -> Result<Crontab> {
@@ -133,8 +152,16 @@ fn read(path: &Path, options: &Options, machine: &Machine) -> Result<Crontab> {
         .or_else(|| owner.clone());
     let node = options.node.as_deref().and_then(|node| node.split('.').next());
     let name = format!("{}-{}", node.unwrap_or_default(), stem.unwrap_or_default());
+    // `crontab -l` prints the user's file in the spool, so both are one source.
+    let file = machine::full_path(path)
+        .filter(|path| !is_in_spool(path))
+        .map_or_else(
+            || format!("the crontab of {}", owner.as_deref().unwrap_or("the system")),
+            |path| path.display().to_string(),
+        );
     Ok(Crontab {
         source,
+        origin: format!("{file} on {}", options.node.clone().unwrap_or_else(hostname)),
         name: options.name.clone().unwrap_or(name),
         owner,
         lines,
@@ -153,11 +180,7 @@ fn owner(
     if options.system || options.user.is_some() || is_system_path {
         return Ok(options.user.clone());
     }
-    if path.starts_with("/var/spool/cron")
-        || path
-            .parent()
-            .is_some_and(|folder| folder.ends_with("etc/crontabs"))
-    {
+    if is_in_spool(path) {
         return Ok(path.file_name().map(|name| name.to_string_lossy().into_owned()));
     }
     let first_words: Vec<&str> = lines
@@ -181,4 +204,12 @@ fn owner(
         return Err(UsageError::new(message).into());
     }
     machine::own_name().map(Some)
+}
+
+/// Whether a crontab is where cron keeps those of users, each under the name of its user.
+fn is_in_spool(path: &Path) -> bool {
+    path.starts_with("/var/spool/cron")
+        || path
+            .parent()
+            .is_some_and(|folder| folder.ends_with("etc/crontabs"))
 }

@@ -65,6 +65,7 @@ fn item(text: &str, field: usize, seed: usize) -> Result<String> {
         bail!("cron needs a range before the step in `{text}`; write `{range}-{high}/{step}`");
     }
     let (first, last) = range.split_once('-').unwrap_or((range, range));
+    let last = if wraps_to_sunday(text) { "7" } else { last };
     match (field, weekday(first), weekday(last), step.parse::<usize>()) {
         (WEEKDAY_FIELD, Some(first @ 0..=7), Some(7), Ok(step @ 1..)) => {
             let days: Vec<_> = (first..=7)
@@ -75,6 +76,19 @@ fn item(text: &str, field: usize, seed: usize) -> Result<String> {
         }
         _ => Ok(text.to_owned()),
     }
+}
+
+/// Whether the days of the week have a range such as `sat-sun`. Debian's cron takes that for no day at all.
+pub(super) fn has_range_to_sunday(fields: &[&str]) -> bool {
+    fields
+        .get(WEEKDAY_FIELD)
+        .is_some_and(|field| field.split(',').any(wraps_to_sunday))
+}
+
+/// cronie reads Sunday as 7 at the end of a range without a step.
+fn wraps_to_sunday(item: &str) -> bool {
+    item.split_once('-')
+        .is_some_and(|(first, last)| matches!((weekday(first), weekday(last)), (Some(1..), Some(0))))
 }
 
 fn weekday(text: &str) -> Option<usize> {

@@ -47,6 +47,7 @@ use std::sync::Arc;
 
 use bosun_host::WallTime;
 use bosun_proto::core_v1::{Container, Pod, PodCondition};
+use bosun_proto::pod_runtime::BACKGROUND_KILLED;
 use bosun_runtime::{ContainerId, Ended, KILLED, LEASE_EXPIRED, RuntimeEvent};
 
 use self::eviction::ScarceResource;
@@ -460,6 +461,11 @@ impl PodRecord {
                     "container {:?} cannot be started: {}",
                     container.name, ended.message
                 ),
+            }),
+            RuntimeEvent::Ended { ended, .. } if ended.reason == BACKGROUND_KILLED => Some(Note {
+                warning: true,
+                reason: BACKGROUND_KILLED,
+                message: ended.message.clone(),
             }),
             RuntimeEvent::Ended { .. } if !missed_start => resumed,
             RuntimeEvent::Started { .. } | RuntimeEvent::Paused { .. } | RuntimeEvent::Ended { .. } => {

@@ -66,7 +66,8 @@ async fn kill_all(disk: &dyn Disk, candidates: impl Fn() -> Vec<i32>, is_wanted:
     }
 }
 
-fn mark_of(disk: &dyn Disk, pid: i32) -> Option<PathBuf> {
+/// The value of [`MARK`] in the environment of a process.
+pub(crate) fn mark_of(disk: &dyn Disk, pid: i32) -> Option<PathBuf> {
     let variables = environment(disk, pid)?;
     let value = |variable: &Vec<u8>| {
         let value = variable.strip_prefix(MARK.as_bytes())?.strip_prefix(b"=")?;

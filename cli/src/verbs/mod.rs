@@ -17,6 +17,7 @@ pub(crate) mod client_only;
 mod command_pod;
 pub(crate) mod completion;
 pub(crate) mod config;
+mod container_runs;
 pub(crate) mod cordon;
 pub(crate) mod cp;
 pub(crate) mod create;

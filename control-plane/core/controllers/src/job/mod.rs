@@ -14,7 +14,6 @@ mod adoption;
 mod backoff;
 pub mod context;
 mod finishing;
-mod gang_quota;
 mod gang_restart;
 mod indexes;
 mod lost_pods;

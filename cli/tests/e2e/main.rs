@@ -29,6 +29,7 @@ mod jobs;
 mod kustomize;
 mod notifications;
 mod outages;
+mod output_gaps;
 mod pod_streams;
 mod pods;
 mod queue;

@@ -352,6 +352,7 @@ macro_rules! unprivileged_checks {
             container_tests::a_failed_start_has_a_reason,
             container_tests::output_survives_a_restart_and_can_be_selected,
             container_tests::output_is_followed_to_the_end,
+            container_tests::a_slow_follower_gets_each_line_or_a_gap,
             container_tests::a_container_may_clean_up_and_is_killed_if_it_does_not_exit,
             device_tests::a_container_can_read_its_device,
             usage_tests::memory_that_forked_processes_share_counts_once,

@@ -59,7 +59,7 @@ fn the_link_of_a_member_shows_the_failed_step_and_its_output_on_a_phone() {
     let browser = browser();
     let cluster = Cluster::up();
     cluster.apply(cron_job("extract", "0 0 29 2 *", "true"));
-    let fails = format!("echo {OUTPUT}; exit 3");
+    let fails = format!("seq 100; echo {OUTPUT}; exit 3");
     for (name, after, script) in [
         ("transform", "extract", "true"),
         ("load", "transform", fails.as_str()),

@@ -53,9 +53,10 @@ const SCHEDULER: Floors = &[
         "topology_rules",
         "triggers",
     ],
+    &["standing"],
     &["candidate", "pod_requirements"],
     &["fair_queue", "running_pod"],
-    &["candidates", "node_info", "queue_report"],
+    &["candidates", "node_info"],
     &["domains", "filters", "siblings"],
     &["anti_affinity", "preassigned", "topology_counts"],
     &["scores", "topology_filters"],
@@ -64,6 +65,8 @@ const SCHEDULER: Floors = &[
     &["preemption"],
     &["pod_plans"],
     &["batch"],
+    &["quota_line"],
+    &["queue_report"],
 ];
 
 const CONTROLLERS: Floors = &[

@@ -30,42 +30,50 @@ pub(super) fn of(snapshot: &Snapshot, object: &Object) -> Option<Problem> {
     worst(of_pods.into_iter().chain(uncreated_pods(snapshot, object)))
 }
 
+/// The problem that the conditions of a status name. Each kind has its own type for them.
+macro_rules! named_by {
+    ($status:expr) => {
+        [(job::OVER_QUOTA, "OverQuota"), (REPLICA_FAILURE, FAILED_CREATE)]
+            .into_iter()
+            .find_map(|(condition, reason)| {
+                let said = $status.conditions.iter().find(|said| said.r#type == condition)?;
+                Some(Problem::no_room(reason, &said.message, said.last_transition_time))
+            })
+    };
+}
+
 /// Why a Job, Deployment, ReplicaSet, StatefulSet or DaemonSet cannot create the pods that it lacks.
 pub fn uncreated_pods(snapshot: &Snapshot, object: &Object) -> Option<Problem> {
-    let lacks_pods = match object {
+    let (named, lacks_pods) = match object {
         Object::Job(job) if job::outcome_of(job).is_none() => return problem::of_job(job),
-        Object::ReplicaSet(set) => {
-            let mut conditions = replica_set::status(set).conditions.iter();
-            let said = conditions.find(|said| said.r#type == REPLICA_FAILURE)?;
-            return Some(Problem::no_room(
-                FAILED_CREATE,
-                &said.message,
-                said.last_transition_time,
-            ));
-        }
+        Object::ReplicaSet(set) => return named_by!(replica_set::status(set)),
         Object::Deployment(found) => {
             let (spec, status) = (deployment::spec(found), deployment::status(found));
-            if let Some(said) = deployment::condition(status, REPLICA_FAILURE) {
-                return Some(Problem::no_room(
-                    FAILED_CREATE,
-                    &said.message,
-                    said.last_transition_time,
-                ));
-            }
             // A quota may refuse the ReplicaSet itself.
-            status.updated_replicas == 0 && spec.replicas != Some(0)
+            (
+                named_by!(status),
+                status.updated_replicas == 0 && spec.replicas != Some(0),
+            )
         }
         Object::StatefulSet(set) => {
-            stateful_set::status(set).replicas < stateful_set::spec(set).replicas.unwrap_or(1)
+            let (spec, status) = (stateful_set::spec(set), stateful_set::status(set));
+            // The next pod of an ordered set also waits until the others are ready.
+            (
+                named_by!(status),
+                status.replicas < spec.replicas.unwrap_or(1) && status.ready_replicas == status.replicas,
+            )
         }
         Object::DaemonSet(set) => {
             let status = daemon_set::status(set);
-            status.current_number_scheduled < status.desired_number_scheduled
+            (
+                named_by!(status),
+                status.current_number_scheduled < status.desired_number_scheduled,
+            )
         }
-        _ => false,
+        _ => return None,
     };
-    if !lacks_pods {
-        return None;
+    if named.is_some() || !lacks_pods {
+        return named;
     }
     let said = last_refusal(snapshot, object.metadata())?;
     Some(Problem::no_room(

@@ -15,6 +15,8 @@ const LINES_DRAWN = 1000;
 const LAST_LINES = 4;
 /** What servers put in front of a line. */
 const TIMESTAMP = /^(\d{4}-\d\d-\d\dT\S+) /;
+/** How the time of a line ends that says that output is missing. */
+const GAP_ZONE = '+00:00';
 /** How far from the end the view may be, in pixels, and still follow it. */
 const AT_END = 40;
 const RETRY_PAUSE = 2000;
@@ -81,13 +83,16 @@ class LogView {
     const {namespace, pod, container = '', previous, isPast} = this.source;
     const path = `${apiPath('pod', {namespace, name: pod})}/log`;
     while (!this.end.signal.aborted) {
-      const query = new URLSearchParams({container, timestamps: true, tailLines: LINES_FETCHED});
+      const query = new URLSearchParams({container, timestamps: true});
       if (previous)
         query.set('previous', true);
       else if (!isPast)
         query.set('follow', true);
       // After a break, the output goes on where it was.
-      if (this.lastTime) query.set('sinceTime', `${this.lastTime.slice(0, 19)}Z`);
+      if (this.lastTime)
+        query.set('sinceTime', `${this.lastTime.slice(0, 19)}Z`);
+      else
+        query.set('tailLines', LINES_FETCHED);
       try {
         await this.readOnce(`${path}?${query}`);
         this.status = this.lines.length ? 'End of the output' : 'It has written nothing.';
@@ -105,7 +110,8 @@ class LogView {
   }
 
   async readOnce(path) {
-    const resumedAfter = this.lastTime ?? '';
+    // Many lines may have the same time, so the repeated ones are counted.
+    const resumedAfter = {at: this.lastTime ?? '', lines: this.lines.filter(({at}) => at === this.lastTime).length};
     let rest = '';
     const opened = () => {
       if (this.source.previous || this.source.isPast) return;
@@ -124,11 +130,12 @@ class LogView {
     const added = [];
     for (const text of texts) {
       const [stamp, at = this.lastTime ?? ''] = TIMESTAMP.exec(text) ?? [''];
-      if (stamp && at <= resumedAfter) continue;
+      const isGap = at.endsWith(GAP_ZONE);
+      if (stamp && !isGap && (at < resumedAfter.at || (at === resumedAfter.at && resumedAfter.lines-- > 0))) continue;
       const {pieces, style} = readLine(text.slice(stamp.length), this.style);
       this.style = style;
-      this.lastTime = at;
-      added.push({at, pieces, text: pieces.map((piece) => piece.text).join('')});
+      if (!isGap) this.lastTime = at;
+      added.push({at, isGap, pieces, text: pieces.map((piece) => piece.text).join('')});
     }
     this.lines.push(...added);
     if (this.lines.length > LINES_KEPT) this.lines.splice(0, this.lines.length - LINES_KEPT);
@@ -146,7 +153,7 @@ class LogView {
     });
   }
 
-  isShown = (line) => !this.onlyMatches || !this.query || this.matches(line);
+  isShown = (line) => line.isGap || !this.onlyMatches || !this.query || this.matches(line);
   matches = (line) => line.text.toLowerCase().includes(this.query);
 
   /** Draws all lines again, after a change of what is shown. */

@@ -40,16 +40,9 @@ impl LogOptions {
     }
 }
 
-/// The output in chunks of whole lines.
-#[derive(Debug)]
-pub struct LogStream {
-    client: Client,
-    stream: Streaming<api::LogChunk>,
-}
-
-impl LogStream {
-    pub(crate) async fn open(client: &Client, options: LogOptions) -> Result<Self, ApiError> {
-        let request = api::LogsRequest {
+impl From<LogOptions> for api::LogsRequest {
+    fn from(options: LogOptions) -> Self {
+        Self {
             namespace: options.namespace,
             pod: options.pod,
             container: options.container,
@@ -60,7 +53,37 @@ impl LogStream {
             since_seconds: options.since_seconds,
             since_time: None,
             limit_bytes: None,
-        };
+        }
+    }
+}
+
+impl Client {
+    /// The output of exactly one run of a container, also if the pod is deleted or its name is used again.
+    ///
+    /// # Errors
+    /// When the request is refused. An older server does not know the call.
+    pub async fn run_logs(&self, request: api::RunLogsRequest) -> Result<LogStream, ApiError> {
+        let opening = self.call(RetrySafety::Safe, || {
+            let (mut tails, request) = (self.tails(), request.clone());
+            async move { tails.logs(request).await }
+        });
+        Ok(LogStream {
+            stream: opening.await?,
+            client: self.clone(),
+        })
+    }
+}
+
+/// The output in chunks of whole lines. A [mark](bosun_proto::output_gap) stands where output is missing.
+#[derive(Debug)]
+pub struct LogStream {
+    client: Client,
+    stream: Streaming<api::LogChunk>,
+}
+
+impl LogStream {
+    pub(crate) async fn open(client: &Client, options: LogOptions) -> Result<Self, ApiError> {
+        let request = api::LogsRequest::from(options);
         let stream = client
             .call(RetrySafety::Safe, || {
                 let (mut objects, request) = (client.objects(), request.clone());

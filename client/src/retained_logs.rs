@@ -13,21 +13,39 @@ impl Client {
     /// # Errors
     /// When no server answers. If nothing is retained, the response is empty.
     pub async fn retained_logs(&self, of: &Key, uid: &str) -> Result<FindTailsResponse, ApiError> {
-        let mut request = FindTailsRequest {
-            namespace: of.namespace.to_string(),
-            uid: uid.to_owned(),
-            ..FindTailsRequest::default()
-        };
-        if of.kind == Kind::Pod {
-            request.pod = of.name.to_string();
-        } else {
-            of.kind.info().kind.clone_into(&mut request.owner_kind);
-            request.owner_name = of.name.to_string();
-        }
+        let request = request(of, uid);
         self.call(RetrySafety::Safe, || {
             let (mut tails, request) = (self.tails(), request.clone());
             async move { tails.find(request).await }
         })
         .await
     }
+
+    /// Like [`Client::retained_logs`], but with only the last lines of each run, so it does not wait for downloads from the archive.
+    ///
+    /// # Errors
+    /// When no server answers. An older server does not know the call.
+    pub async fn retained_runs(&self, of: &Key, uid: &str) -> Result<FindTailsResponse, ApiError> {
+        let request = request(of, uid);
+        self.call(RetrySafety::Safe, || {
+            let (mut tails, request) = (self.tails(), request.clone());
+            async move { tails.list(request).await }
+        })
+        .await
+    }
+}
+
+fn request(of: &Key, uid: &str) -> FindTailsRequest {
+    let mut request = FindTailsRequest {
+        namespace: of.namespace.to_string(),
+        uid: uid.to_owned(),
+        ..FindTailsRequest::default()
+    };
+    if of.kind == Kind::Pod {
+        request.pod = of.name.to_string();
+    } else {
+        of.kind.info().kind.clone_into(&mut request.owner_kind);
+        request.owner_name = of.name.to_string();
+    }
+    request
 }

@@ -16,6 +16,7 @@ mod kinds;
 pub mod network;
 pub mod node_loss;
 pub mod object;
+pub mod output_gap;
 pub mod pod_runtime;
 pub mod request_size;
 pub mod retained_logs;

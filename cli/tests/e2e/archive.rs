@@ -51,6 +51,23 @@ fn the_whole_output_outlives_pod_and_node() {
         "{}",
         cluster.ok(&format!("logs {pod} --tail=3"))
     );
+    assert_eq!(cluster.ok("logs job/long --all").lines().count(), LINES);
+    // Nothing can be read below a file.
+    let (folder, aside) = (cluster.place.path("archive"), cluster.place.path("aside"));
+    std::fs::rename(&folder, &aside)
+        .and_then(|()| std::fs::write(&folder, ""))
+        .expect("the store is away");
+    for what in [pod.as_str(), "job/long --all"] {
+        let broken = cluster.bosun(&format!("logs {what}"));
+        assert!(
+            broken.code == Some(1) && broken.stderr.contains("object store"),
+            "{}",
+            broken.stderr
+        );
+    }
+    std::fs::remove_file(&folder)
+        .and_then(|()| std::fs::rename(&aside, &folder))
+        .expect("the store is back");
     // Also when the server has forgotten all about it.
     cluster.stop().succeeded();
     std::fs::remove_dir_all(cluster.place.path("server").join("tails")).expect("they are there");

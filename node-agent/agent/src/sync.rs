@@ -251,6 +251,11 @@ impl Pods {
         old.map(drop_it).collect()
     }
 
+    /// Whether [`Self::outputs_to_remove`] has returned this pod.
+    pub fn has_removed_output(&self, uid: &str) -> bool {
+        self.finished.get(uid) == Some(&None)
+    }
+
     /// Forgets a removed pod once all its containers have ended.
     pub fn drop_if_removed(&mut self, uid: &Arc<str>) -> ToCleanUp {
         let has_ended = self

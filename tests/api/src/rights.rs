@@ -430,11 +430,15 @@ fn job_calls() -> [(&'static str, &'static str, char, Vec<u8>); 5] {
 }
 
 /// The same for what only pods have.
-fn pod_calls() -> [(&'static str, &'static str, char, Vec<u8>); 7] {
+fn pod_calls() -> [(&'static str, &'static str, char, Vec<u8>); 9] {
     let pod = || MISSING.to_owned();
     let logs = LogsRequest {
         pod: pod(),
         ..LogsRequest::default()
+    };
+    let run = api::RunLogsRequest {
+        logs: Some(logs.clone()),
+        ..api::RunLogsRequest::default()
     };
     let find = FindTailsRequest {
         pod: pod(),
@@ -458,6 +462,8 @@ fn pod_calls() -> [(&'static str, &'static str, char, Vec<u8>); 7] {
     [
         ("Objects/Logs", "/log", 'r', logs.encode_to_vec()),
         ("Tails/Find", "/log", 'r', find.encode_to_vec()),
+        ("Tails/List", "/log", 'r', find.encode_to_vec()),
+        ("Tails/Logs", "/log", 'r', run.encode_to_vec()),
         ("Objects/Evict", "/eviction", 'w', evict.encode_to_vec()),
         ("Objects/Bind", "/binding", 'w', bind.encode_to_vec()),
         ("Objects/Exec", "/exec", 'w', start.encode_to_vec()),

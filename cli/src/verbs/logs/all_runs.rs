@@ -10,26 +10,25 @@ use anyhow::{Result, bail};
 use bosun_client::{ApiError, Client, LogOptions, Query};
 use bosun_core::kinds;
 use bosun_host::WallTime;
-use bosun_proto::api::Tail;
+use bosun_proto::api::{RunLogsRequest, Tail};
 use bosun_proto::core_v1::{ContainerStatus, Pod};
 use bosun_proto::{Key, Kind, Object, Resource as _};
 use bytes::{Bytes, BytesMut};
-use futures::{Stream, StreamExt as _, stream};
-use std::collections::{BTreeMap, BTreeSet};
+use futures::{StreamExt as _, stream};
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::search::Search;
-use super::{Args, past_run};
+use super::{Args, gaps, past_run};
+use crate::verbs::container_runs;
 use crate::verbs::ownership::{parse_pod_or_owner, pod_controllers, pods_of};
 
-/// How many containers are read at once.
-const READERS_MAX: usize = 32;
-/// How many runs are read from the archive at once. They share its link, and the server holds each in memory.
-const ARCHIVE_READERS_MAX: usize = 4;
-/// A read that lasts this long in vain shows that the archive hangs. The server waits 8 s for it, and then sends the last lines.
-const ARCHIVE_STALL: Duration = Duration::from_secs(7);
-/// How many cut runs the warning names.
+/// How many runs are read at once. The server holds each one that comes from the archive in memory.
+const READERS_MAX: usize = 8;
+/// After this many failed reads, the last lines have to do where the servers have them. Each read of a hanging archive takes seconds.
+const FAILURES_MAX: usize = 8;
+/// How many runs a warning names.
 const RUNS_NAMED_MAX: usize = 3;
 /// How much output can be put in order, in bytes.
 const BYTES_MAX: usize = 512 << 20;
@@ -46,13 +45,20 @@ struct Output {
     lines: Bytes,
 }
 
-impl From<(String, String, Bytes)> for Output {
-    fn from((pod, container, lines): (String, String, Bytes)) -> Self {
-        Self {
-            pod,
-            container,
-            lines,
-        }
+/// What is known of a run before it is read.
+#[derive(Default)]
+struct Known<'a> {
+    /// The pod, if this is the present run of one of its containers.
+    pod: Option<&'a Pod>,
+    tail: Option<Tail>,
+}
+
+impl Known<'_> {
+    fn pod_name(&self) -> &str {
+        let present = self.pod.map(|pod| &pod.metadata().name);
+        present
+            .or(self.tail.as_ref().map(|tail| &tail.pod))
+            .map_or("", String::as_str)
     }
 }
 
@@ -68,7 +74,7 @@ pub(super) async fn show(context: &CommandContext, client: &Client, args: &Args)
         Err(error) if error.is_not_found() => Vec::new(),
         Err(error) => return Err(error.into()),
     };
-    let past = past_run::deleted_jobs(client, &key, &owners).await;
+    let past = past_run::deleted_jobs(context, client, &key, &owners).await;
     let kept = kept(context, client, &key, &owners, past).await?;
     let pods = if owners.is_empty() {
         Vec::new()
@@ -111,7 +117,7 @@ async fn kept(
     let gone = owners.is_empty().then(|| (key.clone(), String::new()));
     let mut retained_logs = Vec::new();
     for (key, uid) in present.chain(gone).chain(past) {
-        let kept = client.retained_logs(&key, &uid).await?;
+        let kept = container_runs::retained(client, &key, &uid).await?;
         if kept.more {
             context
                 .terminal
@@ -122,7 +128,7 @@ async fn kept(
     Ok(retained_logs)
 }
 
-/// What is kept, and from the nodes what is not, or not in full. Second: what could not be had.
+/// Reads each run once, and warns of gaps. Second: the failures.
 async fn gather(
     context: &CommandContext,
     client: &Client,
@@ -130,152 +136,81 @@ async fn gather(
     pods: &[Arc<Pod>],
     args: &Args,
 ) -> Result<(Vec<Output>, Vec<String>)> {
-    let is_wanted = |container: &str| args.container.as_deref().is_none_or(|wanted| wanted == container);
-    let kept = kept.into_iter().filter(|tail| is_wanted(&tail.container));
-    let mut kept: BTreeMap<Run, Tail> = kept
-        .map(|tail| ((tail.pod_uid.clone(), tail.container.clone(), tail.run), tail))
-        .collect();
-    let runs = pods
-        .iter()
-        .flat_map(|pod| last_runs(pod).map(move |run| (pod, run)));
-    let known: BTreeSet<Run> = pods
-        .iter()
-        .flat_map(|pod| last_runs(pod))
-        .chain(kept.keys().cloned())
-        .collect();
-    let missing: Vec<(Run, LogOptions)> = runs
-        .filter(|(_, run)| is_wanted(&run.1) && kept.get(run).is_none_or(|tail| tail.cut))
-        .map(|(pod, run)| {
-            let options = LogOptions {
-                timestamps: true,
-                tail_lines: None,
-                ..args.options(pod, &run.1)
+    let failed = &AtomicUsize::new(0);
+    let reading = known_runs(kept, pods, args)
+        .into_iter()
+        .map(|(run, known)| async move {
+            let is_enough = |tail: &Tail| !tail.cut || failed.load(Ordering::Relaxed) >= FAILURES_MAX;
+            let lines = if known.tail.as_ref().is_some_and(is_enough) {
+                Ok(None)
+            } else {
+                read(context, client, &run, &known, args).await
             };
-            (run, options)
-        })
-        .collect();
-    let reading = missing.into_iter().map(|(run, options)| async move {
-        let pod = options.pod.clone();
-        (run, pod, read(client, options).await)
-    });
+            (run, known, lines)
+        });
     let mut reading = stream::iter(reading).buffer_unordered(READERS_MAX);
-    let (mut outputs, mut failures, mut bytes) = (Vec::<Output>::new(), Vec::new(), 0);
-    while let Some((run, pod, lines)) = reading.next().await {
-        match lines {
-            Ok(lines) => {
-                bytes += lines.len();
-                if bytes > BYTES_MAX {
-                    bail!(
-                        "there is more than {} MiB of output: choose some of it with --since, or single pods",
-                        BYTES_MAX >> 20
-                    );
-                }
-                kept.remove(&run);
-                outputs.push((pod, run.1, lines).into());
-            }
-            // The servers have retained its last lines.
-            Err(_) if kept.contains_key(&run) => {}
-            Err(error) => failures.push(format!("{pod}: {}", render_api(&error))),
+    let (mut outputs, mut failures, mut bytes) = (Vec::new(), Vec::new(), 0);
+    let mut runs_by_reason = BTreeMap::<String, Vec<String>>::new();
+    while let Some(((_, container, run), known, lines)) = reading.next().await {
+        let pod = known.pod_name().to_owned();
+        let lines = lines.unwrap_or_else(|error| {
+            failed.fetch_add(1, Ordering::Relaxed);
+            failures.push(format!("{pod}: {}", render_api(&error)));
+            None
+        });
+        let tail = known.tail.unwrap_or_default();
+        let cut = (lines.is_none() && tail.cut).then(|| "only the last lines could be read".to_owned());
+        let (lines, reasons) = gaps::split_off(&lines.unwrap_or(tail.lines));
+        if let Some(reason) = reasons.into_iter().next().or(cut) {
+            runs_by_reason
+                .entry(reason)
+                .or_default()
+                .push(format!("{pod}/{container} run {run}"));
         }
+        bytes += lines.len();
+        if bytes > BYTES_MAX {
+            bail!(
+                "there is more than {} MiB of output: choose some of it with --since, or single pods",
+                BYTES_MAX >> 20
+            );
+        }
+        outputs.push(Output {
+            pod,
+            container,
+            lines,
+        });
     }
-    let now = context.host.clock.wall();
-    let (cut, mut kept): (Vec<Tail>, Vec<Tail>) = kept
-        .into_values()
-        .partition(|tail| lacks_wanted_lines(tail, args.since, now));
-    kept.extend(complete(context, client, cut, &known, BYTES_MAX - bytes).await);
-    outputs.extend(
-        kept.into_iter()
-            .map(|tail| Output::from((tail.pod, tail.container, tail.lines))),
-    );
+    for (reason, runs) in runs_by_reason {
+        context.terminal.warning(&gap_warning(runs, &reason));
+    }
     // Lines of one moment stay in this order.
     outputs.sort_by(|a, b| (&a.pod, &a.container).cmp(&(&b.pod, &b.container)));
     Ok((outputs, failures))
 }
 
-/// Whether lines were cut off a run that may be younger than `since`.
-fn lacks_wanted_lines(tail: &Tail, since: Option<Duration>, now: WallTime) -> bool {
-    let first_word = tail.lines.split(u8::is_ascii_whitespace).next();
-    let begin = first_word.and_then(|word| std::str::from_utf8(word).ok()?.parse::<WallTime>().ok());
-    let age = begin.and_then(|begin| (now - begin).to_std().ok());
-    tail.cut && since.is_none_or(|since| age.unwrap_or_default() <= since)
-}
-
-/// Reads cut runs again, up to `room` bytes in all, and warns if any stay cut. The call for logs waits for a slow archive,
-/// while the call for retained logs does not.
-async fn complete(
-    context: &CommandContext,
-    client: &Client,
-    mut tails: Vec<Tail>,
-    known: &BTreeSet<Run>,
-    room: usize,
-) -> Vec<Tail> {
-    let requests: Vec<_> = tails.iter().map(|tail| options_for_run(tail, known)).collect();
-    let reading = stream::iter(requests).map(|options| async move {
-        let began = context.host.clock.instant();
-        let lines = match options {
-            Some(options) => read(client, options).await.unwrap_or_default(),
-            None => Bytes::new(),
-        };
-        (lines, context.host.clock.instant() - began)
-    });
-    fill_in(&mut tails, reading.buffered(ARCHIVE_READERS_MAX), room).await;
-    if let Some(warning) = cut_warning(&tails) {
-        context.terminal.warning(&warning);
+/// The wanted runs that are retained, or that are the present ones of these pods.
+fn known_runs<'a>(kept: Vec<Tail>, pods: &'a [Arc<Pod>], args: &Args) -> BTreeMap<Run, Known<'a>> {
+    let mut runs = BTreeMap::<Run, Known<'a>>::new();
+    for tail in kept {
+        let run = (tail.pod_uid.clone(), tail.container.clone(), tail.run);
+        runs.entry(run).or_default().tail = Some(tail);
     }
-    tails
-}
-
-/// Gives each run its whole output, until one does not fit or the archive hangs. `reads` has the lines and the duration of each read.
-async fn fill_in(
-    tails: &mut [Tail],
-    mut reads: impl Stream<Item = (Bytes, Duration)> + Unpin,
-    mut room: usize,
-) {
-    for tail in tails {
-        let (lines, duration) = reads.next().await.unwrap_or_default();
-        let is_whole = extends(&lines, tail);
-        if is_whole && lines.len() <= room {
-            room -= lines.len();
-            (tail.lines, tail.cut) = (lines, false);
-        } else if is_whole || duration >= ARCHIVE_STALL {
-            break;
+    for pod in pods {
+        for run in last_runs(pod) {
+            runs.entry(run).or_default().pod = Some(&**pod);
         }
     }
+    runs.retain(|run, _| args.container.as_ref().is_none_or(|wanted| *wanted == run.1));
+    runs
 }
 
-/// One warning for all runs that are cut, because a wide Job has thousands.
-fn cut_warning(tails: &[Tail]) -> Option<String> {
-    let cut = tails.iter().filter(|tail| tail.cut);
-    let more = cut.clone().count().saturating_sub(RUNS_NAMED_MAX);
-    let mut names: Vec<String> = cut
-        .take(RUNS_NAMED_MAX)
-        .map(|tail| format!("{}/{} run {}", tail.pod, tail.container, tail.run))
-        .collect();
-    names.extend((more > 0).then(|| format!("and {more} more")));
-    (!names.is_empty()).then(|| {
-        format!(
-            "only the last lines are included of {}: the rest was not archived, is too large or did not arrive",
-            names.join(", ")
-        )
-    })
-}
-
-/// The request for the whole output of a run. Only the last two runs of a container can be requested.
-fn options_for_run(tail: &Tail, known: &BTreeSet<Run>) -> Option<LogOptions> {
-    let run = |number: u32| (tail.pod_uid.clone(), tail.container.clone(), number);
-    let later_runs = known
-        .range(run(tail.run.saturating_add(1))..=run(u32::MAX))
-        .count();
-    (later_runs <= 1).then(|| LogOptions {
-        previous: later_runs == 1,
-        timestamps: true,
-        ..LogOptions::of(&tail.namespace, &tail.pod, &tail.container)
-    })
-}
-
-/// Whether `lines` are more of the same run. A request names no uid, so a newer pod of that name may have answered.
-fn extends(lines: &[u8], tail: &Tail) -> bool {
-    lines.len() > tail.lines.len() && lines.ends_with(&tail.lines)
+/// One warning for many runs, because a wide Job has thousands.
+fn gap_warning(mut runs: Vec<String>, reason: &str) -> String {
+    let more = runs.len().saturating_sub(RUNS_NAMED_MAX);
+    runs.sort();
+    runs.truncate(RUNS_NAMED_MAX);
+    runs.extend((more > 0).then(|| format!("and {more} more")));
+    format!("{}: the output is incomplete: {reason}", runs.join(", "))
 }
 
 /// Why there is no output of some of a pod's containers.
@@ -305,13 +240,38 @@ fn last_runs(pod: &Pod) -> impl Iterator<Item = Run> {
     })
 }
 
-async fn read(client: &Client, options: LogOptions) -> Result<Bytes, ApiError> {
-    let mut output = client.logs(options).await?;
+/// The output of a run; `None` if the server is too old to be asked for it.
+async fn read(
+    context: &CommandContext,
+    client: &Client,
+    (uid, container, run): &Run,
+    known: &Known<'_>,
+    args: &Args,
+) -> Result<Option<Bytes>, ApiError> {
+    let options = LogOptions {
+        timestamps: true,
+        since_seconds: args.since_seconds(),
+        ..LogOptions::of(context.namespace(), known.pod_name(), container)
+    };
+    let mut output = if let Some(pod) = known.pod {
+        container_runs::open(client, options, uid, pod.metadata().creation_timestamp, *run).await?
+    } else {
+        let request = RunLogsRequest {
+            logs: Some(options.into()),
+            pod_uid: uid.clone(),
+            run: *run,
+            pod_created_at: None,
+        };
+        match client.run_logs(request).await {
+            Err(error) if container_runs::may_be_old_server(&error) => return Ok(None),
+            opened => opened?,
+        }
+    };
     let mut lines = BytesMut::new();
     while let Some(piece) = output.next().await? {
         lines.extend_from_slice(&piece);
     }
-    Ok(lines.freeze())
+    Ok(Some(lines.freeze()))
 }
 
 /// A line, and which output it is from.
@@ -397,50 +357,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cut_run_is_requested_again_and_only_its_own_output_is_accepted() {
-        let tail = |run| Tail {
-            pod_uid: "u".into(),
-            run,
-            lines: "2026-01-01T00:00:00Z end\n".into(),
-            cut: true,
-            ..Tail::default()
-        };
-        let now: WallTime = "2026-01-01T00:00:10Z".parse().unwrap();
-        let lacks = |since: Option<u64>| lacks_wanted_lines(&tail(0), since.map(Duration::from_secs), now);
-        assert_eq!([None, Some(11), Some(9)].map(lacks), [true, true, false]);
-        let runs = [("u", 0), ("u", 1), ("u", 2), ("v", 3)];
-        let known = BTreeSet::from(runs.map(|(uid, run)| (uid.to_owned(), String::new(), run)));
-        let previous = |run| options_for_run(&tail(run), &known).map(|options| options.previous);
-        assert_eq!([0, 1, 2].map(previous), [None, Some(true), Some(false)]);
-        assert!(extends(b"more\n2026-01-01T00:00:00Z end\n", &tail(0)));
-        assert!(!extends(b"more\n2026-01-02T00:00:00Z end\n", &tail(0)));
-        assert!(!extends(&tail(0).lines, &tail(0)));
-    }
-
-    #[tokio::test]
-    async fn reading_ends_at_a_run_that_does_not_fit_or_hangs() {
-        for last in [("more than there is room for, end", 0), ("end", 8)] {
-            let mut tails = [0, 1, 2, 3, 4].map(|run| Tail {
-                pod: "p".into(),
-                container: "c".into(),
-                run,
-                lines: "end".into(),
-                cut: true,
-                ..Tail::default()
-            });
-            // Neither a run that was not archived nor a slow download ends the reading.
-            let reads = [("end", 0), ("the end", 60), last, ("the end", 0), ("the end", 0)];
-            let reads = reads.map(|(lines, seconds)| (Bytes::from(lines), Duration::from_secs(seconds)));
-            let mut reads = stream::iter(reads);
-            fill_in(&mut tails, &mut reads, 30).await;
-            assert_eq!(reads.count().await, 2, "{last:?}");
-            let warning = cut_warning(&tails).unwrap();
-            assert!(
-                warning.contains("of p/c run 0, p/c run 2, p/c run 3, and 1 more:"),
-                "{warning}"
-            );
-            assert_eq!(cut_warning(&tails[1..2]), None);
-        }
+    fn one_warning_names_the_first_runs() {
+        let runs = ["d", "c", "b", "a"].map(str::to_owned).to_vec();
+        assert_eq!(
+            gap_warning(runs, "why"),
+            "a, b, c, and 1 more: the output is incomplete: why"
+        );
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! `bosun logs` for a pod that is gone: the logs that the servers have retained.
 
 use crate::command_context::CommandContext;
+use crate::verbs::container_runs;
 use anyhow::Result;
 use bosun_client::Client;
 use bosun_proto::api::Tail;
@@ -15,7 +16,7 @@ use super::DEFAULT_CONTAINER;
 /// containers ended.
 pub(super) async fn pod(context: &CommandContext, client: &Client, name: &str) -> Result<Option<Pod>> {
     let key = Key::new(Kind::Pod, context.namespace(), name);
-    let retained_logs = client.retained_logs(&key, "").await?.tails;
+    let retained_logs = container_runs::retained(client, &key, "").await?.tails;
     if retained_logs.is_empty() {
         return Ok(None);
     }
@@ -38,17 +39,12 @@ fn last_runs(retained_logs: &[Tail]) -> BTreeMap<&str, &Tail> {
 /// Says that a pod is gone, and how its containers ended.
 pub(super) fn describe_end(name: &str, retained_logs: &[Tail]) -> String {
     let ends = last_runs(retained_logs).into_iter().map(|(container, tail)| {
-        let cut = if tail.cut {
-            ", and only its last lines are shown unless an archive returns the rest"
-        } else {
-            ""
-        };
         if tail.reason.is_empty() {
             // Only the object store still has its output.
             return format!("how {container} ended is not known any more");
         }
         format!(
-            "{container} ended with exit code {} ({}){cut}",
+            "{container} ended with exit code {} ({})",
             tail.exit_code, tail.reason
         )
     });
@@ -111,7 +107,7 @@ mod tests {
         ];
         assert_eq!(
             describe_end("x", &retained_logs),
-            "pod x is gone; a ended with exit code 3 (Error), and only its last lines are shown unless an archive returns the rest; b ended with exit code 4 (Error)"
+            "pod x is gone; a ended with exit code 3 (Error); b ended with exit code 4 (Error)"
         );
         let spec = pod_from_logs(&retained_logs).spec.unwrap();
         let names: Vec<_> = spec.containers.iter().map(|container| &*container.name).collect();

@@ -2,6 +2,7 @@
 
 mod all_runs;
 mod deleted_pod;
+mod gaps;
 mod past_run;
 mod search;
 
@@ -120,6 +121,11 @@ impl Args {
         self.all || (is_owner && !self.grep.is_empty() && !asks_for_part)
     }
 
+    fn since_seconds(&self) -> Option<i64> {
+        self.since
+            .map(|since| i64::try_from(since.as_secs().max(1)).unwrap_or(i64::MAX))
+    }
+
     fn options(&self, pod: &Pod, container: &str) -> LogOptions {
         let by_label = (self.selector.is_some() && self.grep.is_empty()).then_some(TAIL_BY_LABEL);
         let metadata = pod.metadata();
@@ -128,9 +134,7 @@ impl Args {
             previous: self.previous,
             tail_lines: self.tail.or(by_label).filter(|lines| *lines >= 0),
             timestamps: self.timestamps,
-            since_seconds: self
-                .since
-                .map(|since| i64::try_from(since.as_secs().max(1)).unwrap_or(i64::MAX)),
+            since_seconds: self.since_seconds(),
             ..LogOptions::of(&metadata.namespace, &metadata.name, container)
         }
     }
@@ -311,7 +315,16 @@ async fn show(
     let mut failed = false;
     let search = Search::new(&args.grep);
     while let Some((name, chunk)) = receiver.recv().await {
-        match chunk.map(|bytes| search.keep(bytes)) {
+        let chunk = chunk.map(|bytes| {
+            let (lines, reasons) = gaps::split_off(&bytes);
+            for reason in reasons {
+                context
+                    .terminal
+                    .warning(&format!("{name}: the output is incomplete: {reason}"));
+            }
+            search.keep(lines)
+        });
+        match chunk {
             Ok(bytes) if bytes.is_empty() => {}
             Ok(bytes) if prefixed => {
                 let prefix = context.terminal.paint(Colour::Cyan, &format!("{name} | "));

@@ -3,6 +3,7 @@
 use super::deleted_pod::{describe_end, pod_from_logs};
 use crate::command_context::CommandContext;
 use crate::output::names::reference;
+use crate::verbs::container_runs;
 use bosun_client::{ApiError, Client};
 use bosun_proto::api::{FindJobRecordsRequest, Tail};
 use bosun_proto::core_v1::Pod;
@@ -33,7 +34,7 @@ pub(super) async fn pods(
     controller: &Key,
 ) -> Result<Option<Vec<Arc<Pod>>>, ApiError> {
     let mut by_pod: BTreeMap<String, Vec<Tail>> = BTreeMap::new();
-    for tail in client.retained_logs(controller, "").await?.tails {
+    for tail in container_runs::retained(client, controller, "").await?.tails {
         by_pod.entry(tail.pod_uid.clone()).or_default().push(tail);
     }
     let mut pods: Vec<Vec<Tail>> = by_pod.into_values().collect();
@@ -59,11 +60,21 @@ pub(super) async fn pods(
 }
 
 /// The keys and uids of the latest Jobs of a CronJob that are deleted.
-pub(super) async fn deleted_jobs(client: &Client, owner: &Key, present: &[Object]) -> Vec<(Key, String)> {
+pub(super) async fn deleted_jobs(
+    context: &CommandContext,
+    client: &Client,
+    owner: &Key,
+    present: &[Object],
+) -> Vec<(Key, String)> {
     if owner.kind != Kind::CronJob {
         return Vec::new();
     }
     let runs = records(client, owner, RUNS_MAX).await.into_iter();
+    if runs.len() == RUNS_MAX as usize {
+        context.terminal.warning(&format!(
+            "only the last {RUNS_MAX} runs are included; `bosun logs job/NAME` shows an earlier one"
+        ));
+    }
     let runs = runs.map(|run| (key_of(&run), run.metadata.unwrap_or_default().uid));
     runs.filter(|(_, uid)| present.iter().all(|job| job.metadata().uid != *uid))
         .collect()

@@ -2,18 +2,21 @@
 //! after a broken connection.
 
 use super::progress::Source;
+use crate::verbs::container_runs;
 use bosun_client::{ApiError, Client, LogOptions};
+use bosun_core::kinds::pod::new_lines::{NewLines, NewOutput};
+use bosun_proto::cursor::RunPosition;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc};
 
-/// How many containers are read at once; the others wait, and lose nothing, since output is kept.
+/// How many containers are read at once. The output of the others waits on their nodes.
 const STREAMS_MAX: usize = 64;
 /// How many chunks may wait to be shown; a full queue slows the reading down, never the containers.
 const CHUNKS_WAITING_MAX: usize = 256;
-/// How often a broken stream is opened again.
+/// How often in a row a stream may break without new lines.
 const ATTEMPTS_MAX: usize = 5;
 /// The pause before that.
 const PAUSE: Duration = Duration::from_millis(300);
@@ -27,6 +30,8 @@ const LAST_LINE_BYTES_MAX: usize = 500;
 pub(super) enum PrintedLines {
     /// More output.
     Chunk(Source, Bytes),
+    /// Output is missing here, for this reason.
+    Gap(Source, String),
     /// There is no more.
     Ended(Source),
 }
@@ -87,55 +92,75 @@ impl Readers {
 }
 
 async fn read(client: &Client, source: &Source, sender: &mpsc::Sender<PrintedLines>) {
-    let mut seen = 0;
-    for _ in 0..ATTEMPTS_MAX {
-        match copy(client, source, sender, &mut seen).await {
-            Ok(()) => return,
-            Err(error) if error.is_not_found() => return,
-            Err(error) => {
-                tracing::debug!(pod = source.pod, %error, "output broke, opening it again");
-                tokio::time::sleep(PAUSE).await;
-            }
+    let (mut position, mut attempts) = (RunPosition::default(), 0);
+    loop {
+        let before = position;
+        let Err(error) = copy(client, source, sender, &mut position).await else {
+            return;
+        };
+        // An older server says this of a deleted pod that wrote nothing.
+        if error.is_not_found() && position.lines == 0 {
+            return;
         }
+        attempts = if position == before { attempts + 1 } else { 1 };
+        if attempts == ATTEMPTS_MAX {
+            // The run may have ended before.
+            drop(
+                sender
+                    .send(PrintedLines::Gap(source.clone(), error.to_string()))
+                    .await,
+            );
+            return;
+        }
+        tracing::debug!(pod = source.pod, %error, "output broke, opening it again");
+        tokio::time::sleep(PAUSE).await;
     }
-    tracing::warn!(
-        pod = source.pod,
-        container = source.container,
-        "its output cannot be read to the end"
-    );
 }
 
-/// Copies the output from its beginning, without the bytes that were `seen` before.
+/// Copies the output after `position`, and advances the position.
 async fn copy(
     client: &Client,
     source: &Source,
     sender: &mpsc::Sender<PrintedLines>,
-    seen: &mut usize,
+    position: &mut RunPosition,
 ) -> Result<(), ApiError> {
     let options = LogOptions {
         follow: !source.previous,
         previous: source.previous,
+        timestamps: true,
         ..LogOptions::of(&source.namespace, &source.pod, &source.container)
     };
-    let mut stream = client.logs(options).await?;
-    let mut skip = *seen;
-    while let Some(mut chunk) = stream.next().await? {
-        let skipped = skip.min(chunk.len());
-        skip -= skipped;
-        let fresh = chunk.split_off(skipped);
-        if fresh.is_empty() {
-            continue;
+    let mut stream = container_runs::open(
+        client,
+        options,
+        &source.uid,
+        source.created,
+        source.run.unsigned_abs(),
+    )
+    .await?;
+    let mut lines = NewLines::after(*position);
+    loop {
+        let chunk = stream.next().await?;
+        let new = match &chunk {
+            Some(chunk) => lines.push(chunk),
+            None => lines.finish(),
+        };
+        for output in new {
+            let told = match output {
+                NewOutput::Lines(text, last) => {
+                    *position = last;
+                    PrintedLines::Chunk(source.clone(), text.into())
+                }
+                NewOutput::Gap(reason) => PrintedLines::Gap(source.clone(), reason),
+            };
+            if sender.send(told).await.is_err() {
+                return Ok(());
+            }
         }
-        *seen += fresh.len();
-        if sender
-            .send(PrintedLines::Chunk(source.clone(), fresh))
-            .await
-            .is_err()
-        {
+        if chunk.is_none() {
             return Ok(());
         }
     }
-    Ok(())
 }
 
 /// The last lines of each pod.

@@ -31,6 +31,8 @@ pub(super) struct Source {
     pub(super) namespace: String,
     /// Its name.
     pub(super) pod: String,
+    /// When it was created.
+    pub(super) created: Option<Time>,
     /// The container.
     pub(super) container: String,
     /// Which run of the container: how often it was restarted before.
@@ -48,6 +50,8 @@ pub(super) struct Progress {
     objects: BTreeMap<String, Object>,
     gone: BTreeSet<String>,
     shown: BTreeSet<(String, String, i32)>,
+    /// The uids of the pods whose output has a gap.
+    gaps: BTreeSet<String>,
     /// Something in the files was not applied.
     is_incomplete: bool,
     /// Something in the files was not applied that the run would have waited for.
@@ -110,10 +114,11 @@ impl Progress {
         let root = self.root_of(uid);
         let needed =
             root.is_some_and(|root| root == *uid || self.work().any(|work| work.metadata().uid == root));
-        if needed || !self.gone.remove(uid) {
+        if needed || (self.gaps.contains(uid) && self.needs_output(uid)) || !self.gone.remove(uid) {
             return false;
         }
         self.objects.remove(uid);
+        self.gaps.remove(uid);
         self.shown.retain(|(pod, _, _)| pod != uid);
         true
     }
@@ -206,6 +211,24 @@ impl Progress {
         start_failure(pods, now)
     }
 
+    /// Notes that output of a pod is missing.
+    pub(super) fn add_gap(&mut self, uid: &str) {
+        self.gaps.insert(uid.to_owned());
+    }
+
+    /// Whether a gap in the output of this pod fails the run. It does not if the pod has failed, was lost with its node or was deleted
+    /// before its end: then another pod does the work, or the run fails anyway.
+    pub(super) fn needs_output(&self, uid: &str) -> bool {
+        let pod = self.objects.get(uid).and_then(Pod::from_object);
+        !self.is_over(uid)
+            || pod.is_some_and(|pod| kinds::pod::status(pod).phase == kinds::pod::phase::SUCCEEDED)
+    }
+
+    /// Whether a gap fails the run.
+    pub(super) fn lacks_output(&self) -> bool {
+        self.gaps.iter().any(|uid| self.needs_output(uid))
+    }
+
     /// Whether everything in the files was applied, and all work has ended well.
     pub(super) fn has_succeeded(&self) -> bool {
         let mut work = self.work();
@@ -277,14 +300,16 @@ fn sources(pod: &Pod, shown: &BTreeSet<(String, String, i32)>) -> Vec<Source> {
             uid: metadata.uid.clone(),
             namespace: metadata.namespace.clone(),
             pod: metadata.name.clone(),
+            created: metadata.creation_timestamp,
             container: container.name.clone(),
             run,
             previous,
         };
         let is_new = |run: i32| !shown.contains(&(metadata.uid.clone(), container.name.clone(), run));
-        if run > 0 && is_new(run - 1) {
-            sources.push(source(run - 1, true));
-        }
+        // Of a container that is seen for the first time, only the last two runs are shown.
+        let last_shown = (0..run).rfind(|earlier| !is_new(*earlier));
+        let first = last_shown.map_or((run - 1).max(0), |last| last + 1);
+        sources.extend((first..run).map(|earlier| source(earlier, true)));
         if pod_problems::has_begun(container) && is_new(run) {
             sources.push(source(run, false));
         }

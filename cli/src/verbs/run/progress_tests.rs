@@ -187,6 +187,7 @@ fn each_run_of_a_container_is_shown_once() {
     assert_eq!(shown(pod("p", Some("j"), status("running", 1))), "1");
     // Two restarts between two looks: the last run is read, and the one before it.
     assert_eq!(shown(pod("p", Some("j"), status("running", 3))), "2p 3");
+    assert_eq!(shown(pod("p", Some("j"), status("running", 6))), "4p 5p 6");
     assert_eq!(shown(pod("other", None, status("running", 0))), "");
 }
 
@@ -215,4 +216,24 @@ fn what_grows_without_end_is_forgotten_when_it_is_gone() {
     assert!(!forgets(cron));
     assert!(forgets(job("cron-1", Some("cron"), json!({}))));
     assert!(forgets(pod("foreign", Some("other"), json!({}))));
+}
+
+#[test]
+fn a_gap_fails_the_run_unless_its_pod_has_to_be_replaced() {
+    for (phase, kind, fails) in [
+        ("Running", ChangeKind::Modified, true),
+        ("Succeeded", ChangeKind::Deleted, true),
+        ("Failed", ChangeKind::Modified, false),
+        ("Running", ChangeKind::Deleted, false),
+    ] {
+        let mut progress = Progress::default();
+        let object = pod("p", None, json!({"phase": phase}));
+        progress.add_gap(&object.metadata().uid);
+        progress.observe(&Change {
+            kind,
+            object: object.clone(),
+        });
+        progress.forget(&object);
+        assert_eq!(progress.lacks_output(), fails, "{phase}");
+    }
 }

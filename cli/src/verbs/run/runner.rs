@@ -27,7 +27,9 @@ const CHANGES_WAITING_MAX: usize = 1_024;
 /// How often the status block is redrawn.
 const REDRAW: Duration = Duration::from_millis(100);
 /// How long to wait for more output once the work is done. The time starts again with each piece that arrives.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
+/// The same if only the output of failed or lost pods is left, whose node may be dead.
+const DRAIN_FAILED_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How a run ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -138,9 +140,9 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// Whether everything in the files was applied, and all work succeeded.
+    /// Whether everything in the files was applied, all work succeeded, and its output was shown.
     pub(super) fn has_succeeded(&self) -> bool {
-        self.progress.has_succeeded()
+        self.progress.has_succeeded() && !self.progress.lacks_output()
     }
 
     /// What was applied, as far as it is still there.
@@ -360,11 +362,31 @@ impl<'a> Runner<'a> {
     }
 
     fn print(&mut self, told: PrintedLines) -> Result<()> {
-        let PrintedLines::Chunk(source, bytes) = told else {
-            return Ok(());
-        };
-        self.last_lines.push(&source.pod, &bytes);
-        self.show.output(&self.name(&source), &bytes)
+        match told {
+            PrintedLines::Chunk(source, bytes) => {
+                self.last_lines.push(&source.pod, &bytes);
+                self.show.output(&self.name(&source), &bytes)?;
+            }
+            PrintedLines::Gap(source, reason) => self.tell_gap(&source, &reason),
+            PrintedLines::Ended(_) => {}
+        }
+        Ok(())
+    }
+
+    fn tell_gap(&mut self, source: &Source, reason: &str) {
+        self.progress.add_gap(&source.uid);
+        self.show.clear();
+        let name = self.name(source);
+        self.context
+            .terminal
+            .warning(&format!("{name}: the output is incomplete: {reason}"));
+    }
+
+    /// The runs of ended pods that are still being read.
+    fn unread(&self) -> impl Iterator<Item = &Source> {
+        self.readers
+            .open()
+            .filter(|source| self.progress.is_over(&source.uid))
     }
 
     /// The pod's name; with the container's, where it has several.
@@ -387,18 +409,25 @@ impl<'a> Runner<'a> {
                 });
             }
         }
-        while self
-            .readers
-            .open()
-            .any(|source| self.progress.is_over(&source.uid))
-        {
-            let Ok(told) = tokio::time::timeout(DRAIN_TIMEOUT, self.readers.next()).await else {
-                self.context
-                    .terminal
-                    .warning("the last output did not arrive in time");
-                break;
+        while self.unread().next().is_some() {
+            let is_needed = self
+                .unread()
+                .any(|source| self.progress.needs_output(&source.uid));
+            let limit = if is_needed {
+                DRAIN_TIMEOUT
+            } else {
+                DRAIN_FAILED_TIMEOUT
+            };
+            let told = tokio::select! {
+                told = self.readers.next() => told,
+                () = tokio::time::sleep(limit) => break,
+                () = self.stop.requested() => break,
             };
             self.print(told)?;
+        }
+        let late: Vec<Source> = self.unread().cloned().collect();
+        for source in &late {
+            self.tell_gap(source, "its end did not arrive in time");
         }
         self.show.status(&self.progress, self.context.now());
         Ok(())
@@ -416,6 +445,9 @@ impl<'a> Runner<'a> {
         print_lines(summary.table.iter().cloned())?;
         for failure in &summary.failures {
             self.context.terminal.error(failure);
+        }
+        if self.progress.lacks_output() {
+            self.context.terminal.error("the output above is incomplete; write large results to a claim, or use `bosun run -i -- COMMAND`");
         }
         Ok(())
     }

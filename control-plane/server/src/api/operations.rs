@@ -110,6 +110,12 @@ impl Operations {
         Ok(self.authorization.revocation().limit(chunks))
     }
 
+    /// The output of exactly one run.
+    pub(super) async fn logs_of_run(&self, request: api::RunLogsRequest) -> Result<Chunks, Refusal> {
+        let chunks = self.parts.logs.open_run(request).await?;
+        Ok(self.authorization.revocation().limit(chunks))
+    }
+
     /// Waits until the output of a container can be followed.
     pub(super) async fn until_started(&self, request: &api::LogsRequest) -> Result<(), Refusal> {
         let mut revocation = self.authorization.revocation();

@@ -40,6 +40,7 @@ pub(crate) struct RecordFiles<R> {
     next_number: u64,
     /// An earlier write failed, and that was logged.
     failing: bool,
+    complete_since: Option<WallTime>,
     records: PhantomData<fn() -> R>,
 }
 
@@ -94,6 +95,7 @@ impl<R: FileRecord> RecordFiles<R> {
             files: VecDeque::new(),
             next_number: 0,
             failing: false,
+            complete_since: None,
             records: PhantomData,
         };
         // The folder does not exist before the first write.
@@ -127,12 +129,23 @@ impl<R: FileRecord> RecordFiles<R> {
                 }
             }
         }
+        store.complete_since = store.files.front().map(|file| file.begun);
         store
+    }
+
+    /// Records from before this time may have been removed or not stored. `None` if there were no files at the start, and no record
+    /// was lost since.
+    pub(crate) fn complete_since(&self) -> Option<WallTime> {
+        self.complete_since
     }
 
     /// Stores records. If the disk fails, they are lost.
     pub(crate) fn keep(&mut self, records: &[R], now: WallTime) {
-        if self.limits.bytes == 0 || records.is_empty() {
+        if records.is_empty() {
+            return;
+        }
+        if self.limits.bytes == 0 {
+            self.complete_since = Some(now);
             return;
         }
         match self.try_keep(records, now) {
@@ -144,6 +157,7 @@ impl<R: FileRecord> RecordFiles<R> {
                     tracing::warn!(%directory, %error, "cannot keep records of ended containers or Jobs");
                 }
                 self.failing = true;
+                self.complete_since = Some(now);
             }
         }
     }
@@ -207,6 +221,10 @@ impl<R: FileRecord> RecordFiles<R> {
         };
         let extents: Vec<_> = self.files.iter().map(RecordFile::extent).collect();
         let surplus = self.limits.surplus(&extents, more, free, now);
+        if surplus > 0 {
+            let oldest = self.files.get(surplus).map_or(now, |file| file.begun);
+            self.complete_since = self.complete_since.max(Some(oldest));
+        }
         for file in self.files.drain(..surplus) {
             match self.disk.remove(&file.path) {
                 Ok(()) => {}

@@ -16,18 +16,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_core::refusal::Refusal;
-use bosun_host::Host;
+use bosun_host::{Host, WallTime};
 use bosun_proto::api::{FindTailsRequest, FindTailsResponse, LogsRequest, Tail as RetainedLog};
 use bytes::Bytes;
-use futures::FutureExt as _;
-use futures::future::{self, BoxFuture};
+use futures::stream::{self, BoxStream};
+use futures::{FutureExt as _, StreamExt as _, future};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
 pub use archive::Archive;
 pub(crate) use peer_servers::{PeerChannel, PeerServers};
-pub(crate) use selection::FOUND_BYTES_MAX;
+pub(crate) use selection::{FOUND_BYTES_MAX, marked_lines};
 
 use crate::record_files::{RecordStore, Retention};
 
@@ -36,13 +36,14 @@ const SWEEP_INTERVAL: Duration = Duration::from_mins(10);
 /// How many whole outputs a server receives at once. Each is in memory until the object store has it.
 const WHOLE_MAX: usize = 4;
 
-/// Selected lines, which may still be on their way from the archive.
-pub(crate) type PendingLines = BoxFuture<'static, Result<Bytes, Refusal>>;
+/// Selected lines, which may still be on their way from a node or the archive.
+pub(crate) type PendingLines = BoxStream<'static, Result<Bytes, Refusal>>;
 
 /// The retained logs of the cluster, from the point of view of one server. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct RetainedLogs {
     host: Host,
+    started: WallTime,
     others: PeerServers,
     archive: Option<Archive>,
     store: Arc<RecordStore<RetainedLog>>,
@@ -60,6 +61,7 @@ impl RetainedLogs {
     ) -> Self {
         Self {
             store: Arc::new(RecordStore::new(&host, directory, limits)),
+            started: host.clock.wall(),
             host,
             others,
             archive,
@@ -180,14 +182,20 @@ impl RetainedLogs {
         found
     }
 
-    /// The retained output that a request selects; `None` if no such pod is known. Reads the given `run` or, without
-    /// one, the latest. Returns before a download has ended, because clients wait only 30 s for a response to begin.
-    pub(crate) async fn read(
+    /// Whether the output of a run that ended at this time may have been retained and be gone. Otherwise a run without retained output
+    /// has succeeded and written nothing, or its node has not delivered it yet.
+    pub(crate) async fn may_have_dropped(&self, ended: WallTime) -> bool {
+        let since = self.store.with(|files| files.complete_since()).await;
+        ended <= since.flatten().unwrap_or(self.started)
+    }
+
+    /// The given `run` of the requested container or, without one, the latest; `None` if that is not known.
+    pub(crate) async fn find_run(
         &self,
         request: &LogsRequest,
         pod_uid: &str,
         run: Option<u32>,
-    ) -> Result<Option<PendingLines>, Refusal> {
+    ) -> Result<Option<RetainedLog>, Refusal> {
         let namespace = match request.namespace.as_str() {
             "" => "default",
             name => name,
@@ -202,31 +210,33 @@ impl RetainedLogs {
         if retained_logs.is_empty() {
             return Ok(None);
         }
-        let Some(retained_log) = selection::choose_run(&retained_logs, request, run)? else {
-            return Ok(Some(future::ok(Bytes::new()).boxed()));
-        };
-        let last_lines = retained_log.lines.clone();
+        let silent = run.is_none().then(RetainedLog::default);
+        Ok(selection::choose_run(&retained_logs, request, run)?
+            .cloned()
+            .or(silent))
+    }
+
+    /// The output of a run that a request selects. If the archive fails, the last lines come, and then its error. Returns before a
+    /// download has ended, because clients wait only 30 s for a response to begin.
+    pub(crate) async fn read(&self, retained_log: &RetainedLog, request: &LogsRequest) -> PendingLines {
+        let (request, now) = (request.clone(), self.host.clock.wall());
+        let last_lines = marked_lines(retained_log);
         let download = match &self.archive {
-            Some(archive) if retained_log.cut => match archive.open(retained_log, FOUND_BYTES_MAX).await {
-                Err(problem) if last_lines.is_empty() => return Err(Refusal::Unavailable(problem)),
-                Err(problem) => Some(future::err(problem).boxed()),
-                Ok(download) => download,
-            },
+            Some(archive)
+                if retained_log.cut && selection::selects_first_line(&last_lines, &request, now) =>
+            {
+                let opened = archive.open(retained_log, FOUND_BYTES_MAX).await;
+                opened.unwrap_or_else(|problem| Some(future::err(problem).boxed()))
+            }
             _ => None,
         };
         let download = download.unwrap_or_else(|| future::ok(last_lines.clone()).boxed());
-        let (request, now) = (request.clone(), self.host.clock.wall());
-        let selected = download.map(move |whole| match whole {
-            Err(problem) if last_lines.is_empty() => Err(Refusal::Unavailable(problem)),
-            Err(problem) => {
-                tracing::warn!(
-                    problem,
-                    "cannot read output from the object store; the client gets only the last lines"
-                );
-                Ok(selection::select_lines(&last_lines, &request, now))
-            }
-            Ok(whole) => Ok(selection::select_lines(&whole, &request, now)),
+        let selected = download.map(move |whole| {
+            let lines = selection::select_lines(whole.as_ref().unwrap_or(&last_lines), &request, now);
+            let mut chunks = vec![Ok(lines)];
+            chunks.extend(whole.err().map(|problem| Err(Refusal::Unavailable(problem))));
+            stream::iter(chunks)
         });
-        Ok(Some(selected.boxed()))
+        selected.flatten_stream().boxed()
     }
 }

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use bosun_core::refusal::Refusal;
 use bosun_host::WallTime;
-use bosun_proto::Time;
 use bosun_proto::api::{FindTailsRequest, FindTailsResponse, LogsRequest, Tail as RetainedLog};
+use bosun_proto::{Time, output_gap};
 use bytes::Bytes;
 
 /// The most output in one answer, in bytes.
@@ -41,9 +41,10 @@ pub(super) fn merge(answers: Vec<FindTailsResponse>, wanted: &FindTailsRequest) 
             retained_log.container.clone(),
             retained_log.run,
         );
-        // A restarted agent may send a run again, with fewer lines.
+        // A restarted agent may send a run again, with fewer lines. A run that could not be read at first comes as a cut one.
         let known = runs.get(&run);
-        if known.is_none_or(|known| known.lines.len() < retained_log.lines.len()) {
+        let worth = |run: &RetainedLog| (run.lines.len(), !run.cut);
+        if known.is_none_or(|known| worth(known) < worth(&retained_log)) {
             runs.insert(run, retained_log);
         }
     }
@@ -113,6 +114,30 @@ pub(super) fn choose_run<'a>(
         )));
     };
     Ok(Some(retained_log))
+}
+
+/// The lines of a run, after a gap mark if they are only the last ones.
+pub(crate) fn marked_lines(retained_log: &RetainedLog) -> Bytes {
+    if !retained_log.cut {
+        return retained_log.lines.clone();
+    }
+    let ended = retained_log.finished_at.unwrap_or_default().into();
+    let time = split_timestamp(&retained_log.lines).0.unwrap_or(ended);
+    let mark = output_gap::mark(
+        Some(time),
+        "neither the node nor an archive delivers it, and the servers keep at most the last 64 KiB",
+    );
+    [mark.as_bytes(), &retained_log.lines[..]].concat().into()
+}
+
+/// Whether a request selects the first of these lines.
+pub(super) fn selects_first_line(lines: &Bytes, request: &LogsRequest, now: WallTime) -> bool {
+    let unchanged = LogsRequest {
+        timestamps: true,
+        limit_bytes: None,
+        ..request.clone()
+    };
+    select_lines(lines, &unchanged, now).len() == lines.len()
 }
 
 /// The lines that a request selects.

@@ -57,7 +57,7 @@ impl<R: Runtime> Agent<R> {
         let finished = self.pods.outputs_to_remove(now);
         for uid in &finished {
             // Even if no server has it yet: running pods need the space more.
-            self.runtime.clean_up(Cleanup::Pod(Arc::clone(uid)));
+            self.log_uploads.remove_now(uid);
         }
         let pods = finished.len() + self.log_uploads.remove_waiting_pods();
         if pods > 0 {

@@ -103,6 +103,35 @@ pub async fn output_is_followed_to_the_end(rig: &mut Rig) {
     rig.ended().await;
 }
 
+pub async fn a_slow_follower_gets_each_line_or_a_gap(rig: &mut Rig) {
+    // 48 MB in few lines, which are quick to read.
+    let spec = rig.shell("p", "for i in $(seq 4000); do printf '%-12000s\\n' $i; done");
+    rig.start(&spec).await;
+    rig.started().await;
+    let request = LogRequest {
+        follow: true,
+        ..logs("p")
+    };
+    let mut stream = rig.runtime().logs(request).await.unwrap();
+    rig.ended().await;
+    let mut output = Vec::new();
+    while let Some(piece) = stream.recv().await {
+        output.extend_from_slice(&piece.unwrap());
+    }
+    let mut next = Some(1);
+    for line in String::from_utf8(output).unwrap().lines() {
+        if line.starts_with("bosun: output may be missing here") {
+            next = None;
+        } else {
+            let number: u32 = line.split(' ').next().unwrap().parse().unwrap();
+            assert_eq!(number, next.unwrap_or(number));
+            next = Some(number + 1);
+        }
+    }
+    // containerd may lose the very end.
+    assert!(next > Some(3000), "{next:?}");
+}
+
 pub async fn a_container_may_clean_up_and_is_killed_if_it_does_not_exit(rig: &mut Rig) {
     let wait = "while :; do sleep 0.1; done";
     for (pod, trap, signal, exit_code) in [

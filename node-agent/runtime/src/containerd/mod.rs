@@ -307,7 +307,7 @@ impl Engine for Containerd {
             .call(WORK_MAX, runtime.remove_container(request))
             .await?;
         let path = run_path(&self.logs_root, id);
-        for path in [rotated_path(&path), path] {
+        for path in logs::all_paths(path) {
             // An error is normal: most containers have no rotated file.
             drop(self.host.disk.remove(&path));
         }
@@ -337,7 +337,7 @@ impl Engine for Containerd {
         let rotated = rotated_path(&path);
         let renamed = match length(&path) {
             Ok(length) if length < FILE_BYTES_MAX => return,
-            Ok(_) => disk.rename(&path, &rotated),
+            Ok(_) => logs::rotate(disk, &path),
             // The file was rotated before, but containerd was not told: it still writes to the old file.
             Err(_) if length(&rotated).is_ok() => Ok(()),
             Err(_) => return,

@@ -21,9 +21,10 @@ pub(super) const FACTS: &str = "dev.bosun.facts";
 /// The mode of a container whose IPC namespace others can join.
 pub(super) const SHAREABLE: &str = "shareable";
 
-/// Docker rotates the output of a container at this size, and keeps two files.
+/// Docker rotates the output of a container at this size, and keeps three files. Docker does not say when it
+/// drops one, so only output that fills fewer than two is known to be whole.
 const LOG_SIZE_MAX: &str = "10m";
-const LOG_FILES: &str = "2";
+const LOG_FILES: &str = "3";
 
 /// The name of a container. Docker rejects duplicates, so a repeated request creates one container.
 pub(super) fn name(owner: &str, id: &ContainerId) -> String {

@@ -1,236 +1,193 @@
-//! Reads the output of a container from Docker. Docker selects the lines and adds their times.
+//! Reads the output of a container from Docker.
+//!
+//! Docker's own following skips files that were rotated while the reader was slow, and tells only its own log (`follow.go` of its
+//! log files). So this reader asks for the end of the log again and again. An [`Excerpt`] that has the last record of the one before
+//! it proves that nothing is missing.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use http::Method;
 use http_body_util::BodyExt;
-use hyper::body::Incoming;
 use serde_json::Value;
 use tokio::sync::mpsc;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::client::{ANSWER_MAX, DockerClient};
-use super::frames::{FramePiece, FrameSource, Frames};
+use super::frames::Frames;
+use super::log_excerpt::{Excerpt, Position};
+use crate::engine::StillRuns;
 use crate::error::{EngineError, StreamError};
-use crate::logs::filter::{LogFilter, LogRecord, Stream};
+use crate::logs::filter::LogFilter;
 use crate::logs::{CHUNKS_MAX, LogRequest, LogStream};
 
-/// How much output is sent on at once, in bytes, and how long to wait for that much: Docker sends line by line.
+/// How much output is sent on at once, in bytes.
 const CHUNK_BYTES: usize = 32 << 10;
-const GATHERING_MAX: Duration = Duration::from_millis(5);
-/// The content type of output in frames. Older versions of Docker do not send it; then only the container's
-/// configuration tells whether there are frames.
-const FRAMES: &str = "application/vnd.docker.multiplexed-stream";
+/// The size from which Docker rotates a file, in bytes: the `10m` of our request to create a container.
+const FILE_BYTES: usize = 10_000_000;
+/// How many of the last records a follower asks for, until it finds its position. `None` is all.
+const WINDOWS: [Option<usize>; 4] = [Some(8), Some(256), Some(8192), None];
+/// How many records are read before the requested last ones, so that the position counts all parts of a line of 4 MiB.
+const RECORDS_BEFORE_TAIL: usize = 256;
+/// The pause between two requests of a follower. It grows while the container is silent.
+const PAUSE_MIN: Duration = Duration::from_millis(20);
+const PAUSE_MAX: Duration = Duration::from_millis(500);
+/// The reason of a gap.
+const ROTATED: &str = "Docker keeps only the end of long output";
 
 /// Reads the output of a container.
 pub(super) async fn read(
     client: &DockerClient,
     handle: &str,
     request: &LogRequest,
+    runs: StillRuns,
 ) -> Result<LogStream, StreamError> {
-    let response = client.open(Method::GET, &path(handle, request), None).await?;
-    if !response.status().is_success() {
-        let message = format!("Docker does not send the output: {}", response.status());
-        return Err(EngineError::Refused(message).into());
-    }
-    let content_type = response.headers().get(http::header::CONTENT_TYPE);
-    let has_frames = if content_type.is_some_and(|content_type| content_type == FRAMES) {
-        true
-    } else {
-        let container = client.get(&format!("/containers/{handle}/json")).await?;
-        container.body.pointer("/Config/Tty") != Some(&Value::Bool(true))
-    };
+    let container = client
+        .get(&format!("/containers/{handle}/json"))
+        .await?
+        .success()?;
+    // Containers of earlier releases have two files.
+    let files = container.pointer("/HostConfig/LogConfig/Config/max-file");
+    let files = files.and_then(|files| files.as_str()?.parse::<usize>().ok());
     let (sender, chunks) = mpsc::channel(CHUNKS_MAX);
-    let reader = DockerLogReader {
-        frames: has_frames.then(Frames::default),
-        has_times: request.timestamps,
-        filter: LogFilter::new(&LogRequest {
-            // Docker has done that.
-            since: None,
-            ..request.clone()
-        }),
-        chunk: Vec::new(),
+    let mut reader = DockerLogReader {
+        client: client.clone(),
+        path: format!("/containers/{handle}/logs?stdout=1&stderr=1&timestamps=1"),
+        has_terminal: container.pointer("/Config/Tty") == Some(&Value::Bool(true)),
+        full_bytes: files.unwrap_or(2).saturating_sub(1) * FILE_BYTES,
+        filter: LogFilter::new(request),
+        position: None,
         sender,
     };
-    bosun_host::spawn(reader.send_all(response.into_body(), request.follow));
+    let tail = request.tail_lines.and_then(|lines| usize::try_from(lines).ok());
+    let is_followed = request.follow;
+    bosun_host::spawn(async move {
+        if let Err(error) = reader
+            .send_all(tail, Box::new(move || is_followed && runs()))
+            .await
+        {
+            // The client may have disconnected.
+            drop(reader.sender.send(Err(error.into())).await);
+        }
+    });
     Ok(chunks)
 }
 
-fn path(handle: &str, request: &LogRequest) -> String {
-    let tail = request
-        .tail_lines
-        .map_or_else(|| "all".to_owned(), |lines| lines.to_string());
-    let since = request.since.map(|since| since.format("%s.%9f").to_string());
-    format!(
-        "/containers/{handle}/logs?stdout=1&stderr=1&follow={}&timestamps={}&tail={tail}&since={}",
-        u8::from(request.follow),
-        u8::from(request.timestamps),
-        since.unwrap_or_default()
-    )
-}
-
 struct DockerLogReader {
-    /// Absent if the container has a terminal. Then Docker sends its output as it is.
-    frames: Option<Frames>,
-    /// Each record begins with its time.
-    has_times: bool,
+    client: DockerClient,
+    path: String,
+    /// Then Docker sends the output without frames.
+    has_terminal: bool,
+    /// Docker has dropped nothing of a log that is smaller than this.
+    full_bytes: usize,
     filter: LogFilter,
-    /// Output that was not sent yet.
-    chunk: Vec<u8>,
+    /// The last record that was read.
+    position: Option<Position>,
     sender: mpsc::Sender<Result<Bytes, StreamError>>,
 }
 
 impl DockerLogReader {
-    async fn send_all(mut self, mut body: Incoming, is_followed: bool) {
-        let problem = loop {
-            if self.chunk.len() >= CHUNK_BYTES && !self.send().await {
+    async fn send_all(&mut self, mut tail: Option<usize>, goes_on: StillRuns) -> Result<(), EngineError> {
+        let mut pause = PAUSE_MIN;
+        loop {
+            // Asked before reading, so that everything that was written before the end is read.
+            let is_last = !goes_on();
+            let (excerpt, start) = match self.position.clone() {
+                None => self.first_excerpt(tail.take()).await?,
+                Some(position) => self.excerpt_after(&position).await?,
+            };
+            pause = if start < excerpt.count() {
+                PAUSE_MIN
+            } else {
+                PAUSE_MAX.min(pause * 2)
+            };
+            self.send(excerpt, start).await;
+            if is_last || self.filter.is_full() || self.sender.is_closed() {
+                return Ok(());
+            }
+            // The container of a deleted pod is removed soon after its end.
+            let next = Instant::now() + pause;
+            while Instant::now() < next && goes_on() {
+                sleep(PAUSE_MIN).await;
+            }
+        }
+    }
+
+    /// An excerpt with the last `tail` records or with all, and the index of the first wanted one.
+    async fn first_excerpt(&mut self, tail: Option<usize>) -> Result<(Excerpt, usize), EngineError> {
+        let excerpt = self
+            .fetch(tail.map(|tail| tail.saturating_add(RECORDS_BEFORE_TAIL)))
+            .await?;
+        let start = tail.map_or(0, |tail| excerpt.count().saturating_sub(tail));
+        if start == 0 && excerpt.stored_bytes() >= self.full_bytes {
+            self.filter.note_gap(ROTATED);
+        }
+        Ok((excerpt, start))
+    }
+
+    /// An excerpt with all that Docker has after `position`, and the index of the first such record.
+    async fn excerpt_after(&mut self, position: &Position) -> Result<(Excerpt, usize), EngineError> {
+        let mut excerpt = Excerpt::default();
+        for window in WINDOWS {
+            excerpt = self.fetch(window).await?;
+            let is_whole = window.is_none_or(|window| excerpt.count() < window)
+                && excerpt.stored_bytes() < self.full_bytes;
+            if let Some(start) = excerpt.index_after(position)
+                && (is_whole || !excerpt.may_begin_within(position))
+            {
+                return Ok((excerpt, start));
+            }
+        }
+        self.filter.note_gap(ROTATED);
+        let start = excerpt.index_after(position).unwrap_or(0);
+        Ok((excerpt, start))
+    }
+
+    /// The last `tail` records, or all.
+    async fn fetch(&self, tail: Option<usize>) -> Result<Excerpt, EngineError> {
+        let tail = tail.map_or_else(|| "all".to_owned(), |tail| tail.to_string());
+        let path = format!("{}&tail={tail}", self.path);
+        let response = self.client.open(Method::GET, &path, None).await?;
+        if !response.status().is_success() {
+            let message = format!("Docker does not send the output: {}", response.status());
+            return Err(EngineError::Refused(message));
+        }
+        let mut body = response.into_body();
+        let (mut excerpt, mut frames, mut of_terminal) = (Excerpt::default(), Frames::default(), Vec::new());
+        let late = |_| EngineError::NoAnswer("Docker stopped sending the output".to_owned());
+        while let Some(piece) = timeout(ANSWER_MAX, body.frame()).await.map_err(late)? {
+            let piece = piece
+                .map_err(|error| EngineError::NoAnswer(format!("the connection to Docker broke: {error}")))?;
+            let data = piece.into_data().unwrap_or_default();
+            if self.has_terminal {
+                of_terminal.extend_from_slice(&data);
+            } else {
+                frames.push(&data);
+                excerpt.push_frames(&mut frames).map_err(EngineError::Refused)?;
+            }
+        }
+        excerpt.push_terminal_output(&of_terminal);
+        Ok(excerpt)
+    }
+
+    /// Sends the records from the index `start` on, unless the client disconnects.
+    async fn send(&mut self, excerpt: Excerpt, start: usize) {
+        self.position = excerpt.end();
+        let mut chunk = Vec::new();
+        for index in start..excerpt.count() {
+            if let Some(record) = excerpt.record(index) {
+                self.filter.take(&record, &mut chunk);
+            }
+            let is_due = chunk.len() >= CHUNK_BYTES || (index + 1 == excerpt.count() && !chunk.is_empty());
+            if is_due
+                && self
+                    .sender
+                    .send(Ok(std::mem::take(&mut chunk).into()))
+                    .await
+                    .is_err()
+            {
                 return;
             }
-            let frame = tokio::select! {
-                frame = body.frame() => frame,
-                () = self.sender.closed() => return,
-                () = sleep(GATHERING_MAX), if !self.chunk.is_empty() => {
-                    if self.send().await {
-                        continue;
-                    }
-                    return;
-                }
-                // A container that runs may be silent for any time.
-                () = sleep(ANSWER_MAX), if !is_followed => {
-                    break Some(EngineError::NoAnswer("Docker stopped sending the output".to_owned()));
-                }
-            };
-            let data = match frame {
-                Some(Ok(frame)) => frame.into_data().unwrap_or_default(),
-                Some(Err(error)) => {
-                    break Some(EngineError::NoAnswer(format!(
-                        "the connection to Docker broke: {error}"
-                    )));
-                }
-                None => break None,
-            };
-            if let Err(problem) = self.take(&data) {
-                break Some(EngineError::Refused(problem));
-            }
-            if self.filter.is_full() {
-                break None;
-            }
-        };
-        if self.send().await
-            && let Some(problem) = problem
-        {
-            // The client may have disconnected.
-            drop(self.sender.send(Err(problem.into())).await);
         }
-    }
-
-    /// Adds what is wanted of `data` to the chunk. The error is Docker's; nothing after it counts.
-    fn take(&mut self, data: &[u8]) -> Result<(), String> {
-        let Some(frames) = &mut self.frames else {
-            self.filter.push(data, &mut self.chunk);
-            return Ok(());
-        };
-        frames.push(data);
-        while let Some(frame) = frames.next_whole() {
-            let record = record(&frame, self.has_times)?;
-            self.filter.take(&record, &mut self.chunk);
-        }
-        Ok(())
-    }
-
-    /// Sends the chunk. Returns false if the client has disconnected.
-    async fn send(&mut self) -> bool {
-        self.chunk.is_empty()
-            || self
-                .sender
-                .send(Ok(std::mem::take(&mut self.chunk).into()))
-                .await
-                .is_ok()
-    }
-}
-
-/// The record in a frame: `TIME TEXT`, or only the text. Docker splits long lines.
-fn record(frame: &FramePiece, has_time: bool) -> Result<LogRecord<'_>, String> {
-    let stream = match frame.source {
-        FrameSource::Stdout => Stream::Stdout,
-        FrameSource::Stderr => Stream::Stderr,
-        FrameSource::Docker => return Err(frame.message()),
-    };
-    let blank = frame
-        .data
-        .iter()
-        .position(|byte| *byte == b' ')
-        .filter(|_| has_time);
-    let (time, text) = match blank {
-        Some(blank) => (&frame.data[..blank], &frame.data[blank + 1..]),
-        None => (&[][..], &frame.data[..]),
-    };
-    let line = text.strip_suffix(b"\n");
-    Ok(LogRecord {
-        time: std::str::from_utf8(time).unwrap_or_default(),
-        stream,
-        is_partial: line.is_none(),
-        text: line.unwrap_or(text),
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn reader(request: &LogRequest) -> DockerLogReader {
-        DockerLogReader {
-            frames: Some(Frames::default()),
-            has_times: request.timestamps,
-            filter: LogFilter::new(request),
-            chunk: Vec::new(),
-            sender: mpsc::channel(1).0,
-        }
-    }
-
-    fn frame(source: u8, text: &str) -> Vec<u8> {
-        let length = u32::try_from(text.len()).unwrap().to_be_bytes();
-        [&[source, 0, 0, 0][..], &length, text.as_bytes()].concat()
-    }
-
-    #[test]
-    fn a_long_line_has_one_time_and_bytes_are_counted() {
-        let time = |second: u32| format!("2026-01-01T00:00:0{second}.000000000Z");
-        let mut reader = reader(&LogRequest {
-            timestamps: true,
-            limit_bytes: Some(39),
-            ..LogRequest::default()
-        });
-        for (second, text) in [(1, "abc"), (2, "def\n"), (3, "ghi\n")] {
-            reader
-                .take(&frame(1, &format!("{} {text}", time(second))))
-                .unwrap();
-        }
-        assert_eq!(reader.chunk, format!("{} abcdef\n2", time(1)).into_bytes());
-        assert!(reader.filter.is_full());
-    }
-
-    #[test]
-    fn an_error_of_docker_is_no_output() {
-        let mut reader = reader(&LogRequest::default());
-        let taken = reader.take(&[frame(1, "a\n"), frame(3, "disk\n")].concat());
-        assert_eq!(
-            (reader.chunk.as_slice(), taken),
-            (&b"a\n"[..], Err("Docker reports: disk".to_owned()))
-        );
-    }
-
-    /// A time that arrived in two parts was taken for text.
-    #[test]
-    fn a_record_may_arrive_in_parts() {
-        let mut reader = reader(&LogRequest {
-            timestamps: true,
-            ..LogRequest::default()
-        });
-        let whole = frame(1, "2026-01-01T00:00:01.000000000Z abc\n");
-        reader.take(&whole[..20]).unwrap();
-        reader.take(&whole[20..]).unwrap();
-        assert_eq!(reader.chunk, &whole[8..]);
     }
 }

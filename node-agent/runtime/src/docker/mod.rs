@@ -9,6 +9,7 @@ mod create_requests;
 mod devices;
 mod frames;
 mod images;
+mod log_excerpt;
 mod logs;
 pub(crate) mod network;
 mod pause;
@@ -221,9 +222,9 @@ impl Engine for Docker {
         handle: &str,
         _id: &ContainerId,
         request: &LogRequest,
-        _runs: StillRuns,
+        runs: StillRuns,
     ) -> Result<LogStream, StreamError> {
-        logs::read(&self.client, handle, request).await
+        logs::read(&self.client, handle, request, runs).await
     }
 
     async fn connect(

@@ -142,7 +142,7 @@ async fn has_log(client: &DockerClient, handle: &str) -> bool {
         tail_lines: Some(1),
         ..LogRequest::default()
     };
-    match logs::read(client, handle, &last_line).await {
+    match logs::read(client, handle, &last_line, Box::new(|| false)).await {
         Ok(mut log) => matches!(log.recv().await, Some(Ok(_))),
         Err(_) => false,
     }

@@ -1,11 +1,13 @@
 //! Selects what a [`LogRequest`] wants from the records of a container's output.
 //!
 //! A record is `TIME STREAM TAG TEXT`. The tag `P` says that the next record of the stream continues the line. Source:
-//! the format of log files in the container runtime interface of Kubernetes (CRI).
+//! the format of log files in the container runtime interface of Kubernetes (CRI). The tag `G` is our own: output is
+//! missing here, and the text says why.
 
 use std::borrow::Cow;
 
 use bosun_host::WallTime;
+use bosun_proto::output_gap;
 
 use super::LogRequest;
 
@@ -29,13 +31,15 @@ pub(crate) struct LogRecord<'a> {
     pub(crate) stream: Stream,
     /// The next record of the stream continues the line.
     pub(crate) is_partial: bool,
+    /// Output is missing here, and the text is the reason.
+    is_gap: bool,
     /// Without the newline at its end.
     pub(crate) text: &'a [u8],
 }
 
 impl<'a> LogRecord<'a> {
     /// Parses a line of a log file. `None` if it is damaged.
-    pub(super) fn parse(line: &'a [u8]) -> Option<Self> {
+    pub(crate) fn parse(line: &'a [u8]) -> Option<Self> {
         let mut parts = line.splitn(4, |byte| *byte == b' ');
         let time = std::str::from_utf8(parts.next()?).ok()?;
         let stream = match parts.next()? {
@@ -47,6 +51,7 @@ impl<'a> LogRecord<'a> {
             time,
             stream,
             is_partial: tag.starts_with(b"P"),
+            is_gap: tag == b"G",
             text: parts.next()?,
         })
     }
@@ -72,8 +77,12 @@ pub(crate) struct LogFilter {
     timestamps: bool,
     skip_lines: u64,
     bytes_left: Option<u64>,
-    /// Whether the last record of each stream was a partial one.
-    inside_line: [bool; 2],
+    /// The last selected record was a partial one. Both streams share a line, so that a time only stands at its beginning.
+    inside_line: bool,
+    /// The time of the last selected record.
+    time: String,
+    /// Why output is missing before the next record.
+    gap: Option<&'static str>,
 }
 
 impl LogFilter {
@@ -84,7 +93,9 @@ impl LogFilter {
             timestamps: request.timestamps,
             skip_lines: 0,
             bytes_left: request.limit_bytes,
-            inside_line: [false; 2],
+            inside_line: false,
+            time: String::new(),
+            gap: None,
         }
     }
 
@@ -106,8 +117,25 @@ impl LogFilter {
         self.bytes_left == Some(0)
     }
 
+    /// Notes a gap before the next record. The gap is marked if that record is selected.
+    pub(crate) fn note_gap(&mut self, reason: &'static str) {
+        self.gap = Some(reason);
+    }
+
+    /// Appends a gap mark to `out`.
+    pub(super) fn mark_gap(&mut self, reason: &str, out: &mut Vec<u8>) {
+        if std::mem::take(&mut self.inside_line) {
+            self.push(b"\n", out);
+        }
+        let time = self
+            .timestamps
+            .then(|| self.time.parse().unwrap_or(WallTime::UNIX_EPOCH));
+        self.push(output_gap::mark(time, reason).as_bytes(), out);
+    }
+
     /// Appends what is wanted of a record to `out`.
     pub(crate) fn take(&mut self, record: &LogRecord<'_>, out: &mut Vec<u8>) {
+        let gap = self.gap.take();
         if !self.is_recent(record) {
             return;
         }
@@ -115,7 +143,14 @@ impl LogFilter {
             self.skip_lines -= u64::from(!record.is_partial);
             return;
         }
-        let was_inside = std::mem::replace(&mut self.inside_line[record.stream as usize], record.is_partial);
+        record.time.clone_into(&mut self.time);
+        if let Some(reason) = gap {
+            self.mark_gap(reason, out);
+        }
+        if record.is_gap {
+            return self.mark_gap(&String::from_utf8_lossy(record.text), out);
+        }
+        let was_inside = std::mem::replace(&mut self.inside_line, record.is_partial);
         if self.timestamps
             && !was_inside
             && let Some(time) = record.normal_time()
@@ -130,7 +165,7 @@ impl LogFilter {
     }
 
     /// Appends as much of `bytes` as is still wanted to `out`.
-    pub(crate) fn push(&mut self, bytes: &[u8], out: &mut Vec<u8>) {
+    fn push(&mut self, bytes: &[u8], out: &mut Vec<u8>) {
         let wanted = self
             .bytes_left
             .map_or(usize::MAX, |left| usize::try_from(left).unwrap_or(usize::MAX));

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bosun_host::{Host, OpenMode, WallTime};
+use bosun_proto::output_gap;
 use tokio::sync::mpsc;
 
 use super::filter::Stream;
@@ -49,6 +50,19 @@ async fn all(mut stream: LogStream) -> String {
         text.extend_from_slice(&chunk.unwrap());
     }
     String::from_utf8(text).unwrap()
+}
+
+/// The text without newlines, and with `!` for each gap mark.
+fn short(text: &str) -> String {
+    text.lines()
+        .map(|line| {
+            if line.starts_with(output_gap::PREFIX) {
+                "!"
+            } else {
+                line
+            }
+        })
+        .collect()
 }
 
 async fn read(host: &Host, run: u32, request: LogRequest) -> String {
@@ -245,11 +259,39 @@ async fn a_full_file_is_rotated_and_both_are_read() {
     }
     out.close(at(9));
     assert!(host.disk.read(&rotated_path(&run_path(root(), &id(0)))).is_ok());
-    // Two records fit into a file; the older two files' worth is gone.
-    assert_eq!(
-        read(&host, 0, LogRequest::default()).await,
-        "line 2\nline 3\nline 4\nline 5\n"
-    );
+    // Two records fit into a file, so the first two are gone. Only a reader that has asked for them sees a gap.
+    for (tail_lines, since, expected) in [
+        (None, None, "!2345"),
+        (Some(5), None, "!2345"),
+        (Some(4), None, "2345"),
+        (None, Some(at(1)), "!2345"),
+        (None, Some(at(3)), "345"),
+    ] {
+        let request = LogRequest {
+            tail_lines,
+            since,
+            ..LogRequest::default()
+        };
+        assert_eq!(
+            short(&read(&host, 0, request).await).replace("line ", ""),
+            expected
+        );
+    }
+}
+
+/// The Jobs API delivered the time of the second stream as output.
+#[tokio::test]
+async fn a_time_stands_only_at_the_beginning_of_a_line() {
+    let host = host();
+    let mut out = output(&host, 0);
+    out.append(Stream::Stdout, b"a", at(0));
+    out.append(Stream::Stderr, b"b", at(0));
+    out.close(at(1));
+    let request = LogRequest {
+        timestamps: true,
+        ..LogRequest::default()
+    };
+    assert_eq!(read(&host, 0, request).await, "1970-01-01T00:00:01.123456789Z ab");
 }
 
 #[tokio::test]
@@ -272,9 +314,9 @@ async fn following_sees_every_line_across_a_rotation_and_ends_with_the_run() {
 }
 
 #[tokio::test]
-async fn a_slow_follower_gets_each_line_that_is_still_on_disk_once() {
+async fn a_slow_follower_gets_each_line_once_or_a_gap() {
     // Two records fit into a file.
-    for (written, expected) in [(4, "123"), (6, "12345"), (8, "14567")] {
+    for (written, expected) in [(4, "123"), (6, "12345"), (8, "1!4567"), (9, "1!678")] {
         let host = host();
         let mut out = output(&host, 0).with_file_bytes_max(100);
         let request = LogRequest {
@@ -288,7 +330,7 @@ async fn a_slow_follower_gets_each_line_that_is_still_on_disk_once() {
             out.append(Stream::Stdout, format!("{second}\n").as_bytes(), at(second));
         }
         out.close(at(9));
-        assert_eq!(all(stream).await.replace('\n', ""), expected);
+        assert_eq!(short(&all(stream).await), expected);
     }
 }
 
@@ -312,6 +354,7 @@ async fn output_lost_on_a_full_disk_is_marked() {
     let closed = out.close(at(5));
     let missing = closed.missing.unwrap();
     assert!(missing.contains("last 1 lines"), "{missing}");
+    assert_eq!(short(&read(&host, 0, LogRequest::default()).await), "one!five!");
 }
 
 /// A log as containerd writes it: times in the zone of the node, and not always with nanoseconds.

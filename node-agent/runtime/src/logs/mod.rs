@@ -5,6 +5,7 @@
 pub(crate) mod early_output;
 pub(crate) mod filter;
 mod reader;
+mod rotation;
 pub(crate) mod writer;
 
 #[cfg(test)]
@@ -18,6 +19,7 @@ use bytes::Bytes;
 use tokio::sync::mpsc;
 
 pub(crate) use self::reader::{AddedOutput, Follow, read};
+pub(crate) use self::rotation::rotate;
 use crate::container::ContainerId;
 use crate::error::StreamError;
 
@@ -27,7 +29,8 @@ pub(crate) const CHUNKS_MAX: usize = 4;
 /// as much.
 pub(crate) const FILE_BYTES_MAX: u64 = 10 << 20;
 
-/// Output in chunks, until there is no more. An error comes once, as the last item.
+/// Output in chunks, until there is no more. A [mark](bosun_proto::output_gap) stands where output is missing.
+/// An error comes once, as the last item.
 pub type LogStream = mpsc::Receiver<Result<Bytes, StreamError>>;
 
 /// Which output is wanted.
@@ -88,9 +91,22 @@ pub(crate) fn run_path(root: &Path, id: &ContainerId) -> PathBuf {
 
 /// The rotated log file of a run.
 pub(crate) fn rotated_path(path: &Path) -> PathBuf {
-    let mut rotated = path.as_os_str().to_owned();
-    rotated.push(".1");
-    rotated.into()
+    path.with_added_extension("1")
+}
+
+/// The record of the files that [`rotate`] has dropped.
+fn dropped_path(path: &Path) -> PathBuf {
+    path.with_added_extension("dropped")
+}
+
+/// A file that exists if the last output of a run could not be stored. It is empty, so it also fits on a full disk.
+fn cut_path(path: &Path) -> PathBuf {
+    path.with_added_extension("cut")
+}
+
+/// All files that the run with this current log file may have.
+pub(crate) fn all_paths(path: PathBuf) -> [PathBuf; 4] {
+    [rotated_path(&path), dropped_path(&path), cut_path(&path), path]
 }
 
 /// The length of both log files of a run together, in bytes.

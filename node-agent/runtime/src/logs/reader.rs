@@ -12,8 +12,9 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::sleep;
 
 use super::filter::{LogFilter, LogRecord, TIME_BYTES};
+use super::rotation::{FileId, dropped_before, file_id};
 use super::writer::LogProgress;
-use super::{CHUNKS_MAX, LogRequest, LogStream, rotated_path};
+use super::{CHUNKS_MAX, FILE_BYTES_MAX, LogRequest, LogStream, cut_path, rotated_path};
 use crate::error::StreamError;
 use crate::logs::early_output::EarlyOutput;
 
@@ -21,6 +22,8 @@ use crate::logs::early_output::EarlyOutput;
 const CHUNK_BYTES: usize = 32 << 10;
 /// The pause between two checks whether a container engine has written more.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The reason of a gap that rotation has left.
+const ROTATED: &str = "the node keeps only the last 10 to 20 MiB of a run";
 
 /// How a reader learns whether more output may come.
 pub(crate) enum Follow {
@@ -117,50 +120,92 @@ enum Reading {
     Finished,
 }
 
+/// The files of a run at one moment.
+struct LogFiles {
+    /// The last file that rotation has dropped.
+    dropped: Option<FileId>,
+    older: LogFile,
+    newest: LogFile,
+}
+
 impl FileReader {
     async fn send_all(&mut self, tail_lines: Option<u64>, is_followed: bool) -> io::Result<()> {
-        let [mut rotated, mut current] = self.open_files()?;
+        let is_followed = is_followed && !self.has_ended();
+        let mut files = self.open_files()?;
+        let mut wants_beginning = true;
         if let Some(tail) = tail_lines {
-            let lines = self.count_lines([&mut rotated, &mut current])?;
+            let lines = self.count_lines([&mut files.older, &mut files.newest])?;
             self.filter.skip(lines.saturating_sub(tail));
+            wants_beginning = lines < tail;
         }
-        if self.send(&mut rotated).await? == Reading::Finished
-            || self.send(&mut current).await? == Reading::Finished
-            || !is_followed
+        if files.dropped.is_some() && wants_beginning {
+            self.filter.note_gap(ROTATED);
+        }
+        if self.send(&mut files.older).await? == Reading::Finished {
+            return Ok(());
+        }
+        // An open file keeps its room on the disk.
+        drop(files.older);
+        if self.send(&mut files.newest).await? == Reading::Finished
+            || (is_followed && self.send_added(files.newest).await? == Reading::Finished)
         {
             return Ok(());
         }
-        current.end = u64::MAX;
-        let sent_first = rotated.first_time();
+        if self.disk.open(&cut_path(&self.path), OpenMode::Read).is_ok() {
+            let mut mark = Vec::new();
+            self.filter
+                .mark_gap("the node could not write the last lines to its disk", &mut mark);
+            // The client may have disconnected.
+            drop(self.sender.send(Ok(mark.into())).await);
+        }
+        Ok(())
+    }
+
+    /// Sends what is added to `current` and to later files, until the run ends.
+    async fn send_added(&mut self, mut current: LogFile) -> io::Result<Reading> {
         loop {
             // Asked before reading, so that everything that was written before the end is read.
             let has_ended = self.has_ended();
+            let later = self.files_after(&current)?;
+            if later.is_some() && !has_ended && matches!(self.follow, Some(Follow::Polled(_))) {
+                // An engine creates the new file before it has written its last lines to the old one.
+                sleep(POLL_INTERVAL).await;
+            }
+            current.end = u64::MAX;
             if self.send(&mut current).await? == Reading::Finished {
-                return Ok(());
+                return Ok(Reading::Finished);
             }
-            if current.file.is_none() || self.is_rotated(&current) {
-                // By now the old file is complete.
-                if self.send(&mut current).await? == Reading::Finished {
-                    return Ok(());
+            if let Some(mut later) = later {
+                // The log may have been rotated more than once while the client was slow.
+                let is_next = current.file.is_some() && later.older.id() == current.id();
+                if !is_next && later.dropped.is_some() && later.dropped != current.id() {
+                    self.filter.note_gap(ROTATED);
                 }
-                let [mut between, next] = self.open_files()?;
-                if next.file.is_some() {
-                    // The log may have been rotated more than once while the client was slow.
-                    let is_sent = [&sent_first, &current.first_time()].contains(&&between.first_time());
-                    if !is_sent && self.send(&mut between).await? == Reading::Finished {
-                        return Ok(());
-                    }
-                    current = LogFile {
-                        end: u64::MAX,
-                        ..next
-                    };
-                    continue;
+                if !is_next && self.send(&mut later.older).await? == Reading::Finished {
+                    return Ok(Reading::Finished);
                 }
-            }
-            if has_ended || self.wait().await == Reading::Finished {
-                return Ok(());
+                current = later.newest;
+            } else if has_ended {
+                return Ok(Reading::Unfinished);
+            } else if self.wait().await == Reading::Finished {
+                return Ok(Reading::Finished);
             }
         }
+    }
+
+    /// The present files, if `current` is no longer the newest one.
+    fn files_after(&self, current: &LogFile) -> io::Result<Option<LogFiles>> {
+        let length = current.length()?;
+        let lacks_id = current.file.is_some() && length < TIME_BYTES as u64;
+        if lacks_id || !current.is_replaced_at(&*self.disk, &self.path) {
+            return Ok(None);
+        }
+        let files = self.open_files()?;
+        // A shorter file was not rotated, so it was the last one.
+        if files.newest.file.is_none() && length > FILE_BYTES_MAX / 2 {
+            return Err(io::Error::other("it was removed before it was read to its end"));
+        }
+        Ok((files.newest.file.is_some() && files.newest.id() != current.id()).then_some(files))
     }
 
     /// Whether the run writes nothing more.
@@ -197,21 +242,27 @@ impl FileReader {
 
     /// The rotated file and the current one, with what is in them now: a container that writes without a pause would
     /// otherwise never be caught up with.
-    fn open_files(&self) -> io::Result<[LogFile; 2]> {
+    fn open_files(&self) -> io::Result<LogFiles> {
+        let (disk, rotated) = (&*self.disk, rotated_path(&self.path));
         loop {
-            let rotated = LogFile::open(&*self.disk, &rotated_path(&self.path))?;
-            let mut current = LogFile::open(&*self.disk, &self.path)?;
+            let mut older = LogFile::open(disk, &rotated)?;
+            let mut newest = LogFile::open(disk, &self.path)?;
+            let dropped = older.id().map(|id| dropped_before(disk, &self.path, id));
+            let dropped = dropped.transpose()?.flatten();
             // Otherwise the log was rotated in between.
-            if !rotated.is_replaced_at(&*self.disk, &rotated_path(&self.path)) {
-                current.end = current.length()?;
-                return Ok([rotated, current]);
+            if !older.is_replaced_at(disk, &rotated) {
+                if newest.file.is_none() {
+                    // An engine writes to the rotated file until it has created the next one.
+                    std::mem::swap(&mut older, &mut newest);
+                }
+                newest.end = newest.length()?;
+                return Ok(LogFiles {
+                    dropped,
+                    older,
+                    newest,
+                });
             }
         }
-    }
-
-    /// Whether another file has this name by now.
-    fn is_rotated(&self, current: &LogFile) -> bool {
-        current.offset >= TIME_BYTES as u64 && current.is_replaced_at(&*self.disk, &self.path)
     }
 
     /// Sends the rest of the file.
@@ -296,17 +347,11 @@ impl LogFile {
 
     /// Whether another file is at `path` by now.
     fn is_replaced_at(&self, disk: &dyn Disk, path: &Path) -> bool {
-        self.first_time()
-            != Self::open(disk, path)
-                .ok()
-                .and_then(|present| present.first_time())
+        self.id() != Self::open(disk, path).ok().and_then(|present| present.id())
     }
 
-    /// Tells the files of a run apart: each begins with the time of its first record, to the nanosecond.
-    fn first_time(&self) -> Option<Vec<u8>> {
-        let mut time = [0; TIME_BYTES];
-        let count = self.file.as_ref()?.read_at(0, &mut time).unwrap_or(0);
-        Some(time[..count].to_vec())
+    fn id(&self) -> Option<FileId> {
+        self.file.as_ref().map(|file| file_id(&**file))
     }
 
     /// Reads a chunk and passes on its whole records. False at the end of the file.

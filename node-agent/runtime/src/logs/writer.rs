@@ -6,10 +6,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bosun_host::{Disk, DiskFile, OpenMode, WallTime};
+use bosun_proto::output_gap::END_IS_LOST;
 use tokio::sync::watch;
 
 use super::filter::{Stream, TIME_BYTES, text_of};
-use super::{FILE_BYTES_MAX, rotated_path, run_path};
+use super::{FILE_BYTES_MAX, all_paths, cut_path, rotate, run_path};
 use crate::container::ContainerId;
 
 /// Bytes before the text of a record: the time, the stream, the tag, and a blank after each.
@@ -122,17 +123,16 @@ impl LogWriter {
                 self.write(record, now);
             }
         }
+        let missing = self.lost.as_ref().filter(|lost| lost.lines > 0);
+        if missing.is_some() {
+            // If even this fails, the status of the container still reports the loss.
+            drop(self.disk.open(&cut_path(&self.path), OpenMode::WriteOrCreate));
+        }
         self.progress.send_modify(|progress| progress.closed = true);
         let progress = *self.progress.borrow();
-        let missing = self.lost.as_ref().filter(|lost| lost.lines > 0);
         LogSummary {
             silent: progress.length == 0 && progress.rotations == 0 && self.lost.is_none(),
-            missing: missing.map(|lost| {
-                format!(
-                    "the last {} lines of its output are lost: {}",
-                    lost.lines, lost.why
-                )
-            }),
+            missing: missing.map(|lost| format!("the last {} {END_IS_LOST}: {}", lost.lines, lost.why)),
         }
     }
 
@@ -140,11 +140,8 @@ impl LogWriter {
     fn write(&mut self, records: Vec<u8>, now: WallTime) {
         let mut mark = Vec::new();
         if let Some(lost) = self.lost.as_ref().filter(|lost| lost.lines > 0) {
-            let text = format!(
-                "bosun: {} lines of output are lost here: {}",
-                lost.lines, lost.why
-            );
-            push_record(&mut mark, &prefix(Stream::Stderr, now), b'F', &[text.as_bytes()]);
+            let text = format!("{} lines of output are lost: {}", lost.lines, lost.why);
+            push_record(&mut mark, &prefix(Stream::Stderr, now), b'G', &[text.as_bytes()]);
         }
         let length = mark.len();
         let whole = if mark.is_empty() {
@@ -169,16 +166,16 @@ impl LogWriter {
     }
 
     fn try_write(&mut self, records: &[u8]) -> io::Result<()> {
-        let LogProgress {
-            mut length,
-            mut rotations,
-            ..
-        } = *self.progress.borrow();
+        let mut length = self.progress.borrow().length;
         if length > 0 && length + records.len() as u64 > self.file_bytes_max {
             self.file = None;
-            self.disk.rename(&self.path, &rotated_path(&self.path))?;
+            rotate(&*self.disk, &self.path)?;
             length = 0;
-            rotations += 1;
+            // Noted at once: the write below may fail, and the next one must not rotate again.
+            self.progress.send_modify(|progress| {
+                progress.length = 0;
+                progress.rotations += 1;
+            });
         }
         let file = if let Some(file) = &self.file {
             file
@@ -195,7 +192,6 @@ impl LogWriter {
         file.write_at(length, records)?;
         self.progress.send_modify(|progress| {
             progress.length = length + records.len() as u64;
-            progress.rotations = rotations;
         });
         Ok(())
     }
@@ -206,7 +202,7 @@ impl LogWriter {
             return;
         };
         let old = run_path(root, &ContainerId { run, ..id.clone() });
-        for path in [rotated_path(&old), old] {
+        for path in all_paths(old) {
             match self.disk.remove(&path) {
                 Ok(()) => {}
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}

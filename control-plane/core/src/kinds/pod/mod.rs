@@ -4,6 +4,7 @@
 mod changes;
 mod columns;
 pub(super) mod defaults;
+pub mod new_lines;
 pub mod node_loss_times;
 mod obstacle;
 mod output;

@@ -58,7 +58,7 @@ impl Route {
                 _,
             )
             | (images_server::SERVICE_NAME, "Upload")
-            | (tails_server::SERVICE_NAME, "Find") => Self::Objects,
+            | (tails_server::SERVICE_NAME, "Find" | "List" | "Logs") => Self::Objects,
             _ => Self::People,
         }
     }

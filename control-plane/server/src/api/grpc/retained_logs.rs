@@ -3,16 +3,17 @@
 use bosun_core::access::rbac::AccessRequest;
 use bosun_proto::api::tails_server;
 use bosun_proto::api::{
-    FindTailsRequest, FindTailsResponse, KeepTailsRequest, KeepTailsResponse, KeepWholeResponse, Tail,
-    WholeOutput,
+    FindTailsRequest, FindTailsResponse, KeepTailsRequest, KeepTailsResponse, KeepWholeResponse,
+    RunLogsRequest, Tail, WholeOutput,
 };
 use bosun_proto::retained_logs::{RETAINED_LOG_BYTES_MAX, RETAINED_LOGS_MAX};
-use bosun_proto::{Key, Kind};
 use bytes::BytesMut;
 use prost::Message as _;
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::api::operations::Api;
+use crate::api::logs::Chunks;
+use crate::api::operations::{Api, Operations};
+use crate::api::requested_pod::pod_key;
 use crate::caller::Requester;
 use crate::nodes::{AgentCaller, receive};
 use crate::record_files::RECORD_BYTES_MAX;
@@ -30,6 +31,8 @@ pub(crate) struct RetainedLogsService {
 
 #[tonic::async_trait]
 impl tails_server::Tails for RetainedLogsService {
+    type LogsStream = Chunks;
+
     async fn keep(&self, request: Request<KeepTailsRequest>) -> Result<Response<KeepTailsResponse>, Status> {
         let (agent_caller, request) = receive(request, &self.replica)?;
         let KeepTailsRequest { mut tails, local } = request;
@@ -88,6 +91,34 @@ impl tails_server::Tails for RetainedLogsService {
     }
 
     async fn find(&self, request: Request<FindTailsRequest>) -> Result<Response<FindTailsResponse>, Status> {
+        let (operations, request) = self.authorize_search(request).await?;
+        Ok(Response::new(operations.retained_logs(request).await))
+    }
+
+    async fn list(&self, request: Request<FindTailsRequest>) -> Result<Response<FindTailsResponse>, Status> {
+        let (operations, request) = self.authorize_search(request).await?;
+        Ok(Response::new(
+            operations.run_logs().retained_logs().find_ends(&request).await,
+        ))
+    }
+
+    async fn logs(&self, request: Request<RunLogsRequest>) -> Result<Response<Chunks>, Status> {
+        let (requester, _, mut request) = Requester::of_call(request)?;
+        let logs = request.logs.get_or_insert_default();
+        let operations = self.authorize(requester, &logs.namespace, &logs.pod).await?;
+        operations
+            .logs_of_run(request)
+            .await
+            .map(Response::new)
+            .map_err(status_of)
+    }
+}
+
+impl RetainedLogsService {
+    async fn authorize_search(
+        &self,
+        request: Request<FindTailsRequest>,
+    ) -> Result<(Operations, FindTailsRequest), Status> {
         let (requester, _, mut request) = Requester::of_call(request)?;
         if request.pod.is_empty() && (request.owner_kind.is_empty() || request.owner_name.is_empty()) {
             return Err(Status::invalid_argument(
@@ -98,10 +129,20 @@ impl tails_server::Tails for RetainedLogsService {
             "default".clone_into(&mut request.namespace);
         }
         // Without a name, the output of all pods of a Job or ReplicaSet is wanted.
-        let pod = Key::new(Kind::Pod, &request.namespace, &request.pod);
+        let operations = self
+            .authorize(requester, &request.namespace, &request.pod)
+            .await?;
+        Ok((operations, request))
+    }
+
+    async fn authorize(
+        &self,
+        requester: Requester,
+        namespace: &str,
+        pod: &str,
+    ) -> Result<Operations, Status> {
+        let pod = pod_key(namespace, pod);
         let wanted = AccessRequest::on_object("get", &pod).at("log");
-        let operations = self.api.authorize(requester, &wanted).await;
-        let operations = operations.map_err(status_of)?;
-        Ok(Response::new(operations.retained_logs(request).await))
+        self.api.authorize(requester, &wanted).await.map_err(status_of)
     }
 }

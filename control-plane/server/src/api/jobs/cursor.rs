@@ -1,6 +1,7 @@
 //! Which output of a Job a client has got. Pure.
 //!
-//! A cursor lists pods. So that it stays short for a Job with thousands of them, one time stands for the oldest pods that are done.
+//! Each event carries a cursor, so its length must not grow with the Job. Pods are read in the order in which they got their nodes, and
+//! one [`Rank`] stands for all earlier pods. A cursor lists only the pods that are being read, and the last ones that are done.
 
 use std::collections::BTreeSet;
 use std::ops::Deref;
@@ -12,13 +13,16 @@ use bosun_core::refusal::Refusal;
 use bosun_identity::sha256;
 use bosun_proto::core_v1::Pod;
 use bosun_proto::cursor::{JobCursor, PodPosition, RunPosition};
-use bosun_proto::{Key, Kind, Resource as _};
+use bosun_proto::{Key, Kind, Resource as _, Time};
 use prost::Message as _;
 
 /// How many pods that are done a cursor lists. Up to this size of a Job, no clock decides which output a client gets.
 const DONE_MAX: usize = 100;
 /// The longest cursor that is read, in bytes: enough for 20,000 pods at once.
 const BYTES_MAX: usize = 1 << 20;
+
+/// The place of a pod in the order of reading: when it got its node in milliseconds since 1970, and a digest of its uid.
+pub(super) type Rank = (i64, u64);
 
 /// The position of a client in the output of one Job.
 #[derive(Clone, Debug, PartialEq)]
@@ -67,12 +71,27 @@ impl Cursor {
         &self.0.job_uid
     }
 
-    /// Where the output of a pod goes on; `None` if the client has all of it.
-    pub(super) fn position(&self, pod: &Pod) -> Option<PodPosition> {
+    /// Whether the client has all output of a pod that has ended.
+    pub(super) fn is_done(&self, pod: &Pod) -> bool {
         match self.0.pods.get(&id(pod)) {
-            Some(position) => position.done_at.is_none().then(|| position.clone()),
-            None => (created(pod) >= self.0.done_before).then(PodPosition::default),
+            Some(position) => position.done_at.is_some(),
+            None => created(pod) < self.0.done_before || rank(pod) < self.done_before(),
         }
+    }
+
+    /// Lists a pod as not done, whatever its rank. Returns where its output goes on.
+    pub(super) fn begin(&mut self, pod: &Pod) -> PodPosition {
+        self.0.pods.entry(id(pod)).or_default().clone()
+    }
+
+    /// How many pods are listed as done, and the time before which the others got their nodes.
+    pub(super) fn done(&self) -> (usize, Time) {
+        let listed = self.0.pods.values().filter(|pod| pod.done_at.is_some());
+        (listed.count(), Time::from_millis(self.0.done_before_scheduled_at))
+    }
+
+    fn done_before(&self) -> Rank {
+        (self.0.done_before_scheduled_at, self.0.done_before_digest)
     }
 
     /// Notes that the client has got a container's output up to here.
@@ -92,32 +111,50 @@ impl Cursor {
         others.iter().any(|position| position.lines > 0)
     }
 
-    /// Notes that the client has got all output of a pod. `unfinished` are all known pods for which that is not so.
-    pub(super) fn finish(&mut self, pod: &Pod, unfinished: impl Iterator<Item = impl Deref<Target = Pod>>) {
+    /// Notes that the client has got all output of a pod. Of the pods that have not [begun](Self::begin), `next` is the lowest rank
+    /// among those with a node, and `oldest` the earliest creation.
+    pub(super) fn finish(&mut self, pod: &Pod, next: Option<Rank>, oldest: Option<i64>) {
         // If the pod is deleted, only the time of its end is left to tell its age.
         let ended = pod::finished_at(pod).map_or(0, |time| time.seconds);
         let done = PodPosition {
             done_at: Some(ended.max(created(pod))),
+            scheduled_at: Some(rank(pod).0),
             ..PodPosition::default()
         };
         self.0.pods.insert(id(pod), done);
-        let mut times: Vec<i64> = self.0.pods.values().filter_map(|pod| pod.done_at).collect();
-        if times.len() <= DONE_MAX {
+        let listed = self.0.pods.iter();
+        let mut ranks: Vec<Rank> = listed
+            .filter_map(|(id, pod)| Some((pod.scheduled_at?, *id)))
+            .collect();
+        if ranks.len() <= DONE_MAX {
             return;
         }
-        times.sort_unstable();
-        // A node's clock may be ahead. No later pod is older than this one, whose time is a server's.
-        let before = times[times.len() - DONE_MAX / 2].min(created(pod));
-        if before > self.0.done_before {
-            for older in unfinished.filter(|other| created(other) < before) {
-                self.0.pods.entry(id(&older)).or_default();
-            }
-            self.0
-                .pods
-                .retain(|_, pod| pod.done_at.is_none_or(|time| time >= before));
-            self.0.done_before = before;
-        }
+        ranks.sort_unstable();
+        let recent = ranks[ranks.len() - DONE_MAX / 2];
+        let before = recent.min(next.unwrap_or(recent)).max(self.done_before());
+        (self.0.done_before_scheduled_at, self.0.done_before_digest) = before;
+        // Older servers know only this time.
+        let seconds = (before.0 / 1000)
+            .min(created(pod))
+            .min(oldest.unwrap_or(i64::MAX))
+            .max(self.0.done_before);
+        self.0.done_before = seconds;
+        self.0.pods.retain(|id, pod| match pod.scheduled_at {
+            Some(time) => (time, *id) >= before,
+            None => pod.done_at.is_none_or(|time| time >= seconds),
+        });
     }
+}
+
+/// The rank of a pod. One that the scheduler has not seen goes by its creation.
+pub(super) fn rank(pod: &Pod) -> Rank {
+    let scheduled = pod::condition(pod, "PodScheduled").filter(|scheduled| scheduled.status == "True");
+    let time = scheduled.and_then(|scheduled| scheduled.last_transition_time);
+    (
+        time.or(pod.metadata().creation_timestamp)
+            .map_or(0, Time::as_millis),
+        id(pod),
+    )
 }
 
 /// When a pod was created, in seconds since 1970.
@@ -132,36 +169,53 @@ fn id(pod: &Pod) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use bosun_proto::Time;
-
     use super::*;
 
-    fn pod(number: i64) -> Pod {
+    fn pod(number: i64, per_second: i64) -> Pod {
         let mut pod = Pod::default();
         pod.metadata_mut().uid = number.to_string();
-        pod.metadata_mut().creation_timestamp = Some(Time::from_seconds(1_000 + number / 10));
+        pod.metadata_mut().creation_timestamp = Some(Time::from_seconds(1_000 + number / per_second));
         pod
     }
 
     #[test]
     fn the_cursor_of_a_large_job_stays_short_and_knows_each_pod() {
-        let pods: Vec<Pod> = (0..2_000).map(pod).collect();
-        let is_slow = |number: usize| number % 500 == 7;
-        let mut cursor = Cursor::new(&Key::new(Kind::Job, "a", "b"), "c");
-        for done in (0..1_500).filter(|number| !is_slow(*number)) {
-            let unfinished = pods.iter().enumerate();
-            let unfinished = unfinished.filter(|(number, _)| *number > done || is_slow(*number));
-            cursor.finish(&pods[done], unfinished.map(|(_, pod)| pod));
-            assert!(cursor.text().len() < 3_000);
+        for per_second in [10, 2_000] {
+            let mut pods: Vec<Pod> = (0..2_000).map(|number| pod(number, per_second)).collect();
+            pods.sort_by_cached_key(rank);
+            let is_slow = |number: usize| number % 500 == 7;
+            let mut cursor = Cursor::new(&Key::new(Kind::Job, "a", "b"), "c");
+            for (number, pair) in pods.windows(2).take(1_500).enumerate() {
+                cursor.begin(&pair[0]);
+                if !is_slow(number) {
+                    cursor.finish(&pair[0], Some(rank(&pair[1])), Some(created(&pair[1])));
+                }
+                assert!(cursor.text().len() < 3_000);
+            }
+            let cursor = Cursor::parse(&cursor.text()).unwrap().unwrap();
+            for (number, pod) in pods.iter().enumerate() {
+                assert_eq!(
+                    cursor.is_done(pod),
+                    number < 1_500 && !is_slow(number),
+                    "{number}"
+                );
+            }
         }
-        let cursor = Cursor::parse(&cursor.text()).unwrap().unwrap();
-        for (number, pod) in pods.iter().enumerate() {
-            assert_eq!(
-                cursor.position(pod).is_some(),
-                number >= 1_500 || is_slow(number),
-                "{number}"
-            );
-        }
+    }
+
+    #[test]
+    fn a_cursor_without_ranks_keeps_its_meaning() {
+        let pods = [0, 1, 2, 3].map(|number| pod(number, 1));
+        let done = PodPosition {
+            done_at: Some(1_002),
+            ..PodPosition::default()
+        };
+        let cursor = Cursor(JobCursor {
+            done_before: 1_002,
+            pods: [(id(&pods[1]), PodPosition::default()), (id(&pods[2]), done)].into(),
+            ..JobCursor::default()
+        });
+        assert_eq!(pods.map(|pod| cursor.is_done(&pod)), [true, false, true, false]);
     }
 
     #[test]

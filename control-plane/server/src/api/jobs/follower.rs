@@ -16,9 +16,10 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tonic::Status;
 
-use super::cursor::{Cursor, created};
+use super::cursor::{Cursor, Rank, created, rank};
 use super::pod_output::{Piece, PodOutput, PodState};
 use super::{deleted_pods, lookup};
+use crate::api::logs::{recently_deleted, stored};
 use crate::api::operations::Operations;
 use crate::refusals::status_of;
 
@@ -44,6 +45,7 @@ pub(super) fn events(
         reached: created_at,
         pods: BTreeMap::new(),
         waiting: BTreeSet::new(),
+        unread: BTreeSet::new(),
         readers: JoinSet::new(),
         progress: None,
         warnings,
@@ -72,8 +74,10 @@ struct Follower {
     reached: Option<u64>,
     /// By uid: the pods whose output the client lacks.
     pods: BTreeMap<String, watch::Sender<PodState>>,
-    /// Those of them that could be read but are not yet, the oldest first.
-    waiting: BTreeSet<(i64, u64, String)>,
+    /// Those of them that could be read but are not yet.
+    waiting: BTreeSet<(Rank, String)>,
+    /// The waiting pods and those without a node, by their creation.
+    unread: BTreeSet<(i64, String)>,
     /// Each returns the uid of its pod.
     readers: JoinSet<String>,
     /// What the client was told last.
@@ -88,7 +92,7 @@ impl Follower {
         let (sender, mut pieces) = mpsc::channel(EVENTS_WAITING_MAX);
         loop {
             let snapshot = snapshots.borrow_and_update().clone();
-            self.catch_up(&snapshot).await;
+            self.catch_up(&snapshot).await?;
             self.tell_progress(&snapshot).await;
             self.start_readers(&snapshot, &sender);
             if self.pods.is_empty()
@@ -116,7 +120,7 @@ impl Follower {
     }
 
     /// Takes in the changes of pods. The history also has those that came and went since the last look.
-    async fn catch_up(&mut self, snapshot: &Snapshot) {
+    async fn catch_up(&mut self, snapshot: &Snapshot) -> Result<(), Refusal> {
         let reached = self.reached.replace(snapshot.version());
         let changes = reached.and_then(|reached| snapshot.history().since(reached).ok());
         let has_changes = changes.is_some();
@@ -126,12 +130,13 @@ impl Follower {
             }
         }
         if !has_changes {
-            self.list(snapshot).await;
+            self.list(snapshot).await?;
         }
+        Ok(())
     }
 
     /// Finds all pods without the history: in the state and, for deleted ones, in the retained logs.
-    async fn list(&mut self, snapshot: &Snapshot) {
+    async fn list(&mut self, snapshot: &Snapshot) -> Result<(), Refusal> {
         let known: Vec<Arc<Pod>> = self
             .pods
             .values()
@@ -144,6 +149,9 @@ impl Follower {
         let uid = self.cursor.job_uid().to_owned();
         for pod in snapshot.controlled_by::<Pod>(&uid) {
             self.note(pod, false);
+        }
+        for pod in recently_deleted(snapshot) {
+            self.note(pod, true);
         }
         let wanted = FindTailsRequest {
             namespace: self.job.namespace.to_string(),
@@ -158,10 +166,15 @@ impl Follower {
         let newest = self.operations.replica().snapshot();
         let is_deleted = |pod: &Pod| stored(snapshot, pod).or(stored(&newest, pod)).is_none();
         for pod in deleted_pods::pods_of(&retained.tails).filter(is_deleted) {
-            self.track(Arc::new(pod), true);
+            // A pod that was deleted before it finished may have had runs that its last status lacks.
+            let known = self.pods.get(&pod.metadata().uid);
+            if known.is_none_or(|known| !pod::is_finished(&known.borrow().pod)) {
+                self.track(Arc::new(pod), true);
+            }
         }
+        let lacks_pods = retained.more || self.may_lack_pods(snapshot).await?;
         let known = self.pods.values().map(|state| Arc::clone(&state.borrow().pod));
-        if self.cursor.forget_others(known) || retained.more {
+        if self.cursor.forget_others(known) || lacks_pods {
             let message = "the servers cannot deliver the output of all deleted pods";
             let gap = JobOutputGap {
                 source: None,
@@ -169,6 +182,26 @@ impl Follower {
             };
             self.tell(Event::Gap(gap)).await;
         }
+        Ok(())
+    }
+
+    /// Whether the Job has had pods of which nothing is left, and that may have had output which the client lacks.
+    async fn may_lack_pods(&self, snapshot: &Snapshot) -> Result<bool, Refusal> {
+        let uid = self.cursor.job_uid();
+        let (ended, created) = lookup::ended_pods(&self.operations, snapshot, &self.job, uid).await?;
+        let (done, done_before) = self.cursor.done();
+        let to_read = self
+            .pods
+            .values()
+            .filter(|state| state.borrow().is_final())
+            .count();
+        let present = snapshot
+            .controlled_by::<Pod>(uid)
+            .filter(|pod| pod::is_finished(pod))
+            .count();
+        let since = created.unwrap_or_default().max(done_before);
+        let logs = self.operations.run_logs().retained_logs();
+        Ok(ended > present.max(done + to_read) && logs.may_have_dropped(since.into()).await)
     }
 
     /// Takes in the state of any pod.
@@ -185,20 +218,26 @@ impl Follower {
     fn track(&mut self, pod: Arc<Pod>, is_deleted: bool) {
         let uid = pod.metadata().uid.clone();
         let is_readable = |state: &PodState| state.is_final() || !pod::spec(&state.pod).node_name.is_empty();
-        let order = (
-            created(&pod),
-            pod.metadata().resource_version.parse().unwrap_or(0),
-            uid.clone(),
-        );
-        let state = PodState { pod, is_deleted };
+        let state = PodState {
+            pod: Arc::clone(&pod),
+            is_deleted,
+        };
         let is_readable_now = is_readable(&state);
         let was_readable = match self.pods.get(&uid) {
             Some(known) => is_readable(&known.send_replace(state)),
-            None if self.cursor.position(&state.pod).is_none() => return,
-            None => self.pods.insert(uid, watch::Sender::new(state)).is_some(),
+            None if state.is_final() && self.cursor.is_done(&pod) => return,
+            None => {
+                self.pods.insert(uid.clone(), watch::Sender::new(state));
+                self.unread.insert((created(&pod), uid.clone()));
+                false
+            }
         };
         if is_readable_now && !was_readable {
-            self.waiting.insert(order);
+            // The clock of a new leader may give a pod a rank that the cursor has passed.
+            if self.cursor.is_done(&pod) {
+                self.cursor.begin(&pod);
+            }
+            self.waiting.insert((rank(&pod), uid));
         }
     }
 
@@ -207,10 +246,12 @@ impl Follower {
         let job = lookup::stored(snapshot, &self.job, self.cursor.job_uid());
         let parallelism = job.and_then(|job| usize::try_from(job::spec(job).parallelism?).ok());
         while self.readers.len() < parallelism.unwrap_or(1).clamp(1, READERS_MAX)
-            && let Some((_, _, uid)) = self.waiting.pop_first()
+            && let Some((_, uid)) = self.waiting.pop_first()
             && let Some(state) = self.pods.get(&uid)
         {
-            let start = self.cursor.position(&state.borrow().pod).unwrap_or_default();
+            let pod = Arc::clone(&state.borrow().pod);
+            self.unread.remove(&(created(&pod), uid.clone()));
+            let start = self.cursor.begin(&pod);
             let output = PodOutput {
                 operations: self.operations.clone(),
                 state: state.subscribe(),
@@ -225,8 +266,9 @@ impl Follower {
         let Some(state) = self.pods.remove(uid) else {
             return;
         };
-        let unfinished = self.pods.values().map(|state| Arc::clone(&state.borrow().pod));
-        self.cursor.finish(&state.borrow().pod, unfinished);
+        let next = self.waiting.first().map(|(rank, _)| *rank);
+        let oldest = self.unread.first().map(|(created, _)| *created);
+        self.cursor.finish(&state.borrow().pod, next, oldest);
     }
 
     async fn tell_progress(&mut self, snapshot: &Snapshot) {
@@ -273,11 +315,4 @@ impl Follower {
         // If the client has disconnected, the follower is about to be dropped.
         drop(self.client.send(Ok(event)).await);
     }
-}
-
-/// The state of this very pod, unless it is deleted.
-fn stored<'a>(snapshot: &'a Snapshot, pod: &Pod) -> Option<&'a Arc<Pod>> {
-    let metadata = pod.metadata();
-    let named = snapshot.find::<Pod>(&metadata.namespace, &metadata.name);
-    named.filter(|named| named.metadata().uid == metadata.uid)
 }

@@ -11,7 +11,7 @@ use bosun_proto::api::{FindJobRecordsRequest, JobResult};
 use bosun_proto::batch_v1::Job;
 use bosun_proto::log::JobEnd;
 use bosun_proto::records_v1::JobRecord;
-use bosun_proto::{Key, Resource as _};
+use bosun_proto::{Key, Resource as _, Time};
 
 use crate::api::operations::Operations;
 use crate::replica::Freshness;
@@ -61,23 +61,7 @@ pub(super) async fn result(
         }
         record_at(snapshot, job, snapshot.version_of(key))
     } else {
-        let is_meant = |record: &JobRecord| {
-            record
-                .metadata
-                .as_ref()
-                .is_some_and(|metadata| metadata.uid == uid)
-        };
-        let recorded = records(operations, key).await?.into_iter().find(is_meant);
-        let of_key = || {
-            snapshot
-                .used_key(key)
-                .filter(|used| used.job_uid == uid)?
-                .end
-                .clone()
-                .map(record_of)
-        };
-        // A Job that was deleted before its start has neither.
-        recorded.or_else(of_key).unwrap_or_default()
+        record_of_deleted(operations, snapshot, key, uid).await?
     };
     let outcome = match record.result.as_str() {
         word if word == JobOutcome::Complete.word() => Outcome::Complete,
@@ -95,6 +79,54 @@ pub(super) async fn result(
         pod: record.pod,
         exit_code: record.exit_code,
     }))
+}
+
+/// How many pods of a Job have ended, and when the Job was created, if that is known.
+pub(super) async fn ended_pods(
+    operations: &Operations,
+    snapshot: &Snapshot,
+    key: &Key,
+    uid: &str,
+) -> Result<(usize, Option<Time>), Refusal> {
+    let count = |succeeded: i32, failed| usize::try_from(succeeded.saturating_add(failed)).unwrap_or(0);
+    if let Some(job) = stored(snapshot, key, uid) {
+        let status = job::status(job);
+        return Ok((
+            count(status.succeeded, status.failed),
+            job.metadata().creation_timestamp,
+        ));
+    }
+    let record = record_of_deleted(operations, snapshot, key, uid).await?;
+    let created = record
+        .metadata
+        .as_ref()
+        .and_then(|metadata| metadata.creation_timestamp);
+    Ok((count(record.succeeded, record.failed), created))
+}
+
+async fn record_of_deleted(
+    operations: &Operations,
+    snapshot: &Snapshot,
+    key: &Key,
+    uid: &str,
+) -> Result<JobRecord, Refusal> {
+    let is_meant = |record: &JobRecord| {
+        record
+            .metadata
+            .as_ref()
+            .is_some_and(|metadata| metadata.uid == uid)
+    };
+    let recorded = records(operations, key).await?.into_iter().find(is_meant);
+    let of_key = || {
+        snapshot
+            .used_key(key)
+            .filter(|used| used.job_uid == uid)?
+            .end
+            .clone()
+            .map(record_of)
+    };
+    // A Job that was deleted before its start has neither.
+    Ok(recorded.or_else(of_key).unwrap_or_default())
 }
 
 /// What the state knows of a deleted Job whose record is gone, as after a restore.

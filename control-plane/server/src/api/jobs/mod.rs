@@ -7,7 +7,6 @@
 mod cursor;
 mod deleted_pods;
 mod follower;
-mod lines;
 mod lookup;
 mod new_job;
 mod pod_output;

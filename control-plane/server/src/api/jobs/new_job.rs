@@ -55,6 +55,7 @@ pub(super) fn of_manifest(text: &str) -> Result<Job, Refusal> {
     let in_line =
         |error: bosun_yaml::YamlError| wrong_manifest(format!("line {}: {}", error.line, error.message));
     let text = bosun_yaml::decode(text.as_bytes()).map_err(in_line)?;
+    let text = bosun_yaml::with_final_newline(&text);
     let documents = bosun_yaml::documents_within(&text, VALUES_MAX).map_err(in_line)?;
     let documents = documents.iter().map(bosun_yaml::YamlNode::to_json);
     let mut documents: Vec<Value> = documents.filter(|document| !document.is_null()).collect();

@@ -3,24 +3,26 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bosun_core::kinds::job;
+use bosun_core::kinds::pod::new_lines::{NewLines, NewOutput};
 use bosun_core::kinds::pod::{self, RunState};
-use bosun_core::kinds::{job, node};
 use bosun_core::refusal::Refusal;
-use bosun_proto::Resource as _;
 use bosun_proto::api::job_event::Event;
 use bosun_proto::api::{
-    ContainerExit, ContainerRun, FindTailsRequest, JobOutput, JobOutputGap, Tail as RetainedLog,
+    ContainerExit, ContainerRun, JobOutput, JobOutputGap, LogsRequest, Tail as RetainedLog,
 };
-use bosun_proto::core_v1::{Container, ContainerStateTerminated, Node, Pod};
+use bosun_proto::core_v1::{Container, ContainerStateTerminated, Pod};
 use bosun_proto::cursor::{PodPosition, RunPosition};
+use bosun_proto::{Resource as _, output_gap};
 use futures::StreamExt;
 use futures::future::join_all;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{sleep, timeout};
 
 use super::deleted_pods::end_of;
-use super::lines::{NewLines, begins_before};
+use crate::api::logs::not_ready;
 use crate::api::operations::Operations;
+use crate::retained_logs::marked_lines;
 
 /// The pause before a node is asked again, and between two looks whether it is still ready.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -186,15 +188,29 @@ impl ContainerOutput<'_> {
         if is_told && matches!(delivered, Delivered::Everything) {
             return None;
         }
-        let mut retained_log = self.retained(&pod).await;
+        let (logs, run, request) = (
+            self.of_pod.operations.run_logs(),
+            self.position.run,
+            self.request(&pod),
+        );
+        let found = logs
+            .retained_logs()
+            .find_run(&request, &pod.metadata().uid, Some(run))
+            .await;
+        let mut retained_log = found.ok().flatten();
         match (delivered, &mut retained_log) {
             (Delivered::Everything, _) => {}
             (Delivered::Nothing | Delivered::Failed(_), Some(retained_log)) => {
-                let logs = self.of_pod.operations.run_logs().retained_logs();
-                logs.complete(std::slice::from_mut(retained_log)).await;
+                logs.retained_logs()
+                    .complete(std::slice::from_mut(retained_log))
+                    .await;
                 self.read_retained(retained_log).await;
             }
-            (Delivered::Nothing, None) if self.position.lines == 0 => {}
+            (Delivered::Nothing, None) if self.position.lines == 0 => {
+                if let Some(why) = logs.why_missing(&pod, &self.name, run).await {
+                    self.send_gap(why).await;
+                }
+            }
             (Delivered::Nothing, None) => self.send_gap("its node no longer has the output".into()).await,
             (Delivered::Failed(why), None) => self.send_gap(why).await,
         }
@@ -208,13 +224,7 @@ impl ContainerOutput<'_> {
         let node_name = pod::spec(&of_pod.now().pod).node_name.clone();
         let given_up = async {
             of_pod.until(has_ended).await;
-            let is_ready = || {
-                let snapshot = of_pod.operations.replica().snapshot();
-                snapshot
-                    .find::<Node>("", &node_name)
-                    .is_some_and(|node| node::is_ready(node))
-            };
-            while is_ready() {
+            while of_pod.operations.run_logs().is_ready(&node_name) {
                 sleep(PAUSE).await;
             }
         };
@@ -229,8 +239,7 @@ impl ContainerOutput<'_> {
                             delivered = Delivered::Everything;
                         }
                         if timeout(STATUS_WAIT_MAX, of_pod.until(has_ended)).await.is_ok() {
-                            let last = lines.finish();
-                            self.send_lines(&mut lines, last).await;
+                            self.send_new(lines.finish()).await;
                             return if lines.is_empty() {
                                 delivered
                             } else {
@@ -238,7 +247,9 @@ impl ContainerOutput<'_> {
                             };
                         }
                     }
-                    Err(Refusal::BadRequest(why)) if was_over && errors == ERRORS_MAX => {
+                    Err(Refusal::BadRequest(why))
+                        if was_over && (errors == ERRORS_MAX || why == output_gap::REMOVED) =>
+                    {
                         return Delivered::Failed(why);
                     }
                     Err(refusal) => {
@@ -251,7 +262,7 @@ impl ContainerOutput<'_> {
         };
         tokio::select! {
             biased;
-            () = given_up => Delivered::Failed(format!("its node {node_name} is not ready, and the servers have not got the output")),
+            () = given_up => Delivered::Failed(not_ready(&node_name)),
             delivered = reading => delivered,
         }
     }
@@ -259,51 +270,47 @@ impl ContainerOutput<'_> {
     /// Passes on the new lines of one answer of the node.
     async fn copy(&mut self, pod: &Pod) -> Result<NewLines, Refusal> {
         let logs = self.of_pod.operations.run_logs();
-        let mut chunks = logs.follow_run(pod, &self.name, self.position.run).await?;
+        let mut chunks = logs
+            .ask_for_run(pod, &self.request(pod), self.position.run)
+            .await?;
         let mut lines = NewLines::after(self.position);
         while let Some(chunk) = chunks.next().await {
             let new = lines.push(&chunk?);
-            self.send_lines(&mut lines, new).await;
+            self.send_new(new).await;
         }
         Ok(lines)
     }
 
-    async fn retained(&self, pod: &Pod) -> Option<RetainedLog> {
-        let wanted = FindTailsRequest {
+    /// Asks for all that a run has written and will write, with times.
+    fn request(&self, pod: &Pod) -> LogsRequest {
+        LogsRequest {
             namespace: pod.metadata().namespace.clone(),
             pod: pod.metadata().name.clone(),
-            uid: pod.metadata().uid.clone(),
-            ..FindTailsRequest::default()
-        };
-        let logs = self.of_pod.operations.run_logs().retained_logs();
-        let mut retained_logs = logs.find_ends(&wanted).await.tails.into_iter();
-        retained_logs
-            .find(|retained_log| retained_log.container == self.name && retained_log.run == self.position.run)
+            container: self.name.clone(),
+            follow: true,
+            timestamps: true,
+            ..LogsRequest::default()
+        }
     }
 
     async fn read_retained(&mut self, retained_log: &RetainedLog) {
         let mut lines = NewLines::after(self.position);
-        if retained_log.cut && !begins_before(&retained_log.lines, self.position) {
-            self.send_gap("its node cannot deliver the output, and the servers retain only the end".into())
-                .await;
+        for chunk in marked_lines(retained_log).chunks(CHUNK_BYTES) {
+            self.send_new(lines.push(chunk)).await;
         }
-        for chunk in retained_log.lines.chunks(CHUNK_BYTES) {
-            let new = lines.push(chunk);
-            lines.take_gap();
-            self.send_lines(&mut lines, new).await;
-        }
-        let last = lines.finish();
-        self.send_lines(&mut lines, last).await;
+        self.send_new(lines.finish()).await;
     }
 
-    async fn send_lines(&mut self, lines: &mut NewLines, new: Vec<u8>) {
-        if lines.take_gap() {
-            self.send_gap("its node has dropped older lines, because the output is long".into())
-                .await;
+    async fn send_new(&mut self, new: Vec<NewOutput>) {
+        for output in new {
+            match output {
+                NewOutput::Lines(lines, position) => self.send_lines(lines, position).await,
+                NewOutput::Gap(why) => self.send_gap(why).await,
+            }
         }
-        if new.is_empty() {
-            return;
-        }
+    }
+
+    async fn send_lines(&mut self, new: Vec<u8>, position: RunPosition) {
         let (text, raw) = match String::from_utf8(new) {
             Ok(text) => (text, Vec::new()),
             Err(error) => (
@@ -317,8 +324,8 @@ impl ContainerOutput<'_> {
             raw: raw.into(),
         };
         // Only afterwards, because the reading may be cancelled while the client is slow.
-        self.send_at(lines.position(), Event::Output(output)).await;
-        self.position = lines.position();
+        self.send_at(position, Event::Output(output)).await;
+        self.position = position;
     }
 
     async fn send_gap(&self, message: String) {

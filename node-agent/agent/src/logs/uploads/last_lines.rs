@@ -8,6 +8,7 @@ use bosun_host::{Host, Traffic};
 use bosun_proto::Backoff;
 use bosun_proto::api::tails_client::TailsClient;
 use bosun_proto::api::{KeepTailsRequest, Tail};
+use bosun_proto::output_gap::END_IS_LOST;
 use bosun_proto::retained_logs::{RETAINED_LOG_BYTES_MAX, RETAINED_LOGS_MAX};
 use bosun_runtime::{LogRequest, Runtime};
 use bytes::Bytes;
@@ -141,7 +142,7 @@ impl<R: Runtime> LastLinesUploader<R> {
                 self.retry_later(upload, "it cannot be read");
                 break;
             }
-            let (lines, cut) = read.unwrap_or_default();
+            let (lines, cut) = read.unwrap_or((Bytes::new(), true));
             bytes += lines.len();
             let tail = upload.end.tail.clone();
             tails.push(Tail { lines, cut, ..tail });
@@ -174,6 +175,24 @@ impl<R: Runtime> LastLinesUploader<R> {
                 }
             }
         }
+        if answer.is_ok() {
+            self.report_dropped().await;
+        }
+    }
+
+    /// Tells the servers of the containers whose output was dropped. After a failure, the next upload tries again.
+    async fn report_dropped(&mut self) {
+        loop {
+            let tails = self.pending.dropped();
+            if tails.is_empty()
+                || self.send(tails.clone()).await.is_err()
+                || tails
+                    .iter()
+                    .any(|tail| self.pending.remove_dropped(tail).is_err())
+            {
+                return;
+            }
+        }
     }
 
     /// Retries later, unless the container was retried for too long.
@@ -186,6 +205,7 @@ impl<R: Runtime> LastLinesUploader<R> {
                 reason,
                 "cannot upload the output of an ended container; gave up"
             );
+            self.pending.note_dropped(&upload.end.tail);
             return done(&self.pending, &*self.runtime, &upload.end.tail);
         }
         let pause = upload.backoff.next();
@@ -207,9 +227,13 @@ impl<R: Runtime> LastLinesUploader<R> {
         }
         let read = timeout(READ_MAX, last_lines(&*self.runtime, &end.tail)).await;
         let late = || Err(format!("not within {} s", READ_MAX.as_secs()));
-        read.unwrap_or_else(|_| late())
+        let (lines, cut) = read
+            .unwrap_or_else(|_| late())
             .inspect_err(|error| tracing::debug!(pod = end.tail.pod, error, "output cannot be read"))
-            .ok()
+            .ok()?;
+        let is_lost = lines.is_empty()
+            && (self.pending.may_be_removed(&end.tail) || end.tail.message.contains(END_IS_LOST));
+        Some((lines, cut || is_lost))
     }
 
     /// Sends a message, once there is a session. Returns the indexes of the containers of which the server wants

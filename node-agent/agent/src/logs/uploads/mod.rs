@@ -26,8 +26,8 @@ use self::pending::PendingUploads;
 use crate::pod::{ContainerState, PodRecord};
 use crate::session::Sessions;
 
-/// How many ended containers may wait for their first upload, and how many for another attempt. The output of
-/// others is lost.
+/// How many ended containers may wait for their first upload, and how many for another attempt. Of others, the
+/// servers only learn how they ended, and that their output is missing.
 const WAITING_MAX: usize = 4096;
 /// How long to retry an upload. Until then the output, and everything else of its pod, stays on the disk, unless
 /// the space is needed.
@@ -98,6 +98,7 @@ impl<R: Runtime> LogUploads<R> {
                 self.is_full = false;
                 continue;
             };
+            self.pending.note_dropped(&end.tail);
             done(&self.pending, &*self.runtime, &end.tail);
             if !std::mem::replace(&mut self.is_full, true) {
                 tracing::warn!("too many ended containers wait for upload; the output of some is lost");
@@ -126,6 +127,12 @@ impl<R: Runtime> LogUploads<R> {
         {
             self.runtime.clean_up(Cleanup::Pod(read));
         }
+    }
+
+    /// Runs [`Cleanup::Pod`] without waiting for the upload.
+    pub(crate) fn remove_now(&self, pod_uid: &Arc<str>) {
+        self.pending.forget(pod_uid);
+        self.runtime.clean_up(Cleanup::Pod(Arc::clone(pod_uid)));
     }
 
     /// Runs [`Cleanup::AllPodsExcept`] for `known`. The other pods are removed as soon as their output was
@@ -208,7 +215,10 @@ fn tail_of(pod: &Pod) -> Tail {
     let mut owners = metadata.owner_references.iter();
     let owner = owners.find(|owner| owner.controller == Some(true)).cloned();
     let owner = owner.unwrap_or_default();
+    let mut conditions = pod.status.iter().flat_map(|status| status.conditions.iter());
+    let scheduled = conditions.find(|condition| condition.r#type == "PodScheduled");
     Tail {
+        scheduled_at: scheduled.and_then(|scheduled| scheduled.last_transition_time),
         namespace: metadata.namespace.clone(),
         pod: metadata.name.clone(),
         pod_uid: metadata.uid.clone(),

@@ -8,17 +8,25 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bosun_host::{Disk, Host, OpenMode};
 use bosun_proto::api::Tail;
+use bosun_proto::retained_logs::RETAINED_LOGS_MAX;
 use prost::Message;
 use tokio::sync::watch;
+
+/// How many files of containers whose output was dropped may wait for the servers.
+const DROPPED_MAX: usize = 100_000;
 
 /// Shared by the queue and the uploader.
 pub(crate) struct PendingUploads {
     disk: Arc<dyn Disk>,
     /// The directory with a file for each container: its `Tail` without lines.
     directory: PathBuf,
+    /// The directory to which such a file moves when the agent drops the output, and the number of files there.
+    dropped: PathBuf,
+    dropped_count: AtomicUsize,
     pods: watch::Sender<BTreeMap<Arc<str>, PendingPod>>,
 }
 
@@ -31,34 +39,45 @@ struct PendingPod {
     unsent: usize,
     /// The pod is to be removed afterwards.
     is_marked: bool,
+    /// The latest ended run of each container.
+    latest_runs: BTreeMap<String, u32>,
 }
 
 impl PendingUploads {
     /// Reads the files below the data directory. Also returns what the previous agent did not upload.
     pub(crate) fn open(host: &Host, directory: &Path) -> (Self, Vec<Tail>) {
+        let dropped = directory.join("dropped-output");
         let pending = Self {
             disk: Arc::clone(&host.disk),
             directory: directory.join("undelivered"),
+            dropped_count: host.disk.list(&dropped).unwrap_or_default().len().into(),
+            dropped,
             pods: watch::Sender::default(),
         };
         if let Err(error) = host.disk.create_directory(&pending.directory) {
             tracing::warn!(%error, "cannot record ended containers whose output has to be uploaded");
         }
-        let owed = pending.read_all();
+        let owed = pending.read(&pending.directory, usize::MAX);
         for tail in &owed {
             pending.count(tail);
         }
         (pending, owed)
     }
 
-    fn read_all(&self) -> Vec<Tail> {
+    fn read(&self, directory: &Path, count_max: usize) -> Vec<Tail> {
         let mut retained_logs = Vec::new();
-        for name in self.disk.list(&self.directory).unwrap_or_default() {
-            let path = self.directory.join(name);
+        for name in self
+            .disk
+            .list(directory)
+            .unwrap_or_default()
+            .into_iter()
+            .take(count_max)
+        {
+            let path = directory.join(&name);
             let content = self.disk.read(&path).ok();
             let tail = content.and_then(|content| Tail::decode(&*content).ok());
             // A file that was not written completely decodes as a container of another pod.
-            match tail.filter(|tail| self.path(tail) == path) {
+            match tail.filter(|tail| file_name(tail) == name) {
                 Some(tail) => retained_logs.push(tail),
                 None => drop(self.disk.remove(&path)),
             }
@@ -67,8 +86,55 @@ impl PendingUploads {
     }
 
     fn path(&self, tail: &Tail) -> PathBuf {
-        let name = format!("{}.{}.{}", tail.pod_uid, tail.container, tail.run);
-        self.directory.join(name)
+        self.directory.join(file_name(tail))
+    }
+
+    /// Keeps the file of a container whose output will not be uploaded. Without it, the container would look like a silent one.
+    pub(crate) fn note_dropped(&self, tail: &Tail) {
+        let is_kept = self.dropped_count.load(Ordering::Relaxed) < DROPPED_MAX
+            && self.disk.create_directory(&self.dropped).is_ok()
+            && self
+                .disk
+                .rename(&self.path(tail), &self.dropped.join(file_name(tail)))
+                .is_ok();
+        if is_kept {
+            self.dropped_count.fetch_add(1, Ordering::Relaxed);
+        } else {
+            tracing::warn!(
+                pod = tail.pod,
+                "cannot record that the output of a container is lost"
+            );
+        }
+    }
+
+    /// Containers whose output was dropped, for one message.
+    pub(crate) fn dropped(&self) -> Vec<Tail> {
+        if self.dropped_count.load(Ordering::Relaxed) == 0 {
+            return Vec::new();
+        }
+        let tails = self.read(&self.dropped, RETAINED_LOGS_MAX).into_iter();
+        tails.map(|tail| Tail { cut: true, ..tail }).collect()
+    }
+
+    /// A server knows that the output of this container was dropped.
+    pub(crate) fn remove_dropped(&self, tail: &Tail) -> io::Result<()> {
+        self.disk.remove(&self.dropped.join(file_name(tail)))?;
+        self.dropped_count.fetch_sub(1, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// Whether the runtime may have removed the output of a container: with its pod, or because it keeps only two runs.
+    pub(crate) fn may_be_removed(&self, tail: &Tail) -> bool {
+        let pods = self.pods.borrow();
+        let latest = pods
+            .get(tail.pod_uid.as_str())
+            .and_then(|pod| pod.latest_runs.get(&tail.container));
+        latest != Some(&tail.run)
+    }
+
+    /// Forgets a pod whose output is removed now.
+    pub(crate) fn forget(&self, pod_uid: &str) {
+        self.pods.send_if_modified(|pods| pods.remove(pod_uid).is_some());
     }
 
     /// Adds an ended container. Returns false if it was added before, and so is queued already.
@@ -91,6 +157,8 @@ impl PendingUploads {
             let pod = pods.entry(pod_uid).or_default();
             pod.runs += 1;
             pod.unsent += 1;
+            let latest = pod.latest_runs.entry(tail.container.clone()).or_default();
+            *latest = tail.run.max(*latest);
         });
     }
 
@@ -189,4 +257,8 @@ impl PendingUploads {
 
 fn is_sent(pods: &BTreeMap<Arc<str>, PendingPod>, pod_uid: &str) -> bool {
     pods.get(pod_uid).is_none_or(|pod| pod.unsent == 0)
+}
+
+fn file_name(tail: &Tail) -> String {
+    format!("{}.{}.{}", tail.pod_uid, tail.container, tail.run)
 }

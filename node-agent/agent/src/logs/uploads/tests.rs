@@ -4,7 +4,8 @@ use bosun_host::OpenMode;
 use bosun_host_testing::Pipes;
 use bosun_proto::api::tails_server::{self, TailsServer};
 use bosun_proto::api::{
-    FindTailsRequest, FindTailsResponse, KeepTailsRequest, KeepTailsResponse, KeepWholeResponse, WholeOutput,
+    FindTailsRequest, FindTailsResponse, KeepTailsRequest, KeepTailsResponse, KeepWholeResponse, LogChunk,
+    RunLogsRequest, WholeOutput,
 };
 use bosun_runtime::{
     ContainerId, ContainerSpec, Ended, LogRequest, LogStream, Recovery, RuntimeError, RuntimeEvent,
@@ -141,6 +142,8 @@ struct FakeServer {
 
 #[tonic::async_trait]
 impl tails_server::Tails for FakeServer {
+    type LogsStream = futures::stream::Empty<Result<LogChunk, Status>>;
+
     async fn keep(&self, request: Request<KeepTailsRequest>) -> Result<Response<KeepTailsResponse>, Status> {
         if *self.refuses.borrow() {
             return Err(Status::unavailable("the disk is full"));
@@ -158,6 +161,14 @@ impl tails_server::Tails for FakeServer {
         while pieces.message().await?.is_some() {}
         sleep(WRITE_TIME).await;
         Ok(Response::new(KeepWholeResponse {}))
+    }
+
+    async fn logs(&self, _: Request<RunLogsRequest>) -> Result<Response<Self::LogsStream>, Status> {
+        Err(Status::unimplemented("nobody looks"))
+    }
+
+    async fn list(&self, _: Request<FindTailsRequest>) -> Result<Response<FindTailsResponse>, Status> {
+        Err(Status::unimplemented("nobody looks"))
     }
 
     async fn find(&self, _: Request<FindTailsRequest>) -> Result<Response<FindTailsResponse>, Status> {
@@ -315,4 +326,31 @@ async fn uploads_that_an_agent_did_not_finish_wait_for_the_next() {
     let (uploads, _uploading) = begin();
     uploads.retain(BTreeSet::new());
     assert_eq!(*runtime.removed.borrow(), ["all but u"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_servers_learn_which_output_was_dropped() {
+    let (runtime, server) = (Arc::new(Played::default()), FakeServer::default());
+    let host = host_beside(&server);
+    let (_sender, sessions) = watch::channel(Some(session(&host)));
+    let (mut uploads, uploading) = LogUploads::new(&host, Path::new("/data"), &runtime, &sessions);
+    runtime.output.send_replace(Some(Ok("")));
+    let mut pod = Pod::clone(&record().pod);
+    for number in 0..=WAITING_MAX {
+        pod.metadata_mut().uid = number.to_string();
+        let mut record = new_record(pod.clone(), &[], at(0));
+        record.containers[0].state = ended(0, false);
+        uploads.take(&mut record, "node-1");
+    }
+    uploads.remove_now(&"0".into());
+    let uploading = tokio::spawn(uploading);
+    uploads.pending.settled().await;
+    let kept = server.kept.borrow();
+    let cut: Vec<_> = kept
+        .iter()
+        .filter(|tail| tail.cut)
+        .map(|tail| tail.pod_uid.parse::<usize>().unwrap())
+        .collect();
+    assert_eq!(cut, [0, WAITING_MAX]);
+    uploading.abort();
 }

@@ -101,6 +101,17 @@ impl ResourceAmounts {
         }
     }
 
+    /// Sets the amount of one resource.
+    pub(crate) fn set(&mut self, resource: &str, amount: i128) {
+        match resource {
+            "cpu" => self.cpu = amount,
+            "memory" => self.memory = amount,
+            "pods" => self.pods = amount,
+            _ if amount == 0 => drop(self.others.remove(resource)),
+            _ => drop(self.others.insert(resource.to_owned(), amount)),
+        }
+    }
+
     /// True when all amounts are zero.
     pub fn is_empty(&self) -> bool {
         self.named().next().is_none() && self.others.is_empty()
@@ -172,14 +183,7 @@ fn requests(resources: Option<&bosun_proto::core_v1::ResourceRequirements>) -> R
 fn amounts(list: &BTreeMap<String, Quantity>) -> ResourceAmounts {
     let mut sum = ResourceAmounts::default();
     for (resource, quantity) in list {
-        let amount = ResourceAmounts::amount(resource, quantity);
-        match resource.as_str() {
-            "cpu" => sum.cpu = amount,
-            "memory" => sum.memory = amount,
-            "pods" => sum.pods = amount,
-            _ if amount != 0 => drop(sum.others.insert(resource.clone(), amount)),
-            _ => {}
-        }
+        sum.set(resource, ResourceAmounts::amount(resource, quantity));
     }
     sum
 }

@@ -26,6 +26,7 @@ mod machine;
 mod network;
 mod peers;
 mod process;
+mod queue;
 mod replacement;
 mod scale;
 mod servers;
@@ -103,6 +104,8 @@ enum What {
     Core(core::Settings),
     /// Fair shares in the core alone: pods per second with one namespace and with many, and how soon two teams have their shares.
     Shares(shares::Settings),
+    /// The queue in the core alone: what a Job costs among few and many, and how busy mixed sizes keep the nodes.
+    Queue,
     /// Up to thousands of nodes: their start, Jobs large and small, CronJobs that are due together, the death of the leader and of nodes.
     Scale(scale::Settings),
     /// Runs the agents of `scale`, which starts this by itself.
@@ -137,6 +140,7 @@ async fn main() -> anyhow::Result<()> {
         What::Network(settings) => network::measure(&settings),
         What::Core(settings) => core::measure(&settings),
         What::Shares(settings) => shares::measure(&settings),
+        What::Queue => queue::measure(),
         What::Scale(settings) => scale::measure(&settings).await,
         What::Agents(settings) => scale::agents::run(&settings).await,
         What::All => {

@@ -130,7 +130,7 @@ fn two_teams(weight: usize) -> Result<()> {
 }
 
 /// Ends the oldest running pods, and lets the leader start others.
-fn step(leader: &mut Leader, running: &mut VecDeque<Key>, ending: usize) -> Result<()> {
+pub(crate) fn step(leader: &mut Leader, running: &mut VecDeque<Key>, ending: usize) -> Result<()> {
     report(leader, &running.drain(..ending).collect::<Vec<_>>(), ended)?;
     leader.now = leader.now.plus_millis(20);
     leader.decide();
@@ -138,7 +138,7 @@ fn step(leader: &mut Leader, running: &mut VecDeque<Key>, ending: usize) -> Resu
     Ok(())
 }
 
-fn add_team(leader: &mut Leader, team: usize, weight: usize) -> Result<()> {
+pub(crate) fn add_team(leader: &mut Leader, team: usize, weight: usize) -> Result<()> {
     let metadata = json!({"name": team_name(team), "annotations": {WEIGHT_ANNOTATION: weight.to_string()}});
     create(
         leader,
@@ -156,7 +156,7 @@ fn add_job(leader: &mut Leader, team: usize, number: usize, pods: usize) -> Resu
     create(leader, object(job)?)
 }
 
-fn team_name(team: usize) -> String {
+pub(crate) fn team_name(team: usize) -> String {
     format!("team-{team}")
 }
 
@@ -165,6 +165,6 @@ fn pod_spec() -> Value {
     json!({"restartPolicy": "Never", "containers": [container]})
 }
 
-fn object(manifest: Value) -> Result<Object> {
+pub(crate) fn object(manifest: Value) -> Result<Object> {
     Ok(Object::from_json(manifest)?.0)
 }

@@ -2,8 +2,6 @@
 
 use std::fmt;
 
-use crate::invariants::is_left_out;
-
 const BROKEN: &str = "broken: ";
 const REACHED: &str = "reached: ";
 const TRACE: &str = "trace: ";
@@ -45,9 +43,9 @@ pub(crate) struct Report {
 }
 
 impl Report {
-    /// The first broken invariant that the sweep does not leave out.
+    /// The first broken invariant.
     pub(crate) fn failure(&self) -> Option<&Broken> {
-        self.broken.iter().find(|broken| !is_left_out(&broken.invariant))
+        self.broken.first()
     }
 
     /// Reads a printed report, and ignores the lines around it.

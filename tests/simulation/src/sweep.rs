@@ -11,7 +11,6 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 
 use crate::case::Case;
-use crate::invariants::LEFT_OUT;
 use crate::rare_paths::RarePath;
 use crate::report::{Broken, Report};
 
@@ -19,19 +18,12 @@ use crate::report::{Broken, Report};
 const CASE_TIME_MAX: Duration = Duration::from_mins(5);
 /// So many characters of a failure are shown.
 const WHY_MAX: usize = 3_000;
-/// So many cases are named for each invariant that is left out.
-const NAMED_MAX: usize = 5;
 /// What a case breaks whose process panics, or has to be killed.
 const ENDS: &str = "the process ends by itself, without a panic";
 
-/// Runs the fixed cases. True if they break no invariant but those that are left out, and take each rare path.
+/// Runs the fixed cases. True if they break no invariant, and take each rare path.
 pub(crate) fn sweep(workers: usize) -> bool {
-    let mut tally = run_all(Case::fixed().into_iter(), workers, Report::failure);
-    for invariant in LEFT_OUT {
-        let cases = tally.broken_by.remove(*invariant).unwrap_or_default();
-        let named = cases[..cases.len().min(NAMED_MAX)].join(", ");
-        println!("left out: {invariant} (broken by {}: {named})", cases.len());
-    }
+    let mut tally = run_all(Case::fixed().into_iter(), workers);
     for path in RarePath::all().into_iter().map(RarePath::name) {
         if !tally.reached.contains_key(&path) {
             println!("FAILED: no case took the path {path}");
@@ -41,14 +33,12 @@ pub(crate) fn sweep(workers: usize) -> bool {
     tally.conclude()
 }
 
-/// Runs the seeds from `first` on, and begins none after `time`. True if they break no invariant at all.
+/// Runs the seeds from `first` on, and begins none after `time`. True if they break no invariant.
 pub(crate) fn search(first: u64, time: Duration, workers: usize) -> bool {
     println!("searching from seed {first}");
     let begun = Instant::now();
     let seeds = (first..=u64::MAX).take_while(|_| begun.elapsed() < time);
-    let tally = run_all(seeds.map(Case::Seed), workers, |report| {
-        report.failure().or(report.broken.first())
-    });
+    let tally = run_all(seeds.map(Case::Seed), workers);
     for (invariant, cases) in &tally.broken_by {
         println!("broken: {invariant} ({})", cases.join(", "));
     }
@@ -68,7 +58,7 @@ struct Tally {
 
 impl Tally {
     /// Counts a case, and prints its failure at once.
-    fn add(&mut self, case: &Case, report: &Report, failure: Option<&Broken>) {
+    fn add(&mut self, case: &Case, report: &Report) {
         for path in &report.reached {
             *self.reached.entry(path.clone()).or_default() += 1;
         }
@@ -76,7 +66,7 @@ impl Tally {
             let cases = self.broken_by.entry(broken.invariant.clone()).or_default();
             cases.push(case.to_string());
         }
-        if let Some(failure) = failure {
+        if let Some(failure) = report.failure() {
             self.failed += 1;
             let shown: String = failure.to_string().chars().take(WHY_MAX).collect();
             println!("FAILED: {case}\n{}", shown.trim_end());
@@ -94,11 +84,7 @@ impl Tally {
     }
 }
 
-fn run_all(
-    cases: impl Iterator<Item = Case> + Send,
-    workers: usize,
-    failure_of: fn(&Report) -> Option<&Broken>,
-) -> Tally {
+fn run_all(cases: impl Iterator<Item = Case> + Send, workers: usize) -> Tally {
     let (cases, tally) = (Mutex::new(cases), Mutex::new(Tally::default()));
     let next = || cases.lock().next();
     thread::scope(|scope| {
@@ -106,7 +92,7 @@ fn run_all(
             scope.spawn(|| {
                 while let Some(case) = next() {
                     let report = report_of(output_of(&case));
-                    tally.lock().add(&case, &report, failure_of(&report));
+                    tally.lock().add(&case, &report);
                 }
             });
         }
@@ -167,9 +153,5 @@ mod tests {
             Some(ENDS)
         );
         assert_eq!(failure("broken: one\ntrace: 1").as_deref(), Some("one"));
-        for invariant in LEFT_OUT {
-            let output = format!("broken: {invariant}\nbroken: two\ntrace: 1");
-            assert_eq!(failure(&output).as_deref(), Some("two"));
-        }
     }
 }

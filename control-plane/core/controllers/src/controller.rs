@@ -54,6 +54,29 @@ pub(crate) fn hold_back(
     plan.requeue_at(now.plus_seconds(REFUSED_SECONDS));
 }
 
+/// Sets or drops the condition that keeps an owner in the line at a quota. A macro, because each kind has its own type of condition.
+macro_rules! set_over_quota {
+    ($status:expr, $condition:ident, $obstacle:expr, $now:expr) => {{
+        use bosun_core::kinds::job::OVER_QUOTA;
+        let conditions = &mut $status.conditions;
+        match (
+            $obstacle,
+            conditions.iter().position(|said| said.r#type == OVER_QUOTA),
+        ) {
+            (Some(message), Some(place)) => conditions[place].message = message,
+            (Some(message), None) => conditions.push(bosun_proto::apps_v1::$condition {
+                r#type: OVER_QUOTA.into(),
+                status: "True".into(),
+                last_transition_time: Some($now),
+                reason: "ExceededQuota".into(),
+                message,
+            }),
+            (None, _) => conditions.retain(|said| said.r#type != OVER_QUOTA),
+        }
+    }};
+}
+pub(crate) use set_over_quota;
+
 /// A number of pods in the type that status fields have.
 pub(crate) fn as_field(count: usize) -> i32 {
     i32::try_from(count).unwrap_or(i32::MAX)

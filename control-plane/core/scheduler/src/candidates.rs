@@ -7,16 +7,21 @@ use bosun_core::state::{Backlog, Snapshot};
 use bosun_proto::core_v1::Pod;
 use bosun_proto::{Key, Kind};
 
-use super::candidate::{Candidate, with_priorities};
+use super::candidate::{Candidate, sort, with_priorities};
 use super::fair_queue::{FairQueue, Lookahead};
+use super::standing::Standings;
 
 /// A batch for new pods also tries the other waiting pods, so that the new ones do not overtake them unnoticed. It gives that up after
 /// about this many pods without a node, so that a new pod costs little however many wait.
 const MISSES_MAX: usize = 1_000;
 
 /// The pods that some keys stand for: those that were created with a node name, and the others. `None` if there is no such pod.
-pub(crate) fn of<'a>(snapshot: &'a Snapshot, keys: &[Key]) -> Option<(Vec<Candidate<'a>>, FairQueue<'a>)> {
-    let named = named(snapshot, keys);
+pub(crate) fn of<'a>(
+    snapshot: &'a Snapshot,
+    standings: &Standings<'a>,
+    keys: &[Key],
+) -> Option<(Vec<Candidate<'a>>, FairQueue<'a>)> {
+    let named = named(snapshot, standings, keys);
     let backlogs = snapshot.backlogs();
     let waiting: usize = backlogs.values().map(Backlog::count_needing_node).sum();
     let (asked_by, misses_max) = match first(keys, Kind::Node) {
@@ -33,7 +38,7 @@ pub(crate) fn of<'a>(snapshot: &'a Snapshot, keys: &[Key]) -> Option<(Vec<Candid
         .partition(|named| pod::awaits_node_admission(named.pod));
     Some((
         preassigned,
-        FairQueue::new(snapshot, named, Lookahead { asked_by, misses_max }),
+        FairQueue::new(snapshot, standings, named, Lookahead { asked_by, misses_max }),
     ))
 }
 
@@ -43,7 +48,7 @@ fn first(keys: &[Key], kind: Kind) -> Option<usize> {
 }
 
 /// The sorted candidates, without those that only the key of a node stands for because they need one.
-fn named<'a>(snapshot: &'a Snapshot, keys: &[Key]) -> Vec<Candidate<'a>> {
+fn named<'a>(snapshot: &'a Snapshot, standings: &Standings<'a>, keys: &[Key]) -> Vec<Candidate<'a>> {
     let mut pods = Vec::with_capacity(keys.len());
     let mut add = |asked_by: usize, pod: &'a Arc<Pod>| {
         if pod::needs_node(pod) || pod::awaits_node_admission(pod) {
@@ -57,24 +62,21 @@ fn named<'a>(snapshot: &'a Snapshot, keys: &[Key]) -> Vec<Candidate<'a>> {
     }
     if let Some(node) = first(keys, Kind::Node) {
         snapshot.pods_awaiting_their_node().for_each(|pod| add(node, pod));
-    } else {
-        if let Some(namespace) = first(keys, Kind::Namespace) {
-            snapshot
-                .pods_waiting_for_others()
-                .for_each(|pod| add(namespace, pod));
-        }
-        if let Some(volume) = first(keys, Kind::PersistentVolume).or(first(keys, Kind::StorageClass)) {
-            let waiting = snapshot
-                .pods_awaiting_their_node()
-                .chain(snapshot.unassigned_pods());
-            waiting
-                .filter(|pod| !pod::claims_named_by(pod).is_empty())
-                .for_each(|pod| add(volume, pod));
-        }
     }
-    let mut candidates: Vec<_> = with_priorities(snapshot, pods.into_iter()).collect();
-    // A stable sort: of several keys for one pod, the pod's own comes first and counts.
-    candidates.sort_by_key(Candidate::rank);
-    candidates.dedup_by(|later, earlier| Arc::ptr_eq(later.pod, earlier.pod));
+    if let Some(namespace) = first(keys, Kind::Node).or(first(keys, Kind::Namespace)) {
+        snapshot
+            .pods_waiting_for_others()
+            .for_each(|pod| add(namespace, pod));
+    }
+    if let Some(volume) = first(keys, Kind::PersistentVolume).or(first(keys, Kind::StorageClass)) {
+        let waiting = snapshot
+            .pods_awaiting_their_node()
+            .chain(snapshot.unassigned_pods());
+        waiting
+            .filter(|pod| !pod::claims_named_by(pod).is_empty())
+            .for_each(|pod| add(volume, pod));
+    }
+    let mut candidates: Vec<_> = with_priorities(snapshot, standings.clone(), pods.into_iter()).collect();
+    sort(&mut candidates);
     candidates
 }

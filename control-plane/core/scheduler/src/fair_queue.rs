@@ -1,4 +1,4 @@
-//! The order of waiting pods: by priority, then by the weighted dominant share of their namespace, then by age.
+//! The order of waiting pods: by priority, then by their standing, then by the weighted dominant share of their namespace, then by age.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -10,13 +10,18 @@ use bosun_core::resource_amounts::ResourceAmounts;
 use bosun_core::state::{BacklogPart, Snapshot};
 use bosun_proto::Resource;
 use bosun_proto::core_v1::Pod;
+use bosun_proto::scalars::Time;
 
 use super::candidate::{self, Candidate};
 use super::dominant_share;
+use super::standing::{Standing, Standings};
 
 /// A namespace keeps its turn until its share has grown by this much. In a large cluster, neighbouring pods then mostly belong to one
 /// Job, so they share their group, their portion and the branches of the state that they change.
 const TURN_SHARE: i128 = dominant_share::WHOLE / 1_000;
+
+/// After each so many pods without a node, the queue asks whether the other pods of their namespace are worth trying.
+const MISSES_PER_CHECK: usize = 16;
 
 /// Yields the pod whose turn it is. The caller says what each pod has got, because that decides which pod is next.
 pub(crate) struct FairQueue<'a> {
@@ -26,6 +31,7 @@ pub(crate) struct FairQueue<'a> {
     turn: Option<Turn>,
     /// Empty with a single line, whose share does not matter.
     capacity: ResourceAmounts,
+    misses_max: usize,
 }
 
 /// How far the queue reads pods that the caller has not named.
@@ -41,8 +47,9 @@ pub(crate) struct Lookahead {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Turn {
     priority: Reverse<i32>,
+    standing: Standing,
     weighted_share: i128,
-    ticket: u64,
+    arrival: (Option<Time>, u64),
     line: usize,
     share: i128,
 }
@@ -52,18 +59,24 @@ type Source<'a> = Peekable<Box<dyn Iterator<Item = Candidate<'a>> + 'a>>;
 /// The pods of one namespace.
 struct Line<'a> {
     head: Option<Candidate<'a>>,
-    /// Sorted lists of the pods behind the head. The first has the named pods.
+    /// Sorted lists of the pods behind the head. The first has the named pods, and those that go before others.
     sources: Vec<Source<'a>>,
-    misses_left: usize,
+    misses: usize,
     usage: ResourceAmounts,
     share: i128,
     weight: u16,
-    ticket: u64,
 }
 
 impl<'a> FairQueue<'a> {
-    /// `named` are sorted by [`Candidate::rank`].
-    pub(crate) fn new(snapshot: &'a Snapshot, named: Vec<Candidate<'a>>, lookahead: Lookahead) -> Self {
+    pub(crate) fn new(
+        snapshot: &'a Snapshot,
+        standings: &Standings<'a>,
+        mut named: Vec<Candidate<'a>>,
+        lookahead: Lookahead,
+    ) -> Self {
+        let first = standings.pods().map(|pod| (lookahead.asked_by, pod));
+        named.extend(candidate::with_priorities(snapshot, standings.clone(), first));
+        candidate::sort(&mut named);
         let mut by_namespace: BTreeMap<&str, Vec<Candidate<'a>>> = BTreeMap::new();
         for candidate in named {
             by_namespace
@@ -76,6 +89,7 @@ impl<'a> FairQueue<'a> {
             waiting: BinaryHeap::new(),
             turn: None,
             capacity: ResourceAmounts::default(),
+            misses_max: lookahead.misses_max,
         };
         if snapshot.backlogs().len() > 1 {
             queue.capacity = dominant_share::capacity(snapshot);
@@ -86,7 +100,8 @@ impl<'a> FairQueue<'a> {
             if lookahead.misses_max > 0 {
                 for part in [BacklogPart::WithClass, BacklogPart::WithoutClass] {
                     let pods = backlog.pods(part).map(move |pod| (lookahead.asked_by, pod));
-                    sources.push(source(candidate::with_priorities(snapshot, pods)));
+                    let pods = candidate::with_priorities(snapshot, standings.clone(), pods);
+                    sources.push(source(pods.filter(|it| it.standing == Standing::ORDINARY)));
                 }
             }
             let usage = snapshot
@@ -97,11 +112,10 @@ impl<'a> FairQueue<'a> {
             let mut line = Line {
                 head: None,
                 sources,
-                misses_left: lookahead.misses_max,
+                misses: 0,
                 share: dominant_share::of(&usage, &queue.capacity).0,
                 usage,
                 weight: dominant_share::weight(snapshot, namespace),
-                ticket: backlog.ticket,
             };
             line.advance();
             queue.waiting.extend(line.turn(queue.lines.len()).map(Reverse));
@@ -119,12 +133,13 @@ impl<'a> FairQueue<'a> {
         }
     }
 
-    /// Notes that the last pod has got no node.
-    pub(crate) fn miss(&mut self) {
+    /// Notes that the last pod has got no node. If `is_rest_futile`, its namespace goes on only with named pods.
+    pub(crate) fn miss(&mut self, is_rest_futile: impl FnOnce() -> bool) {
         if let Some(turn) = self.turn {
             let line = &mut self.lines[turn.line];
-            line.misses_left = line.misses_left.saturating_sub(1);
-            if line.misses_left == 0 {
+            line.misses += 1;
+            let may_ask = line.sources.len() > 1 && line.misses.is_multiple_of(MISSES_PER_CHECK);
+            if line.misses >= self.misses_max || (may_ask && is_rest_futile()) {
                 line.sources.truncate(1);
             }
         }
@@ -147,10 +162,10 @@ impl<'a> Iterator for FairQueue<'a> {
     fn next(&mut self) -> Option<Candidate<'a>> {
         if let Some(turn) = self.turn {
             let line = &mut self.lines[turn.line];
-            let has_same_priority = line
-                .head
-                .is_some_and(|head| head.priority.cluster == turn.priority.0);
-            if has_same_priority && line.share - turn.share < TURN_SHARE {
+            let is_alike = line.head.is_some_and(|head| {
+                head.priority.cluster == turn.priority.0 && head.standing == turn.standing
+            });
+            if is_alike && line.share - turn.share < TURN_SHARE {
                 return line.advance();
             }
             self.waiting.extend(line.turn(turn.line).map(Reverse));
@@ -179,8 +194,9 @@ impl<'a> Line<'a> {
     fn turn(&self, line: usize) -> Option<Turn> {
         Some(Turn {
             priority: Reverse(self.head?.priority.cluster),
+            standing: self.head?.standing,
             weighted_share: self.share / i128::from(self.weight),
-            ticket: self.ticket,
+            arrival: self.head?.arrival,
             line,
             share: self.share,
         })

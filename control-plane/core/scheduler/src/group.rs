@@ -26,19 +26,16 @@ pub(crate) struct Group<'a> {
     pub(crate) unschedulable: Option<(String, usize)>,
     /// Preemption would help on no node.
     pub(crate) preemption_is_futile: bool,
-    /// No reserved node has a gap for pods of this namespace that end at this time or later.
-    pub(crate) no_gap_from: Option<(&'a str, i64)>,
     /// The last gang of such pods that has found no room.
     pub(crate) gang_miss: Option<GangMiss>,
     /// How many pods and gangs were noted for a reservation, by namespace and number of pods.
     pub(crate) blocked: BTreeMap<(&'a str, usize), usize>,
-    /// No node will have room for such a pod when others end.
-    pub(crate) reservation_is_futile: bool,
+    /// So many such pods, or more, do not fit at once beside the pods that never end.
+    pub(crate) hopeless_from: usize,
 }
 
 /// Why there is no room for so many pods at once or more, if they end at this time or later.
 pub(crate) struct GangMiss {
-    pub(crate) namespace: String,
     pub(crate) pods: usize,
     pub(crate) end: i64,
     pub(crate) lack: String,
@@ -110,10 +107,9 @@ impl<'a> Group<'a> {
             topology_counts,
             unschedulable: None,
             preemption_is_futile: false,
-            no_gap_from: None,
             gang_miss: None,
             blocked: BTreeMap::new(),
-            reservation_is_futile: false,
+            hopeless_from: usize::MAX,
         }
     }
 
@@ -121,7 +117,6 @@ impl<'a> Group<'a> {
     pub(crate) fn forget_findings(&mut self) {
         self.unschedulable = None;
         self.preemption_is_futile = false;
-        self.no_gap_from = None;
     }
 
     /// Whether other pods can rule a node out, by this group's affinity and spread rules or by their anti-affinity.

@@ -9,7 +9,8 @@
 //! *volume* or *StorageClass*, which stands for the waiting pods with claims. So a change costs one key, however many
 //! pods wait.
 //!
-//! `filters` say which nodes are suitable and why the others are not, `scores` which suitable node is best.
+//! `filters` say which nodes are suitable and why the others are not, `scores` which suitable node is best. [`quota_line`] keeps the same
+//! order among pods that a quota does not allow yet. docs/use/queue.md has the rules of the queue.
 
 mod anti_affinity;
 mod batch;
@@ -30,9 +31,11 @@ mod preemption;
 mod preemption_preview;
 mod priority;
 mod queue_report;
+pub mod quota_line;
 mod running_pod;
 mod scores;
 mod siblings;
+mod standing;
 mod topology_counts;
 mod topology_filters;
 mod topology_rules;
@@ -42,10 +45,10 @@ use std::sync::Arc;
 
 use bosun_core::kinds::pod;
 use bosun_core::plan::Plan;
-use bosun_core::state::Snapshot;
+use bosun_core::state::{Snapshot, Write};
 use bosun_proto::core_v1::Pod;
 use bosun_proto::scalars::Time;
-use bosun_proto::{Key, Resource};
+use bosun_proto::{Key, Kind, Resource};
 
 pub use batch::decisions::BATCH_PLANS_MAX;
 pub use batch::prefetch::prefetch_nodes;
@@ -65,11 +68,13 @@ pub const NAME: &str = pod::DEFAULT_SCHEDULER;
 /// Pods are tried in the order of `fair_queue`. A pod that is gone, has a node, has finished, is being deleted, has scheduling
 /// gates or another scheduler's name gets an empty plan.
 pub fn schedule(snapshot: &Snapshot, keys: &[Key], now: Time) -> Vec<(Key, Plan)> {
+    let standings = standing::Standings::new(snapshot);
     // Reading all nodes costs time, so it is left out when no key stands for a pod that needs one.
-    let Some((preassigned, mut queue)) = candidates::of(snapshot, keys) else {
+    let Some((preassigned, mut queue)) = candidates::of(snapshot, &standings, keys) else {
         return keys.iter().map(|key| (key.clone(), Plan::default())).collect();
     };
-    let mut batch = batch::Batch::new(snapshot, now);
+    let placeholders = batch::placeholders::of(snapshot);
+    let mut batch = batch::Batch::with_standings(snapshot, standings, now);
     // These come first, because the others only get the room that they leave.
     let mut preassigned = preassigned.into_iter();
     while !batch.is_full()
@@ -78,19 +83,27 @@ pub fn schedule(snapshot: &Snapshot, keys: &[Key], now: Time) -> Vec<(Key, Plan)
         batch.admit(candidate.asked_by, candidate.pod);
     }
     let admitted = batch.decisions.len();
+    batch.keep_room_for(&placeholders);
+    let nodes = || keys.iter().enumerate().filter(|(_, key)| key.kind == Kind::Node);
     while !batch.is_full()
         && let Some(candidate) = queue.next()
     {
         match batch.place(candidate.asked_by, candidate.pod) {
-            0 => queue.miss(),
+            0 => queue.miss(|| batch.is_rest_futile(candidate.pod, nodes().map(|(_, key)| &*key.name))),
             pods => (0..pods).for_each(|_| queue.charge(candidate.pod)),
         }
     }
     for number in preassigned.map(|left| left.asked_by).chain(queue.keys_left()) {
         batch.requeue(number, now);
     }
-    // Applying is cheaper if the writes of an entry change the same branches of the state.
-    batch.decisions[admitted..].sort_by_key(|decision| &decision.pod.metadata().namespace);
+    if batch.is_full() {
+        nodes().for_each(|(number, _)| batch.requeue(number, now));
+    }
+    // Applying is cheaper if the writes of an entry change the same branches of the state. Reservations keep their order.
+    batch.decisions[admitted..].sort_by_key(|decision| {
+        let waits = matches!(decision.plan.writes.first(), Some(Write::Replace { .. }));
+        (waits, (!waits).then(|| &decision.pod.metadata().namespace))
+    });
     let mut plans: Vec<(Key, Plan)> = Vec::with_capacity(keys.len());
     let mut is_answered = vec![false; keys.len()];
     for decision in batch.decisions {
@@ -118,6 +131,6 @@ pub fn waits_for_process_port(snapshot: &Snapshot, pod: &Arc<Pod>, now: Time) ->
     if !was_tried || !pod_requirements::host_ports(pod).any(|port| port.is_of_process()) {
         return false;
     }
-    let mut batch = batch::Batch::new(snapshot, now);
+    let mut batch = batch::Batch::with_standings(snapshot, standing::Standings::new(snapshot), now);
     batch.lacks_process_port(pod) && batch.place(0, pod) == 0
 }

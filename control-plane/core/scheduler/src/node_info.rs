@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::cell::OnceCell;
+use std::cmp::Reverse;
 use std::sync::Arc;
 
 use bosun_core::kinds::pod;
@@ -13,6 +14,7 @@ use bosun_proto::{Kind, Name, Resource};
 use super::pod_requirements::{HostPort, PodRequirements, host_ports};
 use super::priority::Priority;
 use super::running_pod::RunningPod;
+use super::standing::{Standing, Standings};
 
 /// A node during a batch. Small, and mostly references into the snapshot: a batch has one for each node, and reads few of them
 /// further.
@@ -43,6 +45,7 @@ struct Reserved<'a> {
     uid: &'a str,
     namespace: &'a str,
     priority: Priority,
+    standing: Standing,
     requests: ResourceAmounts,
 }
 
@@ -62,14 +65,15 @@ impl<'a> NodeInfo<'a> {
     }
 
     /// What is not available to a pod: the requests of other pods, and reservations for pods that
-    /// are at least as important. A local priority counts only within its namespace.
+    /// go before it. A local priority counts only within its namespace.
     pub(crate) fn unavailable_to(&self, requirements: &PodRequirements<'_>) -> Cow<'_, ResourceAmounts> {
         let mut held = Cow::Borrowed(self.used());
         let is_binding = |it: &&Reserved<'_>| {
             if requirements.preempts_in == Some(it.namespace) {
-                it.priority >= requirements.priority
+                (it.priority, Reverse(it.standing)) > (requirements.priority, Reverse(requirements.standing))
             } else {
-                it.priority.cluster >= requirements.priority.cluster
+                (it.priority.cluster, Reverse(it.standing))
+                    > (requirements.priority.cluster, Reverse(requirements.standing))
             }
         };
         for reserved in self.reserved.iter().filter(is_binding) {
@@ -149,23 +153,15 @@ impl<'a> NodeInfo<'a> {
     }
 
     /// Reserves room for a pod that will be assigned here once others have ended.
-    pub(crate) fn reserve(&mut self, pod: &'a Pod) {
+    pub(crate) fn reserve(&mut self, pod: &'a Pod, standing: Standing) {
         self.changes += 1;
         self.reserved.push(Reserved {
             uid: &pod.metadata().uid,
             namespace: &pod.metadata().namespace,
             priority: Priority::of(self.snapshot, pod::spec(pod)),
+            standing,
             requests: ResourceAmounts::of_pod(pod::spec(pod)),
         });
-    }
-
-    /// What is reserved for all pods together.
-    pub(crate) fn reserved(&self) -> ResourceAmounts {
-        let mut sum = ResourceAmounts::default();
-        for reserved in &self.reserved {
-            sum.add(&reserved.requests);
-        }
-        sum
     }
 
     /// Counts the victims of a preemption as terminating. A second call takes that back.
@@ -190,7 +186,7 @@ pub(crate) fn find(node_infos: &[NodeInfo<'_>], node: &str) -> Option<usize> {
 }
 
 /// All nodes, in the order of their names.
-pub(crate) fn all(snapshot: &Snapshot) -> Vec<NodeInfo<'_>> {
+pub(crate) fn all<'a>(snapshot: &'a Snapshot, standings: &Standings<'_>) -> Vec<NodeInfo<'a>> {
     let mut usages = snapshot.usages().peekable();
     let mut used_on = |node: &Name| {
         while usages.next_if(|(name, _)| *name < node).is_some() {}
@@ -222,7 +218,7 @@ pub(crate) fn all(snapshot: &Snapshot) -> Vec<NodeInfo<'_>> {
     }
     for pod in snapshot.nominated_pods() {
         if let Some(node_index) = pod::nominated_node(pod).and_then(|node| find(&node_infos, node)) {
-            node_infos[node_index].reserve(pod);
+            node_infos[node_index].reserve(pod, standings.of(pod).reserving());
         }
     }
     node_infos

@@ -13,6 +13,7 @@ use bosun_proto::pod_runtime::{ImageNeed, from_image};
 use bosun_proto::{Kind, Resource};
 
 use super::priority::Priority;
+use super::standing::Standing;
 use super::topology_rules::TopologyRules;
 
 /// Pods with equal requirements are suited to the same nodes, equally well, so a batch computes them once.
@@ -40,7 +41,9 @@ pub(crate) struct PodRequirements<'a> {
     pub(crate) tolerations: &'a [Toleration],
     /// Its priority; higher is more important.
     pub(crate) priority: Priority,
-    /// Its namespace, if its local priority may let it preempt pods there. Otherwise pods of all namespaces can share requirements.
+    /// Which reservations of its priority hold against it.
+    pub(crate) standing: Standing,
+    /// Its namespace, if its local priority matters against other pods there. Otherwise pods of all namespaces can share requirements.
     pub(crate) preempts_in: Option<&'a str>,
     /// Whether it may preempt pods of lower priority.
     pub(crate) may_preempt: bool,
@@ -83,6 +86,7 @@ impl<'a> PodRequirements<'a> {
             is_daemon: snapshot.controller::<DaemonSet>(pod.metadata()).is_some(),
             tolerations: &spec.tolerations,
             priority,
+            standing: Standing::ORDINARY,
             preempts_in: priority
                 .may_preempt_locally(snapshot, &pod.metadata().namespace)
                 .then_some(pod.metadata().namespace.as_str()),

@@ -1,23 +1,28 @@
 //! Who uses what, who waits, in which order and why: for `bosun queue` and the web page.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use bosun_core::kinds::{self, job, pod};
+use bosun_core::kinds::{self, job, pod, problem};
+use bosun_core::problems;
 use bosun_core::resource_amounts::{NO_AMOUNTS, ResourceAmounts};
 use bosun_core::state::{Backlog, BacklogPart, Snapshot};
-use bosun_proto::Resource;
-use bosun_proto::batch_v1::Job;
 use bosun_proto::core_v1::{Namespace, Pod};
 use bosun_proto::scalars::Amount;
+use bosun_proto::{Kind, Object, Resource};
 use serde::{Deserialize, Serialize};
 
-use super::dominant_share;
+use super::batch::Batch;
 use super::fair_queue::{FairQueue, Lookahead};
+use super::standing::Standings;
+use super::{dominant_share, quota_line};
 
 /// A report lists this many entries, and counts the others.
 const ENTRIES_MAX: usize = 500;
 /// A reason names this many reserved nodes, and counts the others.
 const NAMED_NODES_MAX: usize = 5;
+/// The kinds that create pods.
+const OWNERS: [Kind; 4] = [Kind::Job, Kind::ReplicaSet, Kind::StatefulSet, Kind::DaemonSet];
 
 /// The queue of the cluster, or the part of one namespace.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -51,11 +56,11 @@ pub struct NamespaceShare {
     pub waiting_pods: usize,
 }
 
-/// The waiting pods of one controller, a single pod, or a Job that is over its quota.
+/// The waiting pods of one controller, a single pod, or an owner that cannot create its pods.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct QueueEntry {
-    /// Its position among the entries of all namespaces, from 1; `None` if it waits for something other than a node.
+    /// Its position among the entries of all namespaces, from 1; `None` if it waits for something other than room on a node or in a quota.
     pub position: Option<usize>,
     /// The namespace of the object.
     pub namespace: String,
@@ -75,7 +80,7 @@ pub struct QueueEntry {
 
 /// Pods with one owner.
 struct Waiting<'a> {
-    first: &'a Pod,
+    first: &'a Arc<Pod>,
     pods: usize,
     reserved: BTreeSet<&'a str>,
 }
@@ -84,27 +89,56 @@ impl QueueReport {
     /// The report for one namespace, which names nothing of the others; or for all, if `namespace` is empty.
     pub fn of(snapshot: &Snapshot, namespace: &str) -> Self {
         let is_shown = |name: &str| namespace.is_empty() || name == namespace;
-        let in_order = in_order(snapshot).into_iter().zip(1..);
-        let shown = in_order.filter(|(waiting, _)| is_shown(&waiting.first.metadata().namespace));
-        let mut waiting: Vec<_> = shown
-            .map(|(waiting, position)| entry(&waiting, position))
-            .collect();
+        let in_order = in_order(snapshot);
+        let mut turns = in_order.iter().filter(|it| pod::needs_node(it.first)).count();
+        let shown = in_order
+            .iter()
+            .zip(1..)
+            .filter(|(it, _)| is_shown(&it.first.metadata().namespace));
+        let mut batch = Batch::new(snapshot, snapshot.time());
+        let mut waiting = Vec::new();
+        for (pods, position) in shown {
+            let mut entry = entry(pods, position);
+            let may_be_hopeless =
+                entry.position.is_some() && pods.reserved.is_empty() && entry.reason.contains("Insufficient");
+            if may_be_hopeless && waiting.len() < ENTRIES_MAX && !batch.will_fit(pods.first) {
+                entry
+                    .reason
+                    .push_str(" It would not fit even after all pods have ended that are expected to end.");
+            }
+            waiting.push(entry);
+        }
         let capacity = dominant_share::capacity(snapshot);
         let mut namespaces = Vec::new();
-        let names = snapshot
+        for name in snapshot
             .all::<Namespace>(None)
-            .map(|found| found.metadata().name.as_str());
-        for name in names.filter(|name| is_shown(name)) {
-            let before = waiting.len();
-            let jobs = snapshot
-                .jobs_over_quota(name)
-                .filter_map(|key| snapshot.find_key::<Job>(&key));
-            waiting.extend(jobs.filter_map(|job| over_quota(job)));
+            .map(|found| found.metadata().name.as_str())
+        {
+            let mut listed = BTreeSet::new();
+            let in_line = quota_line::in_order(snapshot, name).into_iter();
+            let in_line = in_line.filter(|&owner| listed.insert(&owner.metadata().uid));
+            let mut entries: Vec<_> = in_line
+                .filter_map(|owner| without_pods(snapshot, owner))
+                .collect();
+            for entry in &mut entries {
+                turns += 1;
+                entry.position = Some(turns);
+            }
+            if !is_shown(name) {
+                continue;
+            }
+            let others = OWNERS
+                .into_iter()
+                .flat_map(|kind| snapshot.list(kind, Some(name)));
+            let others = others.filter(|owner| !listed.contains(&owner.metadata().uid));
+            entries.extend(others.filter_map(|owner| without_pods(snapshot, owner)));
             let share = share_of(snapshot, name, &capacity);
-            if share.running_pods + share.waiting_pods > 0 || waiting.len() > before {
+            if share.running_pods + share.waiting_pods + entries.len() > 0 {
                 namespaces.push(share);
             }
+            waiting.extend(entries);
         }
+        waiting.sort_by_key(|entry| entry.position.unwrap_or(usize::MAX));
         let omitted = waiting.len().saturating_sub(ENTRIES_MAX);
         waiting.truncate(ENTRIES_MAX);
         Self {
@@ -118,7 +152,7 @@ impl QueueReport {
 /// The order in which the owners would get a node if there was room for all, and no pod ended.
 fn in_order<'a>(snapshot: &'a Snapshot) -> Vec<Waiting<'a>> {
     let (mut order, mut positions) = (Vec::new(), BTreeMap::new());
-    let mut add = |pod: &'a Pod| {
+    let mut add = |pod: &'a Arc<Pod>| {
         let key = (&pod.metadata().namespace, owner(pod), pod::needs_node(pod));
         let position = *positions.entry(key).or_insert(order.len());
         if position == order.len() {
@@ -134,6 +168,7 @@ fn in_order<'a>(snapshot: &'a Snapshot) -> Vec<Waiting<'a>> {
     };
     let mut queue = FairQueue::new(
         snapshot,
+        &Standings::new(snapshot),
         Vec::new(),
         Lookahead {
             asked_by: 0,
@@ -148,7 +183,7 @@ fn in_order<'a>(snapshot: &'a Snapshot) -> Vec<Waiting<'a>> {
         .backlogs()
         .values()
         .flat_map(|backlog| backlog.pods(BacklogPart::Held));
-    held.filter(|pod| pod::is_active(pod)).for_each(|pod| add(pod));
+    held.filter(|pod| pod::is_active(pod)).for_each(add);
     order
 }
 
@@ -173,15 +208,10 @@ fn entry(waiting: &Waiting<'_>, position: usize) -> QueueEntry {
 }
 
 fn reason(waiting: &Waiting<'_>) -> String {
-    let spec = pod::spec(waiting.first);
-    if let Some(gate) = spec.scheduling_gates.first() {
-        return format!("It has the scheduling gate {}.", gate.name);
-    }
-    if !pod::needs_node(waiting.first) {
-        return format!("It is for the scheduler {}.", spec.scheduler_name);
-    }
-    let said = pod::condition(waiting.first, "PodScheduled");
-    let message = said.map_or("The scheduler has not tried it yet.", |said| &said.message);
+    let problem = problem::of_pod(waiting.first);
+    let message = problem
+        .as_ref()
+        .map_or("The scheduler has not tried it yet.", |it| &it.message);
     let named: Vec<_> = waiting.reserved.iter().copied().take(NAMED_NODES_MAX).collect();
     match waiting.reserved.len() - named.len() {
         0 if named.is_empty() => message.to_owned(),
@@ -193,16 +223,28 @@ fn reason(waiting: &Waiting<'_>) -> String {
     }
 }
 
-fn over_quota(job: &Job) -> Option<QueueEntry> {
-    let condition = job::condition(job::status(job), job::OVER_QUOTA)?;
-    let spec = job::spec(job).template.as_ref()?.spec.as_ref()?;
+/// The entry of an owner that cannot create its pods, or of a Job that waits for other Jobs.
+fn without_pods(snapshot: &Snapshot, owner: &Object) -> Option<QueueEntry> {
+    let metadata = owner.metadata();
+    let (reason, since) = match (problems::uncreated_pods(snapshot, owner), owner) {
+        (Some(problem), _) => (problem.message, problem.since),
+        (None, Object::Job(job)) if job::is_waiting(job) => {
+            let said = job::condition(job::status(job), job::WAITING)?;
+            (said.message.clone(), said.last_transition_time?)
+        }
+        _ => return None,
+    };
+    let template = match owner {
+        Object::Job(job) => job::spec(job).template.as_ref()?,
+        _ => snapshot.shortfall(&metadata.uid)?.template,
+    };
     Some(QueueEntry {
-        namespace: job.metadata().namespace.clone(),
-        kind: "Job".to_owned(),
-        name: job.metadata().name.clone(),
-        requests: quantities(&ResourceAmounts::of_pod(spec)),
-        since: condition.last_transition_time.unwrap_or_default().to_string(),
-        reason: condition.message.clone(),
+        namespace: metadata.namespace.clone(),
+        kind: owner.kind().info().kind.to_owned(),
+        name: metadata.name.clone(),
+        requests: quantities(&ResourceAmounts::of_pod(template.spec.as_ref()?)),
+        since: since.to_string(),
+        reason,
         ..QueueEntry::default()
     })
 }

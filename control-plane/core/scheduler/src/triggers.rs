@@ -36,6 +36,17 @@ pub fn touched_by(change: &Change, snapshot: &Snapshot) -> Vec<Key> {
             snapshot,
         );
     }
+    if change.may_cancel_replacements() && anything_waits(snapshot) {
+        // It is not known on which nodes room was kept.
+        let own = snapshot
+            .open_pods_of(&change.object().metadata().uid)
+            .find(|pod| needs_node(pod));
+        return own
+            .map(|pod| pod.key())
+            .into_iter()
+            .chain([Key::new(Kind::Node, "", "")])
+            .collect();
+    }
     if let (Some(old), Some(new)) = (old.and_then(Job::from_object), new.and_then(Job::from_object)) {
         return of_gang(old, new, snapshot);
     }

@@ -7,7 +7,7 @@ use bosun_proto::scalars::Time;
 
 use super::{limit_ranges, limits, pod_security, priority};
 use crate::kinds::{self, pod};
-use crate::state::{QuotaRoom, Snapshot};
+use crate::state::Snapshot;
 
 /// How long a controller waits before it tries again to create pods that were refused.
 pub const REFUSED_SECONDS: i64 = 10;
@@ -30,18 +30,6 @@ pub fn admit(
         Some(reason) => Err(format!("pods are forbidden: {reason}")),
         None => Ok(template),
     }
-}
-
-/// How many pods of an admitted template the quotas allow; `None` if no quota limits them.
-pub fn quota_room<'a>(
-    snapshot: &'a Snapshot,
-    namespace: &str,
-    template: &PodTemplateSpec,
-) -> Option<QuotaRoom<'a>> {
-    if !limits::exist(snapshot, namespace) {
-        return None;
-    }
-    snapshot.quota_room(&sample(namespace, template))
 }
 
 /// Adds the defaults of LimitRanges, and says why the pods are refused.

@@ -12,7 +12,7 @@ use uuid::{Builder, Uuid};
 
 use super::allocations::Allocations;
 use super::job_order::JobOrder;
-use super::jobs_over_quota::JobsOverQuota;
+use super::missing_pods::MissingPods;
 use super::node_offer::NodeOffer;
 use super::object_map::ObjectMap;
 use super::occupancy::Occupancy;
@@ -50,7 +50,7 @@ fn of_other_text(text: &str) -> u128 {
         .as_u128()
 }
 
-/// All of it is derived from the objects and never stored.
+/// All of it is derived from the objects and their changes. Only the numbers of lost pods and the order of nominations are stored.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Index {
     /// Objects by uid, without pods and Events.
@@ -91,8 +91,8 @@ pub(super) struct Index {
     pub(super) allocations: Allocations,
     /// How much of each ResourceQuota is used.
     pub(super) quotas: ObjectMap<QuotaUsage>,
-    /// The Jobs that wait for room in a quota.
-    pub(super) over_quota: JobsOverQuota,
+    /// The pods that owners want and do not have.
+    pub(super) missing: MissingPods,
     /// The pods and slices of Services.
     pub(super) services: ServiceIndex,
 }
@@ -101,9 +101,6 @@ impl Index {
     pub(super) fn update(&mut self, key: &Key, old: Option<&Object>, new: Option<&Object>) {
         self.update_identity(key, old, new);
         self.update_owners(key, old, new);
-        if key.kind == Kind::Job {
-            self.over_quota.update(key, old, new);
-        }
         if matches!(key.kind, Kind::Job | Kind::CronJob) {
             self.job_order.update(key, old, new);
         }

@@ -67,6 +67,7 @@ impl Machine {
 
     /// The same by the rules of this format.
     fn execute_as(&mut self, command: Command, format: u32) -> Outcome {
+        self.state.time = command.time;
         let kept = if format < 5 { 0 } else { REQUESTS_KEPT };
         self.state.requests_mut().forget(command.time, kept);
         for write in &command.writes {

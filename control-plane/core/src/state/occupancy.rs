@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bosun_proto::core_v1::Pod;
-use bosun_proto::{Key, Name};
+use bosun_proto::{Key, Name, Resource, Time};
 use imbl::{OrdMap, OrdSet};
 
 use super::snapshot::Snapshot;
@@ -17,6 +17,8 @@ pub(super) struct Occupancy {
     nodes: OrdMap<Name, Arc<Occupied>>,
     /// Without empty sums.
     namespaces: OrdMap<Name, ResourceAmounts>,
+    /// (namespace, creation time, name) of the unfinished pods that end by themselves.
+    ending: OrdSet<(Name, Option<Time>, Name)>,
 }
 
 /// One node that has pods.
@@ -33,6 +35,18 @@ impl Snapshot {
     /// The requests of the unfinished pods that have a node, by namespace.
     pub fn namespace_requests(&self) -> &OrdMap<Name, ResourceAmounts> {
         &self.index.occupancy.namespaces
+    }
+
+    /// The unfinished pods of a namespace that have a node and end by themselves, the oldest first.
+    pub fn ending_pods(&self, namespace: &str) -> impl Iterator<Item = &Arc<Pod>> + use<'_> {
+        let namespace = Name::from(namespace);
+        let from = self
+            .index
+            .occupancy
+            .ending
+            .range((namespace.clone(), None, Name::default())..);
+        from.take_while(move |(of, ..)| *of == namespace)
+            .filter_map(|(of, _, name)| self.find(of, name))
     }
 
     /// The requests of a node's pods that do not end by themselves.
@@ -67,6 +81,7 @@ impl Occupancy {
         if was == is {
             return;
         }
+        self.update_ending(key, old, new);
         // Finished, nearly always: it is still there and holds nothing any more.
         let stays = was.as_ref().map(|was| was.node) == is.as_ref().map(|is| is.node);
         if let (Some(was), Some(pod)) = (was, old) {
@@ -113,6 +128,22 @@ impl Occupancy {
                 }
             });
         }
+    }
+
+    fn update_ending(&mut self, key: &Key, old: Option<&Pod>, new: Option<&Pod>) {
+        let entry = |pod: &Pod| {
+            (PodOnNode::of(pod)?.holds && pod::ends_by_itself(pod)).then(|| {
+                (
+                    key.namespace.clone(),
+                    pod.metadata().creation_timestamp,
+                    key.name.clone(),
+                )
+            })
+        };
+        if let Some(old) = old.and_then(entry) {
+            self.ending.remove(&old);
+        }
+        self.ending.extend(new.and_then(entry));
     }
 
     fn change(&mut self, node: &str, change: impl FnOnce(&mut Occupied)) {

@@ -55,6 +55,8 @@ pub fn encode_snapshot(state: &Snapshot, out: &mut dyn Write) -> io::Result<()> 
         newest_format: state.newest_format.format,
         newest_format_since: state.newest_format.since,
         used_key_count: state.used_keys.len() as u64,
+        lost_pods: state.lost_pods_to_wire(),
+        nominated_since: state.nominations().map(|(_, since)| since).collect(),
     };
     write_message(&header, out)?;
     for object in Kind::ALL.iter().flat_map(|kind| state.list(*kind, None)) {
@@ -108,6 +110,8 @@ impl Snapshot {
             }
             state.restore(object);
         }
+        state.index.placement.restore_nominations(header.nominated_since);
+        state.index.missing.restore_losses(&header.lost_pods);
         for _ in 0..header.request_count {
             let wire: log::DoneRequest = read_message(bytes)?;
             let (request_id, mut done) = CompletedRequest::from_wire(&wire)?;

@@ -9,6 +9,7 @@ use bosun_proto::{Key, Kind, SharedTexts};
 use imbl::{OrdMap, OrdSet};
 
 use super::snapshot::Snapshot;
+use super::unassigned_pods::pod_version;
 use crate::kinds::pod::terms::{self, PodTerm};
 use crate::kinds::{self, job, pod};
 
@@ -25,8 +26,8 @@ pub(super) struct PlacementIndex {
     apart: OrdMap<Arc<PodTerm>, OrdMap<Arc<str>, usize>>,
     /// Pods without a node that have affinity or spread rules.
     waiting: OrdSet<Key>,
-    /// Pods that are nominated to a node and wait for others to terminate there.
-    nominated: OrdSet<Key>,
+    /// Pods that are nominated to a node and wait for others to terminate there, with the version of their first nomination.
+    nominated: OrdMap<Key, u64>,
     /// Pods that were created with a node name and are not accepted there yet.
     awaiting_their_node: OrdSet<Key>,
     /// The number of pods with a node, by whether they have a PriorityClass, and by priority.
@@ -51,7 +52,7 @@ impl PlacementIndex {
             !pod::status(pod).nominated_node_name.is_empty() && pod::spec(pod).node_name.is_empty()
         };
         match (old.is_some_and(is_nominated), new.is_some_and(is_nominated)) {
-            (false, true) => drop(self.nominated.insert(key.clone())),
+            (false, true) => drop(self.nominated.insert(key.clone(), new.map_or(0, pod_version))),
             (true, false) => drop(self.nominated.remove(key)),
             _ => {}
         }
@@ -72,6 +73,13 @@ impl PlacementIndex {
         }
         if let Some(is) = is {
             self.insert(key, is);
+        }
+    }
+
+    /// Takes the versions that [`Snapshot::nominations`] had when the state was written. An older release has written none.
+    pub(super) fn restore_nominations(&mut self, since: Vec<u64>) {
+        if since.len() == self.nominated.len() {
+            self.nominated = self.nominated.keys().cloned().zip(since).collect();
         }
     }
 
@@ -150,8 +158,13 @@ impl Snapshot {
 
     /// The pods that are nominated to a node and wait for others to terminate there.
     pub fn nominated_pods(&self) -> impl Iterator<Item = &Arc<Pod>> {
+        self.nominations().map(|(pod, _)| pod)
+    }
+
+    /// The nominated pods, each with the version of the state since which it is nominated.
+    pub fn nominations(&self) -> impl Iterator<Item = (&Arc<Pod>, u64)> {
         let nominated = self.placement().nominated.iter();
-        nominated.filter_map(|key| self.find_key(key))
+        nominated.filter_map(|(key, since)| Some((self.find_key(key)?, *since)))
     }
 
     /// The pods that were created with a node name and are not accepted there yet.

@@ -100,28 +100,9 @@ pub struct QuotaRoom<'a> {
 }
 
 impl QuotaRoom<'_> {
-    /// Whether this other object counts against the same limit, and would fit before so many copies do.
-    pub fn is_undercut_by(&self, object: &Object, copies: usize) -> bool {
-        let taken = self.taken_by(object);
-        taken > 0 && i128::try_from(copies).is_ok_and(|copies| taken / self.each < copies)
-    }
-
-    /// Whether so many copies fit once the pods of the namespace have ended that end by themselves.
-    pub fn will_suffice(&self, snapshot: &Snapshot, namespace: &str, copies: usize) -> bool {
-        let pods = snapshot.list(Kind::Pod, Some(namespace));
-        let lasting =
-            pods.filter(|object| matches!(object, Object::Pod(found) if !pod::ends_by_itself(found)));
-        let left =
-            self.quota.limits[self.place].hard - lasting.map(|object| self.taken_by(object)).sum::<i128>();
-        i128::try_from(copies).is_ok_and(|copies| left / self.each >= copies)
-    }
-
-    fn taken_by(&self, object: &Object) -> i128 {
-        if resource_quota::covers(&self.quota.spec, object) {
-            self.quota.limits[self.place].measure.of(object)
-        } else {
-            0
-        }
+    /// The name of the quota.
+    pub fn quota(&self) -> &str {
+        &self.quota.name
     }
 
     /// Says that so many copies do not fit. The text does not change with the usage.
@@ -200,6 +181,26 @@ impl Snapshot {
                 })
         });
         rooms.min_by_key(|room| room.count)
+    }
+
+    /// What is left of each limit of each quota of a namespace.
+    pub fn quota_left(&self, namespace: &str) -> Vec<i128> {
+        let pairs = self
+            .quotas(namespace)
+            .flat_map(|quota| quota.limits.iter().zip(&quota.used));
+        pairs.map(|(limit, used)| limit.hard - used).collect()
+    }
+
+    /// What an object takes of each limit, in the order of [`Self::quota_left`].
+    pub fn quota_taken_by(&self, object: &Object) -> Vec<i128> {
+        let amounts = self.quotas(&object.metadata().namespace).flat_map(|quota| {
+            let is_covered = resource_quota::covers(&quota.spec, object);
+            quota
+                .limits
+                .iter()
+                .map(move |limit| if is_covered { limit.measure.of(object) } else { 0 })
+        });
+        amounts.collect()
     }
 
     /// What `status.used` of a quota has to say.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bosun_proto::core_v1::Pod;
 use bosun_proto::meta_v1::{ObjectMeta, OwnerReference};
-use bosun_proto::{Key, Kind, Name, Object, Resource};
+use bosun_proto::{Key, Kind, Name, Object, Resource, Time};
 
 use super::codec::ENTRY_FORMAT;
 use super::digest::NewestFormat;
@@ -30,6 +30,7 @@ use crate::resource_amounts::ResourceAmounts;
 #[derive(Clone, Debug)]
 pub struct Snapshot {
     version: u64,
+    pub(super) time: Time,
     entry_format: u32,
     pub(super) newest_format: NewestFormat,
     key_owners_version: u64,
@@ -51,6 +52,7 @@ impl Snapshot {
     pub(super) fn empty_at(version: u64) -> Self {
         Self {
             version,
+            time: Time::default(),
             entry_format: ENTRY_FORMAT,
             newest_format: NewestFormat::default(),
             key_owners_version: version,
@@ -78,6 +80,11 @@ impl Snapshot {
     /// The number of changes ever made, which is the resourceVersion of lists.
     pub fn version(&self) -> u64 {
         self.version
+    }
+
+    /// The time of the last command, for readers without a clock; 1970 in a state that was just read from disk.
+    pub fn time(&self) -> Time {
+        self.time
     }
 
     /// The format of the last entry that was applied, so one that every server reads. A decision checks it before it writes
@@ -441,6 +448,7 @@ impl Snapshot {
 
     fn update_index(&mut self, key: &Key, old: Option<&Object>, new: Option<&Object>) {
         self.index.update(key, old, new);
+        self.index.missing.update(key, old, new, self.version);
         if key.kind == Kind::ResourceQuota || !self.index.quotas.is_empty() {
             self.update_quotas(key, old, new);
         }

@@ -1,5 +1,5 @@
-//! The pods that have no node and have not finished: by namespace, in the order in which the scheduler tries them. So a batch for new
-//! pods reads only the first of them, however many wait.
+//! The pods that have no node and have not finished: by namespace, in the order in which the scheduler tries them. So a batch
+//! reads only the first of them, however many wait.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -11,9 +11,10 @@ use imbl::OrdMap;
 
 use super::snapshot::Snapshot;
 use crate::kinds::pod;
+use crate::resource_amounts::ResourceAmounts;
 
-/// The priority of a pod, the highest first, and its creation time.
-type Rank = (Reverse<i32>, Option<Time>);
+/// The priority of a pod, the highest first, its creation time, and its [`Snapshot::arrival`].
+type Rank = (Reverse<i32>, Option<Time>, u64);
 
 /// Part of the indexes of the state.
 #[derive(Clone, Debug, Default)]
@@ -22,18 +23,17 @@ pub(super) struct UnassignedPods {
     by_namespace: OrdMap<Name, Backlog>,
     /// How many of the pods are for our scheduler, and have no condition that says why they wait.
     untried: usize,
-    /// The highest [`Backlog::ticket`] so far.
-    last_ticket: u64,
 }
 
 /// The unassigned pods of one namespace.
 #[derive(Clone, Debug, Default)]
 pub struct Backlog {
-    /// By [`BacklogPart`]. They hold the pods themselves, because a batch on a full cluster reads all of them.
+    /// By [`BacklogPart`]. They hold the pods themselves, because a batch may read thousands of them.
     parts: [OrdMap<(Rank, Name), Arc<Pod>>; 3],
-    /// The namespace draws a higher number when it begins to wait, and when one of its pods gets a node or finishes. So namespaces
-    /// with equal shares take turns. A restored state numbers them anew, so `apply` must not read this.
-    pub ticket: u64,
+    /// The [`Snapshot::arrival`] of the pods that have changed since.
+    arrivals: OrdMap<Name, u64>,
+    /// For each resource: how many of the pods that need a node request it, and how many request each amount.
+    requests: OrdMap<Name, (usize, OrdMap<i128, usize>)>,
 }
 
 /// Pods whose `spec.priority` can be compared without knowing the settings of the cluster.
@@ -48,7 +48,7 @@ pub enum BacklogPart {
 }
 
 impl Backlog {
-    /// By priority, then age, then name.
+    /// By priority, then age.
     pub fn pods(&self, part: BacklogPart) -> impl Iterator<Item = &Arc<Pod>> {
         self.parts[part as usize].values()
     }
@@ -62,9 +62,47 @@ impl Backlog {
     pub fn count_needing_node(&self) -> usize {
         self.count() - self.parts[BacklogPart::Held as usize].len()
     }
+
+    /// What each of its pods that need a node requests at least.
+    pub fn least_requests(&self) -> ResourceAmounts {
+        let mut least = ResourceAmounts::default();
+        least.set("pods", 1);
+        for (resource, (pods, amounts)) in &self.requests {
+            if let Some((amount, _)) = amounts.get_min().filter(|_| *pods == self.count_needing_node()) {
+                least.set(resource, *amount);
+            }
+        }
+        least
+    }
+
+    fn count_requests(&mut self, pod: &Pod, more: isize) {
+        let requests = ResourceAmounts::of_pod(pod::spec(pod));
+        for (resource, amount) in requests.amounts().filter(|(resource, _)| *resource != "pods") {
+            let (pods, amounts) = self.requests.entry(resource.into()).or_default();
+            let alike = amounts.entry(amount).or_default();
+            (*pods, *alike) = (
+                pods.saturating_add_signed(more),
+                alike.saturating_add_signed(more),
+            );
+            if *pods == 0 {
+                self.requests.remove(resource);
+            } else if *alike == 0 {
+                amounts.remove(&amount);
+            }
+        }
+    }
 }
 
 impl Snapshot {
+    /// The version at which this server first saw a waiting pod. It orders the pods that were created within one second. Servers may
+    /// differ in it after a restart, so `apply` must not read it.
+    pub fn arrival(&self, pod: &Pod) -> u64 {
+        let metadata = pod.metadata();
+        let backlog = self.backlogs().get(metadata.namespace.as_str());
+        let kept = backlog.and_then(|backlog| backlog.arrivals.get(metadata.name.as_str()));
+        kept.copied().unwrap_or_else(|| pod_version(pod))
+    }
+
     /// The namespaces that have unassigned pods.
     pub fn backlogs(&self) -> &OrdMap<Name, Backlog> {
         &self.index.unassigned.by_namespace
@@ -83,29 +121,27 @@ impl UnassignedPods {
     }
 
     pub(super) fn update(&mut self, key: &Key, old: Option<&Arc<Pod>>, new: Option<&Arc<Pod>>) {
-        let is_unfinished = |pod: &&Arc<Pod>| !pod::is_finished(pod);
-        let (old, new) = (old.filter(is_unfinished), new.filter(is_unfinished));
-        let has_node = |pod: &Arc<Pod>| !pod::spec(pod).node_name.is_empty();
-        if old.is_some_and(has_node) != new.is_some_and(has_node)
-            && let Some(backlog) = self.by_namespace.get_mut(&key.namespace)
-        {
-            self.last_ticket += 1;
-            backlog.ticket = self.last_ticket;
-        }
-        let (old, new) = (old.filter(|pod| !has_node(pod)), new.filter(|pod| !has_node(pod)));
+        let is_unassigned = |pod: &&Arc<Pod>| pod::spec(pod).node_name.is_empty() && !pod::is_finished(pod);
+        let (old, new) = (old.filter(is_unassigned), new.filter(is_unassigned));
+        let Some(either) = old.or(new) else {
+            return;
+        };
         let is_untried =
             |pod: &Arc<Pod>| pod::needs_node(pod) && pod::condition(pod, "PodScheduled").is_none();
         self.untried += usize::from(new.is_some_and(is_untried));
         self.untried -= usize::from(old.is_some_and(is_untried));
-        let (was, is) = (old.map(position), new.map(position));
-        if was.is_none() && is.is_none() {
-            return;
-        }
         let backlog = self.by_namespace.entry(key.namespace.clone()).or_default();
-        if backlog.count() == 0 {
-            self.last_ticket += 1;
-            backlog.ticket = self.last_ticket;
+        let kept = old.and_then(|_| backlog.arrivals.remove(&key.name));
+        let arrival = kept.unwrap_or_else(|| pod_version(either));
+        if old.is_some() && new.is_some() {
+            backlog.arrivals.insert(key.name.clone(), arrival);
         }
+        // The requests of a pod never change.
+        let [needed, needs] = [old, new].map(|pod| isize::from(pod.is_some_and(|pod| pod::needs_node(pod))));
+        if needed != needs {
+            backlog.count_requests(either, needs - needed);
+        }
+        let [was, is] = [old, new].map(|pod| pod.map(|pod| position(pod, arrival)));
         if let Some((part, rank)) = was
             && was != is
         {
@@ -120,7 +156,11 @@ impl UnassignedPods {
     }
 }
 
-fn position(pod: &Arc<Pod>) -> (BacklogPart, Rank) {
+pub(super) fn pod_version(pod: &Pod) -> u64 {
+    pod.metadata().resource_version.parse().unwrap_or(0)
+}
+
+fn position(pod: &Pod, arrival: u64) -> (BacklogPart, Rank) {
     let spec = pod::spec(pod);
     let part = if !pod::needs_node(pod) {
         BacklogPart::Held
@@ -134,6 +174,7 @@ fn position(pod: &Arc<Pod>) -> (BacklogPart, Rank) {
         (
             Reverse(spec.priority.unwrap_or(0)),
             pod.metadata().creation_timestamp,
+            arrival,
         ),
     )
 }

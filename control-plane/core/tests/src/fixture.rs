@@ -5,7 +5,9 @@ use bosun_controllers::queue::WorkQueue;
 use bosun_core::cron::TimeZones;
 use bosun_core::plan::Note;
 use bosun_core::stamp::Stamp;
-use bosun_core::state::{Command, ENTRY_FORMAT, Machine, Outcome, Rejection, Snapshot, Write};
+use bosun_core::state::{
+    Command, ENTRY_FORMAT, Machine, Outcome, Rejection, Snapshot, Write, encode_snapshot,
+};
 use bosun_proto::core_v1::Namespace;
 use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::scalars::Time;
@@ -83,6 +85,14 @@ impl Fixture {
     /// The current state.
     pub(crate) fn snapshot(&self) -> Snapshot {
         self.machine.snapshot().with_time_zones(self.time_zones.clone())
+    }
+
+    /// Goes on as a server that has read the state from its disk.
+    pub(crate) fn restart_server(&mut self) {
+        let mut bytes = Vec::new();
+        encode_snapshot(&self.snapshot(), &mut bytes).unwrap();
+        self.machine = Machine::new(Snapshot::decode(&mut bytes.as_slice()).unwrap());
+        self.change_leader();
     }
 
     /// Uses this time zone database for all later decisions.

@@ -90,16 +90,16 @@ fn the_end_of_a_pod_wakes_one_of_many_jobs_and_all_get_their_turn() {
         fixture.advance(1);
     }
     for round in names.chunks(3) {
-        let before = fixture.snapshot().version();
         for name in round {
             let pod = fixture.pods_of(Kind::Job, name).remove(0);
+            let before = fixture.snapshot().version();
             fixture.finish(&pod.metadata().name, 0);
+            let snapshot = fixture.snapshot();
+            for change in snapshot.history().since(before).unwrap() {
+                assert!(JobController.touched_by(change, &snapshot).len() <= 2);
+            }
+            fixture.settle();
         }
-        let snapshot = fixture.snapshot();
-        for change in snapshot.history().since(before).unwrap() {
-            assert!(JobController.touched_by(change, &snapshot).len() <= 2);
-        }
-        fixture.settle();
     }
     assert!(
         names

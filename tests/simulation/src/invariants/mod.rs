@@ -37,33 +37,16 @@ mod wrong_clock;
 use crate::evidence::{Evidence, Notes};
 use crate::report::Broken;
 
-/// The invariants that the product is known to break. The sweep reports them without failing, while a search and a replay fail.
-/// The change that cures one removes it from this list.
-pub(crate) const LEFT_OUT: &[&str] = &[
-    "progress: reserved room is not given away for good",
-    "order: no step starts while an indirect predecessor runs",
-];
-
 // The run itself checks these, because they must hold also in a run that ends early.
 pub(crate) const KEEPS_FILES: &str = "an agent cleans up no running pod";
 pub(crate) const GOES_ON: &str = "servers and agents go on, and clients finish";
 
-pub(crate) fn is_left_out(invariant: &str) -> bool {
-    LEFT_OUT.contains(&invariant)
-}
-
-/// The broken invariants, up to the first one that is not left out. Later ones mostly follow from that one.
+/// The first broken invariant, if there is one. Later ones mostly follow from that one.
 pub(crate) fn judge(evidence: &Evidence, notes: &Notes) -> Vec<Broken> {
-    let mut broken = Vec::new();
-    for (name, check) in ALL {
-        if let Err(why) = check(evidence, notes) {
-            broken.push(Broken::new(name, why));
-            if !is_left_out(name) {
-                break;
-            }
-        }
-    }
-    broken
+    let broken = ALL
+        .iter()
+        .filter_map(|(name, check)| Some(Broken::new(name, check(evidence, notes).err()?)));
+    broken.take(1).collect()
 }
 
 type Check = fn(&Evidence, &Notes) -> Result<(), String>;

@@ -62,10 +62,11 @@ fn priority(pod: &Pod) -> i32 {
 }
 
 /// The names of the pods that were bound to a node while `waiting` had reserved it. Pods with a higher priority may do that, and so may
-/// the replacement of a lost pod.
+/// the replacement of a lost pod and a pod with an older reservation.
 fn borrowers<'a>(notes: &'a Notes, waiting: &Pod) -> BTreeSet<&'a String> {
     let (mut reserved, mut borrowers) = ("", BTreeSet::new());
     let (mut first_of_owner, mut unbound) = (BTreeMap::new(), BTreeSet::new());
+    let mut older_holders = BTreeSet::new();
     for other in seen_pods(notes).into_values() {
         let (metadata, node) = (other.metadata(), &pod::spec(other).node_name);
         let owner = controller_of(metadata).map(|owner| &owner.uid);
@@ -74,9 +75,15 @@ fn borrowers<'a>(notes: &'a Notes, waiting: &Pod) -> BTreeSet<&'a String> {
             reserved = &pod::status(other).nominated_node_name;
         } else if node.is_empty() {
             unbound.insert(&metadata.uid);
+            if pod::nominated_node(other).is_none() {
+                older_holders.remove(&metadata.uid);
+            } else if reserved.is_empty() {
+                older_holders.insert(&metadata.uid);
+            }
         } else if unbound.remove(&metadata.uid)
             && node == reserved
             && !is_replacement
+            && !older_holders.contains(&metadata.uid)
             && priority(other) <= priority(waiting)
         {
             borrowers.insert(&metadata.name);

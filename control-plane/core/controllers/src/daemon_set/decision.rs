@@ -4,7 +4,7 @@
 use std::mem;
 use std::sync::Arc;
 
-use bosun_core::admission::pod_template::{self, REFUSED_SECONDS};
+use bosun_core::admission::pod_template::REFUSED_SECONDS;
 use bosun_core::kinds::controller_revision::REVISION_LABEL;
 use bosun_core::kinds::daemon_set::{self, DaemonSetBudget, update_budget};
 use bosun_core::kinds::{named_node, pod};
@@ -15,11 +15,12 @@ use bosun_proto::core_v1::{Pod, PodTemplateSpec};
 use bosun_proto::scalars::Time;
 use bosun_proto::selector::LabelSelector;
 use bosun_proto::{Kind, Object, Resource};
+use bosun_scheduler::quota_line::{self, Grant};
 use prost::Message as _;
 
 use super::node_pods::{Eligibility, NodePods, add_tolerations, nodes_with_pods};
 use super::{NAME, status};
-use crate::controller::hold_back;
+use crate::controller::{hold_back, set_over_quota};
 use crate::early_failure::delays_replacement_until;
 use crate::pod_names::{self, NewNames};
 use crate::revisions::{self, RevisionOwner, Revisions, revision_of};
@@ -56,6 +57,10 @@ pub(super) struct DaemonSetDecision<'a> {
     admitted: Option<Result<PodTemplateSpec, String>>,
     names: NewNames<'a>,
     deleted: Vec<String>,
+    /// What the quotas allow; `None` until a pod is missing.
+    grant: Option<Grant>,
+    /// Why a quota allows no further pod.
+    over_quota: Option<String>,
     plan: Plan,
 }
 
@@ -100,6 +105,8 @@ impl<'a> DaemonSetDecision<'a> {
             admitted: None,
             names: NewNames::new(snapshot, metadata),
             deleted: Vec::new(),
+            grant: None,
+            over_quota: None,
         })
     }
 
@@ -166,15 +173,21 @@ impl<'a> DaemonSetDecision<'a> {
         if self.plan.room() == 0 || self.names.given().len() >= most {
             return;
         }
-        if let Some(room) = pod_template::quota_room(self.snapshot, &metadata.namespace, template)
-            && room.count <= self.names.given().len()
+        let grant = self
+            .grant
+            .get_or_insert_with(|| quota_line::grant(self.snapshot, metadata, template, most, self.now));
+        if let Some(why) = grant
+            .obstacle
+            .clone()
+            .filter(|_| grant.count <= self.names.given().len())
         {
+            self.over_quota = Some(why.clone());
             return hold_back(
                 &mut self.plan,
                 self.snapshot,
                 &self.set.clone().into(),
                 NAME,
-                room.message(1),
+                why,
                 self.now,
             );
         }
@@ -212,7 +225,8 @@ impl<'a> DaemonSetDecision<'a> {
     /// Adds Events, the deletion of old revisions, and the status.
     fn finish(mut self) -> Plan {
         pod_names::note_changes(&mut self.plan, self.set, self.names.given(), &self.deleted);
-        let status = status::of(self.set, &self.nodes, &self.revisions, self.now, &mut self.plan);
+        let mut status = status::of(self.set, &self.nodes, &self.revisions, self.now, &mut self.plan);
+        set_over_quota!(status, DaemonSetCondition, self.over_quota, self.now);
         let is_in_use = |revision: &ControllerRevision| {
             let mut pods = self.nodes.iter().flat_map(|node| &node.pods);
             pods.any(|pod| revision_of(pod) == revisions::hash(revision))

@@ -22,6 +22,7 @@ use bosun_proto::core_v1::{Node, Pod};
 use bosun_proto::scalars::Time;
 use bosun_proto::selector::LabelSelector;
 use bosun_proto::{Key, Kind, Object, Resource};
+use bosun_scheduler::quota_line;
 
 use super::ownership::{self, controller_key};
 use crate::controller::Controller;
@@ -45,7 +46,7 @@ impl Controller for DaemonSetController {
     fn touched_by(&self, change: &Change, snapshot: &Snapshot) -> Vec<Key> {
         let versions = change.old.iter().chain(&change.new);
         let owners = versions.filter_map(|object| controller_key(Kind::DaemonSet, object.metadata()));
-        match (change.object(), &change.new) {
+        let mut keys = match (change.object(), &change.new) {
             (Object::DaemonSet(_), _) => vec![change.key.clone()],
             (Object::Node(_), _) if node_differs(change) => self.keys(snapshot),
             // Its labels can ask for nodes that isolate pods.
@@ -64,7 +65,9 @@ impl Controller for DaemonSetController {
                 keys
             }
             _ => Vec::new(),
-        }
+        };
+        keys.extend(quota_line::woken_by(change, snapshot, Kind::DaemonSet));
+        keys
     }
 
     fn reconcile(&self, snapshot: &Snapshot, key: &Key, now: Time) -> Plan {

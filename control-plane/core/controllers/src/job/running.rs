@@ -128,10 +128,8 @@ fn add(context: &JobContext<'_>, draft: &mut Draft) {
         }
         return waiting_limit::tell(&mut draft.plan, context.snapshot, context.job.as_ref(), NAME);
     }
-    let missing = missing
-        .min(room)
-        .min(PODS_PER_PLAN)
-        .min(objects_in_plan(bytes_each));
+    let missing = missing.min(room);
+    let in_plan = missing.min(PODS_PER_PLAN).min(objects_in_plan(bytes_each));
     if context.spec.backoff_limit_per_index.is_none()
         && let Some(until) = backoff::wait_until(context)
     {
@@ -142,28 +140,29 @@ fn add(context: &JobContext<'_>, draft: &mut Draft) {
     let namespace = &context.job.metadata().namespace;
     let mut template = match pod_template::admit(context.snapshot, namespace, &template) {
         Ok(template) => template,
-        Err(reason) => {
-            let uid = &context.job.metadata().uid;
-            draft.plan.warn(&context.key(), uid, "FailedCreate", reason);
-            let later = context.now.plus_seconds(pod_template::REFUSED_SECONDS);
-            return draft.plan.requeue_at(later);
-        }
+        Err(reason) => return quota::refuse(context, draft, reason),
     };
     new_pods::prepare(context, &mut template);
     let mut names = NewNames::new(context.snapshot, context.job.metadata());
     if job::is_indexed(context.spec) {
-        let (needed, until) = indexes::needed(context, missing);
+        let (needed, until) = indexes::needed(context, in_plan);
         if let Some(until) = until {
             draft.plan.requeue_at(until);
         }
-        let allowed = quota::allowed(context, draft, &template, needed.len(), together.max(1));
+        // The other indexes back off.
+        let missing = if needed.len() < in_plan {
+            needed.len()
+        } else {
+            missing
+        };
+        let allowed = quota::allowed(context, draft, &template, missing, needed.len());
         let pods = needed
             .iter()
             .take(allowed)
             .map(|needed| new_pods::numbered(context, &template, needed, &mut names));
         draft.plan.writes.extend(pods);
     } else {
-        let allowed = quota::allowed(context, draft, &template, missing, together.max(1));
+        let allowed = quota::allowed(context, draft, &template, missing, in_plan);
         let pods = (0..allowed).map(|_| new_pods::unnumbered(context, &template, &mut names));
         draft.plan.writes.extend(pods);
     }

@@ -1,6 +1,6 @@
 //! `bosun.dev/start-deadline`: a Job fails if none of its pods can start for this long, instead of hanging for ever.
 
-use bosun_core::kinds::{age, job, pod};
+use bosun_core::kinds::{age, job, pod, problem};
 use bosun_proto::Resource;
 use bosun_proto::core_v1::{ContainerStatus, Pod};
 use bosun_proto::scalars::Time;
@@ -11,7 +11,7 @@ use super::result::JobResult;
 /// When the deadline runs out; `None` while a pod of the Job runs, and without the annotation.
 ///
 /// Counts from the end of the last finished pod, or else from the creation of the oldest waiting one: pods that wait
-/// for others of the same Job do not mean that it cannot start. A wait for a quota counts like a waiting pod.
+/// for others of the same Job do not mean that it cannot start. A pod that cannot be created counts like a waiting pod.
 pub(super) fn deadline(context: &JobContext<'_>) -> Option<Time> {
     let seconds = seconds(context)?;
     if context.is_suspended() || context.active.iter().any(|pod| has_begun(pod)) {
@@ -21,7 +21,7 @@ pub(super) fn deadline(context: &JobContext<'_>) -> Option<Time> {
         .active
         .iter()
         .filter_map(|pod| pod.metadata().creation_timestamp)
-        .chain(job::condition(&context.status, job::OVER_QUOTA).and_then(|said| said.last_transition_time))
+        .chain(problem::creation_obstacle(&context.status).and_then(|said| said.last_transition_time))
         .min()?;
     let all = context.snapshot.controlled_by::<Pod>(&context.job.metadata().uid);
     let last_end = all
@@ -44,7 +44,7 @@ pub(super) fn deadline_passed(context: &JobContext<'_>) -> Option<JobResult> {
         .min_by_key(|pod| pod.metadata().creation_timestamp);
     let why = match oldest {
         Some(oldest) => format!("pod {} {}", oldest.metadata().name, obstacle(oldest)),
-        None => job::condition(&context.status, job::OVER_QUOTA)?.message.clone(),
+        None => problem::creation_obstacle(&context.status)?.message.clone(),
     };
     let message = format!(
         "no pod of the Job could start for {}: {why}",

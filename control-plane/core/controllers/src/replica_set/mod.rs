@@ -15,6 +15,7 @@ use bosun_proto::apps_v1::ReplicaSet;
 use bosun_proto::core_v1::Pod;
 use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Kind, Resource};
+use bosun_scheduler::quota_line;
 
 use super::ownership::{controller_key, may_be_new_orphan};
 use crate::controller::Controller;
@@ -40,27 +41,15 @@ impl Controller for ReplicaSetController {
     }
 
     fn touched_by(&self, change: &Change, snapshot: &Snapshot) -> Vec<Key> {
+        let mut keys = quota_line::woken_by(change, snapshot, Kind::ReplicaSet);
         if change.key.kind == Kind::ReplicaSet {
-            return vec![change.key.clone()];
+            keys.push(change.key.clone());
         }
         let old = change.old.as_ref().and_then(Pod::from_object);
         let new = change.new.as_ref().and_then(Pod::from_object);
-        let mut keys: Vec<Key> = [old, new]
-            .into_iter()
-            .flatten()
-            .filter_map(|pod| controller_key(Kind::ReplicaSet, pod.metadata()))
-            .collect();
+        let pods = old.into_iter().chain(new);
+        keys.extend(pods.filter_map(|pod| controller_key(Kind::ReplicaSet, pod.metadata())));
         keys.dedup();
-        // Under a full quota, each step of a rollout waits for the end of a pod of another ReplicaSet.
-        let namespace = Some(&*change.key.namespace);
-        if snapshot.list(Kind::ResourceQuota, namespace).next().is_some() && change.may_free_pod_quota() {
-            let held = snapshot.all::<ReplicaSet>(namespace).filter(|set| {
-                set.status
-                    .as_ref()
-                    .is_some_and(|status| !status.conditions.is_empty())
-            });
-            keys.extend(held.map(|set| set.key()));
-        }
         if let Some(pod) = new
             && may_be_new_orphan(old.map(|old| old.metadata()), pod.metadata())
             && adoption::adopter(snapshot, pod).is_some()

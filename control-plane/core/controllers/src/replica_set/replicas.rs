@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bosun_core::admission::deferred_eviction;
-use bosun_core::admission::pod_template::{self, REFUSED_SECONDS};
+use bosun_core::admission::pod_template::REFUSED_SECONDS;
 use bosun_core::kinds::{deployment, pod, replica_set};
 use bosun_core::plan::{Plan, objects_in_plan};
 use bosun_core::state::{Snapshot, Write};
@@ -11,11 +11,12 @@ use bosun_proto::apps_v1::{Deployment, ReplicaSet};
 use bosun_proto::core_v1::Pod;
 use bosun_proto::scalars::Time;
 use bosun_proto::{Kind, Object, Resource};
+use bosun_scheduler::quota_line;
 use prost::Message as _;
 
 use super::status::{self, ReplicaCounts};
 use super::{NAME, adoption, ranking};
-use crate::controller::hold_back;
+use crate::controller::{hold_back, set_over_quota};
 use crate::early_failure::delays_replacement_until;
 use crate::pod_names::{self, NewNames};
 use crate::{ownership, pod_changes, waiting_limit};
@@ -58,6 +59,8 @@ struct ReplicaSetDecision<'a> {
     unconfirmed: usize,
     created: Vec<String>,
     deleted: Vec<String>,
+    /// Why a quota allows no further pod.
+    over_quota: Option<String>,
     plan: Plan,
 }
 
@@ -97,6 +100,7 @@ impl<'a> ReplicaSetDecision<'a> {
             unconfirmed,
             created: Vec::new(),
             deleted: Vec::new(),
+            over_quota: None,
             plan: Plan::default(),
         }
     }
@@ -156,21 +160,20 @@ impl<'a> ReplicaSetDecision<'a> {
             waiting_limit::tell(&mut self.plan, self.snapshot, self.set.as_ref(), NAME);
             self.counts.obstacle = Some(waiting_limit::MESSAGE.to_owned());
         }
-        let mut count = missing
-            .min(room)
+        let grant = quota_line::grant(self.snapshot, metadata, &template, missing.min(room), self.now);
+        let count = grant
+            .count
             .min(self.plan.room())
             .min(objects_in_plan(template.encoded_len()));
-        if let Some(room) = pod_template::quota_room(self.snapshot, &metadata.namespace, &template)
-            && room.count < count
-        {
-            count = room.count;
-            self.counts.obstacle = Some(room.message(1));
+        if let Some(why) = grant.obstacle {
+            self.counts.obstacle = Some(why.clone());
+            self.over_quota = Some(why.clone());
             hold_back(
                 &mut self.plan,
                 self.snapshot,
                 &self.set.clone().into(),
                 NAME,
-                room.message(1),
+                why,
                 self.now,
             );
         }
@@ -254,7 +257,9 @@ impl<'a> ReplicaSetDecision<'a> {
     fn finish(mut self) -> Plan {
         pod_names::note_changes(&mut self.plan, self.set, &self.created, &self.deleted);
         let mut counted = self.set.as_ref().clone();
-        counted.status = Some(status::of(self.set, &self.counts, self.now, &mut self.plan));
+        let mut status = status::of(self.set, &self.counts, self.now, &mut self.plan);
+        set_over_quota!(status, ReplicaSetCondition, self.over_quota, self.now);
+        counted.status = Some(status);
         let set = Object::from(self.set.clone());
         self.plan.conclude(self.snapshot, &set, counted.into());
         self.plan

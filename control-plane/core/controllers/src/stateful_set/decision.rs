@@ -12,13 +12,15 @@ use bosun_core::kinds::{pod, stateful_set};
 use bosun_core::plan::{PLAN_OBJECTS_MAX, Plan};
 use bosun_core::state::{Snapshot, Write};
 use bosun_proto::apps_v1::{ControllerRevision, StatefulSet, StatefulSetSpec};
-use bosun_proto::core_v1::Pod;
+use bosun_proto::core_v1::{Pod, PodTemplateSpec};
 use bosun_proto::scalars::Time;
 use bosun_proto::selector::LabelSelector;
 use bosun_proto::{Kind, Object, Resource};
+use bosun_scheduler::quota_line::{self, Grant};
 
 use super::new_pods::NewPods;
 use super::{NAME, claims, status, update};
+use crate::controller::set_over_quota;
 use crate::early_failure::delays_replacement_until;
 use crate::revisions::{RevisionOwner, Revisions, revision_of};
 use crate::{availability, pod_changes, pod_names, waiting_limit};
@@ -53,6 +55,10 @@ pub(super) struct StatefulSetDecision<'a> {
     new_pods: NewPods<'a>,
     created: Vec<String>,
     deleted: Vec<String>,
+    /// What the quotas allow; `None` until a pod is missing.
+    grant: Option<Grant>,
+    /// Why a quota allows no further pod.
+    over_quota: Option<String>,
     plan: Plan,
 }
 
@@ -94,6 +100,8 @@ impl<'a> StatefulSetDecision<'a> {
             new_pods: NewPods::new(snapshot, set, now),
             created: Vec::new(),
             deleted: Vec::new(),
+            grant: None,
+            over_quota: None,
             plan,
         })
     }
@@ -188,10 +196,13 @@ impl<'a> StatefulSetDecision<'a> {
             return false;
         }
         let create = Write::Create(pod.clone().into());
-        if let Some(why) = limits::obstacle(
-            self.snapshot,
-            self.plan.writes.iter().chain(&claims).chain([&create]),
-        ) {
+        self.over_quota = self.quota_obstacle(&pod);
+        let writes = self.plan.writes.iter().chain(&claims).chain([&create]);
+        if let Some(why) = self
+            .over_quota
+            .clone()
+            .or_else(|| limits::obstacle(self.snapshot, writes))
+        {
             self.tell_obstacle(why);
             self.plan.requeue_at(self.now.plus_seconds(REFUSED_SECONDS));
             return false;
@@ -201,6 +212,27 @@ impl<'a> StatefulSetDecision<'a> {
         self.pods.insert(ordinal, pod);
         self.created.push(name);
         self.created.len() < most
+    }
+
+    /// Why the quotas do not allow this pod after those that the plan has created.
+    fn quota_obstacle(&mut self, pod: &Pod) -> Option<String> {
+        let grant = self.grant.get_or_insert_with(|| {
+            let template = PodTemplateSpec {
+                metadata: None,
+                spec: pod.spec.clone(),
+            };
+            quota_line::grant(
+                self.snapshot,
+                self.set.metadata(),
+                &template,
+                self.wanted.len(),
+                self.now,
+            )
+        });
+        grant
+            .obstacle
+            .clone()
+            .filter(|_| grant.count <= self.created.len())
     }
 
     /// Too many pods wait to create this one. Those with other numbers may be the reason, and only their deletion makes room.
@@ -291,7 +323,8 @@ impl<'a> StatefulSetDecision<'a> {
     /// Adds Events, the deletion of old revisions, and the status.
     fn finish(mut self) -> Plan {
         pod_names::note_changes(&mut self.plan, self.set, &self.created, &self.deleted);
-        let status = status::of(self.set, &self.pods, &self.revisions, self.now, &mut self.plan);
+        let mut status = status::of(self.set, &self.pods, &self.revisions, self.now, &mut self.plan);
+        set_over_quota!(status, StatefulSetCondition, self.over_quota, self.now);
         let is_in_use = |revision: &ControllerRevision| {
             let name = &revision.metadata().name;
             *name == status.current_revision || self.pods.values().any(|pod| revision_of(pod) == name)

@@ -19,6 +19,7 @@ use bosun_core::state::{Change, Snapshot};
 use bosun_proto::apps_v1::StatefulSet;
 use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Kind, Object, Resource};
+use bosun_scheduler::quota_line;
 
 use super::ownership::{self, controller_key};
 use crate::controller::Controller;
@@ -52,6 +53,7 @@ impl Controller for StatefulSetController {
             Kind::PersistentVolumeClaim => identity::sets_of_claim(&key.name).map(named).collect(),
             _ => Vec::new(),
         };
+        keys.extend(quota_line::woken_by(change, snapshot, Kind::StatefulSet));
         keys.sort();
         keys.dedup();
         keys.retain(|set| snapshot.get(set).is_some());

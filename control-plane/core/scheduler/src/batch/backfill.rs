@@ -1,9 +1,6 @@
 //! Lets pods use reserved room if they do not delay the pods that it is reserved for. The idea is EASY backfilling (Lifka, 1995),
 //! with `activeDeadlineSeconds` as the time limit. Times are in seconds since 1970.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use bosun_core::kinds::job::gang;
 use bosun_core::kinds::{job, pod};
 use bosun_core::resource_amounts::ResourceAmounts;
 use bosun_core::state::Snapshot;
@@ -13,67 +10,45 @@ use bosun_proto::core_v1::Pod;
 use bosun_proto::scalars::Time;
 
 use super::Batch;
-use super::loans::Loan;
+use super::outlook::Planned;
 use crate::node_info::NodeInfo;
 
 /// The end of a pod without a deadline.
-pub(super) const NEVER: i64 = i64::MAX;
+const NEVER: i64 = i64::MAX;
 /// A pod without a deadline that has run for this long is not expected to end. Reserved room beside it could stay idle for ever.
 const EXPECTED_SECONDS_MAX: i64 = 86_400;
 
 /// The idle room on a reserved node.
-pub(super) struct Gap<'a> {
-    /// The gap counts only while this is what is reserved on the node.
+pub(super) struct Gap {
+    /// The sum of the reservations that have had their turn in the batch.
     reserved: ResourceAmounts,
-    /// By the deadlines of running pods, the reservation has its room by then. [`NEVER`] if that is not known.
-    until: i64,
-    /// At least this much becomes free before the reservation has its room, whichever pod ends.
+    /// By the deadlines of running pods, the first of them has its room by then. `None` if that is not known for all.
+    until: Option<i64>,
+    /// At least this much becomes free before any of them has its room, whichever pod ends.
     freed: ResourceAmounts,
-    /// Which other namespaces may use the gap, whenever their pods end.
-    loan: Loan<'a>,
 }
 
-impl<'a> Batch<'a> {
-    /// Finds the gaps of the reservations in the snapshot.
-    pub(super) fn find_gaps(&mut self) {
-        let mut by_holder: BTreeMap<&str, (&Pod, BTreeSet<usize>)> = BTreeMap::new();
-        let snapshot = self.snapshot;
-        for pod in snapshot.nominated_pods() {
-            if let Some(node_index) = self.nominated(pod) {
-                let holder = gang::job_uid(pod).unwrap_or(&pod.metadata().uid);
-                by_holder
-                    .entry(holder)
-                    .or_insert((pod, BTreeSet::new()))
-                    .1
-                    .insert(node_index);
-                self.reserving
-                    .entry(&pod.metadata().namespace)
-                    .or_default()
-                    .add(&ResourceAmounts::of_pod(pod::spec(pod)));
-            }
-        }
-        for (pod, nodes) in by_holder.into_values() {
-            self.add_gaps(pod, &nodes);
-        }
+impl Gap {
+    /// Whether a pod with these requests and this end is gone in time, or takes only what the reservations will leave over.
+    fn admits(&self, node_info: &NodeInfo<'_>, requests: &ResourceAmounts, end: i64) -> bool {
+        let mut used_then = node_info.used().clone();
+        used_then.add(&self.reserved);
+        used_then.subtract(&self.freed);
+        self.until.is_some_and(|until| end <= until) || used_then.leaves_room(node_info.allocatable, requests)
     }
+}
 
-    /// Adds the gaps on the nodes of one reservation. `holder` is one of its pods.
-    pub(super) fn add_gaps(&mut self, holder: &'a Pod, nodes: &BTreeSet<usize>) {
-        let node_infos = || nodes.iter().map(|node_index| &self.node_infos[*node_index]);
-        // Terminating pods, such as preempted ones, make room at any moment.
-        if node_infos()
-            .flat_map(NodeInfo::running_pods)
-            .any(|held| held.is_ending)
-        {
-            return;
-        }
+impl Batch<'_> {
+    /// Adds one reservation to the gaps of its nodes.
+    pub(super) fn add_gaps(&mut self, reserved: &Planned) {
         let end_of = |pod: &Pod| deadline(self.snapshot, pod, self.now);
-        let times = node_infos().map(|node_info| room_at(node_info, &node_info.reserved(), end_of));
-        let until = times.max().unwrap_or(NEVER);
-        let loan = self.loan(holder, nodes);
-        for (node_index, node_info) in nodes.iter().zip(node_infos()) {
-            let reserved = node_info.reserved();
-            let lacks_room = !node_info.used().leaves_room(node_info.allocatable, &reserved);
+        let times = reserved
+            .iter()
+            .map(|(node_index, wanted)| room_at(&self.node_infos[*node_index], wanted, end_of));
+        let until = times.max().filter(|until| *until != NEVER);
+        for (node_index, wanted) in reserved {
+            let node_info = &self.node_infos[*node_index];
+            let lacks_room = !node_info.used().leaves_room(node_info.allocatable, wanted);
             let ending = node_info
                 .running_pods()
                 .iter()
@@ -81,65 +56,61 @@ impl<'a> Batch<'a> {
             let freed = ending
                 .map(|held| held.holds.clone())
                 .reduce(|least, next| least.least(&next));
-            self.gaps.insert(
-                *node_index,
-                Gap {
-                    reserved,
-                    until,
-                    freed: freed.unwrap_or_default(),
-                    loan,
-                },
-            );
+            let mut gap = Gap {
+                reserved: wanted.clone(),
+                until,
+                freed: freed.unwrap_or_default(),
+            };
+            if let Some(earlier) = self.gaps.get(node_index) {
+                gap.reserved.add(&earlier.reserved);
+                gap.until = gap.until.min(earlier.until);
+                gap.freed = gap.freed.least(&earlier.freed);
+            }
+            self.gaps.insert(*node_index, gap);
         }
     }
 
     /// When a waiting pod would end at the latest, if there are gaps for which that matters.
     pub(super) fn end_in_gap(&self, pod: &Pod) -> i64 {
-        if self.gaps.is_empty() {
+        if self.gaps.is_empty() || !pod::ends_by_itself(pod) {
             NEVER
         } else {
             deadline(self.snapshot, pod, self.now)
         }
     }
 
-    /// A reserved node on which the pod may borrow room, ends in time, or takes only what the reservation will leave over.
-    pub(super) fn gap_for(&mut self, group: usize, pod: &'a Pod) -> Option<usize> {
-        let (namespace, end) = (pod.metadata().namespace.as_str(), self.end_in_gap(pod));
-        if self.gaps.is_empty()
-            || self.groups[group]
-                .no_gap_from
-                .is_some_and(|(of, missed)| of == namespace && end >= missed)
-        {
-            return None;
-        }
-        let requests = &self.groups[group].requirements.requests;
-        let share = self.weighted_share(namespace, self.usage(namespace));
-        let found = self.gaps.iter().find_map(|(node_index, gap)| {
+    /// A reserved node on which the pod delays no reservation.
+    pub(super) fn gap_for(&self, group: usize, pod: &Pod) -> Option<usize> {
+        let (requirements, end) = (&self.groups[group].requirements, self.end_in_gap(pod));
+        self.gaps.iter().find_map(|(node_index, gap)| {
             let node_info = &self.node_infos[*node_index];
-            let mut used_then = node_info.used().clone();
-            used_then.add(&gap.reserved);
-            used_then.subtract(&gap.freed);
-            let ends_in_time = gap.until != NEVER && end <= gap.until;
-            let fits = (gap.loan.is_open_to(namespace, share)
-                || ends_in_time
-                || used_then.leaves_room(node_info.allocatable, requests))
-                && node_info.used().leaves_room(node_info.allocatable, requests)
-                && node_info.reserved() == gap.reserved
+            // Room that is kept after a preemption or for a lost pod is in no gap: it is needed at any moment.
+            let mut taken = node_info.unavailable_to(requirements).into_owned();
+            taken.subtract(&gap.reserved);
+            let fits = taken == *node_info.used()
+                && taken.leaves_room(node_info.allocatable, &requirements.requests)
+                && gap.admits(node_info, &requirements.requests, end)
                 && self.suits_but_for_room(group, *node_index);
             fits.then_some(*node_index)
-        });
-        if found.is_none() {
-            self.groups[group].no_gap_from = Some((namespace, end));
-        }
-        found
+        })
+    }
+
+    /// False if no further pod with at least these requests can start on the node, however soon it ends.
+    pub(super) fn may_take(&self, node_index: usize, requests: &ResourceAmounts) -> bool {
+        let node_info = &self.node_infos[node_index];
+        node_info.used().leaves_room(node_info.allocatable, requests)
+            && self
+                .gaps
+                .get(&node_index)
+                .is_none_or(|gap| gap.admits(node_info, requests, self.now.seconds))
     }
 }
 
 /// Whether a pod that should end by itself has run for too long to wait for.
-pub(super) fn is_overdue(snapshot: &Snapshot, pod: &Pod, now: Time) -> bool {
+pub(crate) fn is_overdue(snapshot: &Snapshot, pod: &Pod, now: Time) -> bool {
     pod::ends_by_itself(pod)
         && now.seconds.saturating_sub(start(pod, now)) > EXPECTED_SECONDS_MAX
-        && deadline(snapshot, pod, now) == NEVER
+        && (pod::is_terminating(pod) || deadline(snapshot, pod, now) == NEVER)
 }
 
 /// A guess when the node has room for `wanted`: each pod runs for as long again as it has run, or until its deadline.
@@ -156,11 +127,7 @@ pub(super) fn likely_room_at(
 }
 
 /// When the node has room for `wanted`, if its pods end at these times; 0 if it has room now.
-pub(super) fn room_at(
-    node_info: &NodeInfo<'_>,
-    wanted: &ResourceAmounts,
-    end_of: impl Fn(&Pod) -> i64,
-) -> i64 {
+fn room_at(node_info: &NodeInfo<'_>, wanted: &ResourceAmounts, end_of: impl Fn(&Pod) -> i64) -> i64 {
     let mut used = node_info.used().clone();
     if used.leaves_room(node_info.allocatable, wanted) {
         return 0;
@@ -180,7 +147,7 @@ pub(super) fn room_at(
     NEVER
 }
 
-/// When the pod is stopped, by its own deadline or that of its Job.
+/// When the pod is stopped, by its own deadline, that of its Job, or its deletion.
 fn deadline(snapshot: &Snapshot, pod: &Pod, now: Time) -> i64 {
     let own = pod::spec(pod)
         .active_deadline_seconds
@@ -193,11 +160,16 @@ fn deadline(snapshot: &Snapshot, pod: &Pod, now: Time) -> i64 {
                 .saturating_add(job::spec(job).active_deadline_seconds?),
         )
     });
-    own.into_iter().chain(of_job).min().unwrap_or(NEVER)
+    let deleted = pod.metadata().deletion_timestamp.map(|_| now.seconds);
+    own.into_iter()
+        .chain(of_job)
+        .chain(deleted)
+        .min()
+        .unwrap_or(NEVER)
 }
 
 /// When the pod got its node; now, if it has none.
-pub(super) fn start(pod: &Pod, now: Time) -> i64 {
+fn start(pod: &Pod, now: Time) -> i64 {
     let scheduled = pod::condition(pod, "PodScheduled").filter(|scheduled| scheduled.status == "True");
     scheduled
         .and_then(|scheduled| scheduled.last_transition_time)

@@ -35,20 +35,14 @@ type VictimsByPod<'a> = BTreeMap<&'a str, (usize, Vec<&'a Arc<Pod>>)>;
 impl<'a> Batch<'a> {
     /// Decides about all waiting pods of the Job with this uid.
     pub(super) fn place_gang(&mut self, asked_by: usize, job_uid: &str) -> GangState {
-        let snapshot = self.snapshot;
         // Garbage collection deletes the pods of a Job that is gone.
-        let Some(job) = snapshot.by_uid(job_uid).and_then(Job::from_object) else {
+        let Some(needed) = self.needed_by_gang(job_uid) else {
             return GangState::Waiting;
         };
-        let pods = || snapshot.open_pods_of(job_uid).filter(|pod| pod::is_active(pod));
-        let bound = pods().filter(|pod| !pod::spec(pod).node_name.is_empty()).count();
-        let needed = gang::size(job).saturating_sub(bound);
         if needed <= 1 {
             return GangState::Running;
         }
-        let mut waiting: Vec<_> = pods().filter(|pod| pod::needs_node(pod)).collect();
-        waiting.sort_by_cached_key(|pod| (pod::nominated_node(pod).is_none(), completion_index(pod)));
-        waiting.truncate(gang::PODS_MAX);
+        let waiting = self.waiting_in_gang(job_uid);
         for pod in &waiting {
             self.release(pod);
         }
@@ -66,23 +60,38 @@ impl<'a> Batch<'a> {
         state
     }
 
+    /// How many pods of the Job with this uid have to get a node at once; `None` if the Job is gone.
+    pub(super) fn needed_by_gang(&self, job_uid: &str) -> Option<usize> {
+        let job = Job::from_object(self.snapshot.by_uid(job_uid)?)?;
+        let pods = self.snapshot.open_pods_of(job_uid);
+        let bound = pods.filter(|pod| pod::is_active(pod) && !pod::spec(pod).node_name.is_empty());
+        Some(gang::size(job).saturating_sub(bound.count()))
+    }
+
+    /// The waiting pods of the Job with this uid, in the order in which they start.
+    pub(super) fn waiting_in_gang(&self, job_uid: &str) -> Vec<&'a Arc<Pod>> {
+        let pods = self.snapshot.open_pods_of(job_uid);
+        let mut waiting: Vec<_> = pods.filter(|pod| pod::needs_node(pod)).collect();
+        waiting.sort_by_cached_key(|pod| {
+            (
+                self.standings.of(pod),
+                completion_index(pod),
+                self.snapshot.arrival(pod),
+            )
+        });
+        waiting.truncate(gang::PODS_MAX);
+        waiting
+    }
+
     fn place_together(&mut self, asked_by: usize, pods: &[&'a Arc<Pod>]) -> GangState {
         let group = self.group_of(pods[0]);
-        let is_nominated = self.nominated(pods[0]).is_some();
-        if is_nominated {
-            // These findings counted the gang's own reservation as taken.
-            for group in &mut self.groups {
-                group.forget_findings();
-                group.gang_miss = None;
-            }
-        }
-        let (namespace, end) = (&pods[0].metadata().namespace, self.end_in_gap(pods[0]));
+        let end = self.end_in_gap(pods[0]);
         let known = self.groups[group]
             .gang_miss
             .as_ref()
-            .filter(|miss| miss.namespace == *namespace && miss.pods <= pods.len() && miss.end <= end);
+            .filter(|miss| miss.pods <= pods.len() && miss.end <= end);
         let mut lack = known.map(|miss| miss.lack.clone());
-        let is_news = lack.is_none() && !is_nominated;
+        let is_news = lack.is_none();
         let told = |lack: &str| {
             format!(
                 "The gang needs room for {} pods at once. For one of them, {lack}",
@@ -103,24 +112,21 @@ impl<'a> Batch<'a> {
                 }
                 return GangState::Waiting;
             }
-            let mut overtaking = assignments.iter().filter(|_| !is_nominated);
-            let Some(blocked) = overtaking.find_map(|it| self.take_overtaken(it.group, it.node_index)) else {
+            let Some(blocked) = assignments
+                .iter()
+                .find_map(|it| self.take_overtaken(it.group, it.node_index))
+            else {
                 return self.bind_gang(asked_by, pods, &assignments);
             };
             self.take_back(&assignments);
-            self.reserve(&blocked, pods[0]);
+            self.reserve_against(&blocked, pods[0]);
         }
         let lack = lack.unwrap_or_default();
-        let message = told(&lack);
-        if !(is_nominated && self.keep_reservation(asked_by, pods, &message)) {
-            self.leave_waiting(asked_by, pods, &message);
-            self.note_blocked(asked_by, pods, group, &message);
-        }
+        self.reserve_or_wait(asked_by, pods, group, &told(&lack));
         if let Some(at) = self.next_gang_preemption_at(pods) {
             self.requeue(asked_by, at);
         } else if is_news && self.groups[group].topology_counts.is_none() {
             self.groups[group].gang_miss = Some(GangMiss {
-                namespace: namespace.clone(),
                 pods: pods.len(),
                 end,
                 lack,

@@ -1,9 +1,10 @@
 //! One batch: finds the best node for each pod, taking into account the pods that the batch has assigned already.
 
-mod backfill;
+pub(crate) mod backfill;
 pub(crate) mod decisions;
 mod gangs;
-mod loans;
+mod outlook;
+pub(crate) mod placeholders;
 pub(crate) mod prefetch;
 mod reservations;
 mod trial;
@@ -39,6 +40,7 @@ use super::portions::Portion;
 use super::preemption::{self, Victims};
 use super::preemption_preview::PreemptionPreview;
 use super::siblings::Owners;
+use super::standing::{Standing, Standings};
 use super::topology_filters;
 use super::{pod_plans, preassigned, priority, scores};
 
@@ -51,7 +53,10 @@ pub(crate) struct Batch<'a> {
     snapshot: &'a Snapshot,
     now: Time,
     node_infos: Vec<NodeInfo<'a>>,
+    standings: Standings<'a>,
     groups: Vec<Group<'a>>,
+    /// The numbers of the groups, by their requests of CPU and memory and their standing.
+    groups_by_size: BTreeMap<(i128, i128, Standing), Vec<usize>>,
     /// The pod that was tried last, and its group.
     latest: Option<(&'a Pod, usize)>,
     /// The portion that the pod before belongs to.
@@ -66,14 +71,16 @@ pub(crate) struct Batch<'a> {
     gangs: BTreeMap<&'a str, GangState>,
     /// Pods without a node that reserve room if a later pod overtakes them, in the order of the queue.
     blocked: Vec<Blocked<'a>>,
-    /// What is reserved for each namespace.
+    /// What is reserved for the pods of each namespace that have had their turn.
     reserving: BTreeMap<&'a str, ResourceAmounts>,
     /// Of all nodes together; read only for reservations.
     capacity: OnceCell<ResourceAmounts>,
-    /// False once a pod has found its nodes reserved for others.
-    may_reserve: bool,
+    /// See [`Batch::oldest_served`].
+    oldest_served: BTreeMap<&'a str, i64>,
+    /// The requests of the assigned pods that never end, by node index.
+    lasting: BTreeMap<usize, ResourceAmounts>,
     /// By node index.
-    gaps: BTreeMap<usize, Gap<'a>>,
+    gaps: BTreeMap<usize, Gap>,
     /// The plans that write or note something.
     pub(crate) decisions: Vec<Decision<'a>>,
     /// How many of them only say why a pod waits.
@@ -83,12 +90,19 @@ pub(crate) struct Batch<'a> {
 }
 
 impl<'a> Batch<'a> {
+    /// A batch for questions that do not depend on the order of the queue.
     pub(crate) fn new(snapshot: &'a Snapshot, now: Time) -> Self {
-        let mut batch = Self {
+        Self::with_standings(snapshot, Standings::default(), now)
+    }
+
+    pub(crate) fn with_standings(snapshot: &'a Snapshot, standings: Standings<'a>, now: Time) -> Self {
+        Self {
             snapshot,
             now,
-            node_infos: node_info::all(snapshot),
+            node_infos: node_info::all(snapshot, &standings),
+            standings,
             groups: Vec::new(),
+            groups_by_size: BTreeMap::new(),
             latest: None,
             portion: None,
             owners: Owners::default(),
@@ -100,13 +114,12 @@ impl<'a> Batch<'a> {
             explanations: 0,
             capacity: OnceCell::new(),
             reserving: BTreeMap::new(),
-            may_reserve: true,
+            oldest_served: BTreeMap::new(),
+            lasting: BTreeMap::new(),
             gaps: BTreeMap::new(),
             decisions: Vec::new(),
             requeue_at: BTreeMap::new(),
-        };
-        batch.find_gaps();
-        batch
+        }
     }
 
     /// Accepts a pod that was created with a node name there, or fails it.
@@ -135,6 +148,16 @@ impl<'a> Batch<'a> {
             Some(GangState::Starting) => self.requeue(asked_by, self.now),
             Some(GangState::Waiting) => {}
         }
+        if !pod::ends_by_itself(pod) {
+            for (pod, node_index) in &self.placed[before..] {
+                self.lasting
+                    .entry(*node_index)
+                    .or_default()
+                    .add(&ResourceAmounts::of_pod(pod::spec(pod)));
+            }
+        } else if self.placed.len() > before {
+            self.note_served(pod);
+        }
         self.placed.len() - before
     }
 
@@ -153,16 +176,9 @@ impl<'a> Batch<'a> {
     fn place_alone(&mut self, asked_by: usize, pod: &'a Arc<Pod>) {
         let nominated = self.release(pod);
         let group = self.group_of(pod);
-        let requirements = &self.groups[group].requirements;
-        if nominated.is_some_and(|node_index| filters::has_room(requirements, &self.node_infos[node_index])) {
-            // These findings counted the pod's own reservation as taken.
-            self.groups[group].forget_findings();
-        }
         while let Some(node_index) = self.node_now(group, pod) {
-            if nominated.is_none()
-                && let Some(blocked) = self.take_overtaken(group, node_index)
-            {
-                self.reserve(&blocked, pod);
+            if let Some(blocked) = self.take_overtaken(group, node_index) {
+                self.reserve_against(&blocked, pod);
                 continue;
             }
             let assignment = Assignment {
@@ -221,22 +237,35 @@ impl<'a> Batch<'a> {
     }
 
     fn group_of(&mut self, pod: &'a Pod) -> usize {
+        self.group_with(pod, self.standings.of(pod))
+    }
+
+    fn group_with(&mut self, pod: &'a Pod, standing: Standing) -> usize {
         let kept_away_by = self.anti_affinity.against(&self.node_infos, pod);
         // Pods that were created together share their spec in memory, so most belong to the group of the pod before
         // them.
         if let Some((before, group)) = self.latest
             && shares_spec(before, pod)
+            && self.groups[group].requirements.standing == standing
             && self.groups[group].requirements.topology_rules.is_none()
             && self.groups[group].requirements.kept_away_by == kept_away_by
         {
             return group;
         }
-        let requirements = PodRequirements::of(self.snapshot, pod, kept_away_by, &self.taken_bytes);
-        let known = self
-            .groups
+        let mut requirements = PodRequirements::of(self.snapshot, pod, kept_away_by, &self.taken_bytes);
+        if standing != Standing::ORDINARY {
+            // The standing must not take the pod past a higher priority of its own namespace.
+            requirements.preempts_in = Some(&pod.metadata().namespace);
+            requirements.standing = standing;
+        }
+        let size = (requirements.requests.cpu, requirements.requests.memory, standing);
+        let alike = self.groups_by_size.entry(size).or_default();
+        let known = alike
             .iter()
-            .position(|group| group.requirements == requirements);
+            .copied()
+            .find(|group| self.groups[*group].requirements == requirements);
         let group = known.unwrap_or_else(|| {
+            alike.push(self.groups.len());
             let group = Group::new(self.snapshot, &self.node_infos, &self.placed, requirements);
             self.groups.push(group);
             self.groups.len() - 1
@@ -313,13 +342,8 @@ impl<'a> Batch<'a> {
         if let Some(at) = again_at {
             self.requeue(asked_by, at);
         }
-        if nominated.is_some() && self.keep_reservation(asked_by, &[pod], &self.explain(&self.groups[group]))
-        {
-            return;
-        }
         let message = self.why_not(group);
-        self.leave_waiting(asked_by, &[pod], &message);
-        self.note_blocked(asked_by, &[pod], group, &message);
+        self.reserve_or_wait(asked_by, &[pod], group, &message);
     }
 
     fn preempt(
@@ -329,7 +353,7 @@ impl<'a> Batch<'a> {
         victims: &[&Arc<Pod>],
         message: &str,
     ) -> Plan {
-        self.node_infos[node_index].reserve(pod);
+        self.node_infos[node_index].reserve(pod, self.standings.of(pod).reserving());
         self.node_infos[node_index].toggle_ending(victims);
         let node = self.node_infos[node_index].name();
         let mut plan = pod_plans::unschedulable(pod, message, node, !victims.is_empty(), self.now);

@@ -1,20 +1,22 @@
-//! Keeps small pods from starving a large pod or a gang: when a later pod is about to take room that an earlier one lacks, the earlier
-//! one is nominated to a node. The room that becomes free there is reserved for it, except for what [`super::backfill`] allows.
+//! When a pod or gang that does not fit reserves room. It is nominated to a node then, and the room that becomes free there is kept for
+//! it, except for what [`super::backfill`] allows.
 //!
-//! Pods of equal size never overtake each other, so they reserve nothing. A node is reserved for one pod or gang, because two would
-//! wait for each other. A namespace gets more than one reservation only up to its fair share.
+//! The oldest work of a namespace reserves at once, whatever the namespace's share is. That bounds every wait. Other pods reserve when a
+//! pod behind them is about to take what they lack. Pods of equal size never overtake each other, so a long queue of them writes nothing.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bosun_core::kinds::pod;
 use bosun_core::resource_amounts::{NO_AMOUNTS, ResourceAmounts};
+use bosun_core::state::Backlog;
 use bosun_proto::Resource;
 use bosun_proto::core_v1::Pod;
 
+use super::outlook::Planned;
 use super::trial::Assignment;
-use super::{Batch, backfill, explain_topology, hash, loans, start};
-use crate::{dominant_share, filters, node_info, pod_plans};
+use super::{Batch, backfill};
+use crate::standing::Standing;
+use crate::{dominant_share, node_info, pod_plans};
 
 /// A batch protects this many pods and gangs, the first in the queue.
 const BLOCKED_MAX: usize = 100;
@@ -35,17 +37,11 @@ pub(super) struct Blocked<'a> {
     message: String,
 }
 
-/// The requests of the pods of a trial, by node index.
-type Planned = BTreeMap<usize, ResourceAmounts>;
-
 impl<'a> Batch<'a> {
     /// Ends the reservation of a pod that is about to be tried, and returns its node.
     pub(super) fn release(&mut self, pod: &Pod) -> Option<usize> {
         let node_index = self.nominated(pod)?;
         self.node_infos[node_index].release(&pod.metadata().uid);
-        if let Some(reserved) = self.reserving.get_mut(pod.metadata().namespace.as_str()) {
-            reserved.subtract(&ResourceAmounts::of_pod(pod::spec(pod)));
-        }
         Some(node_index)
     }
 
@@ -53,43 +49,70 @@ impl<'a> Batch<'a> {
         node_info::find(&self.node_infos, pod::nominated_node(pod)?)
     }
 
-    /// Renews the reservation that these pods had, if it can still lead to their start.
-    pub(super) fn keep_reservation(&mut self, asked_by: usize, pods: &[&'a Arc<Pod>], message: &str) -> bool {
-        let kept = self.plan_ahead(pods, |batch, group, pod, planned| {
-            batch.nominated(pod).filter(|node_index| {
-                batch.is_unreserved(group, *node_index) && batch.will_have_room(group, *node_index, planned)
-            })
-        });
-        if let Some(assignments) = &kept {
-            self.nominate(asked_by, assignments, message);
-        }
-        kept.is_some()
-    }
-
-    /// Remembers pods without a node, in case that later pods overtake them.
-    pub(super) fn note_blocked(
+    /// Makes or renews the reservation of pods that have found no room, if they are due one. Otherwise only says why they wait.
+    pub(super) fn reserve_or_wait(
         &mut self,
         asked_by: usize,
         pods: &[&'a Arc<Pod>],
         group: usize,
         message: &str,
     ) {
-        let (first, of_pods): (&'a Pod, _) = (pods[0], &mut self.groups[group]);
-        if !self.may_reserve || self.blocked.len() == BLOCKED_MAX || of_pods.reservation_is_futile {
-            return;
+        let first: &'a Pod = pods[0];
+        let is_first_replacement = !self.standings.of(first).is_new_work
+            && !self.reserving.contains_key(first.metadata().namespace.as_str());
+        let is_due = pod::nominated_node(first).is_some() || is_first_replacement || self.is_oldest(first);
+        if !(is_due && self.will_fit_together(pods) && self.reserve(asked_by, pods, message)) {
+            self.leave_waiting(asked_by, pods, message);
+            self.note_blocked(asked_by, pods, group, message);
         }
-        let alike = of_pods
+    }
+
+    /// Whether the pods behind this one in its namespace can neither reserve room, nor start on the nodes that have changed. So the end of a pod
+    /// costs the same however many wait.
+    pub(crate) fn is_rest_futile<'n>(
+        &mut self,
+        pod: &'a Pod,
+        changed: impl Iterator<Item = &'n str>,
+    ) -> bool {
+        let backlog = self.snapshot.backlogs().get(pod.metadata().namespace.as_str());
+        let least = backlog.map(Backlog::least_requests).unwrap_or_default();
+        self.standings.of(pod) == Standing::ORDINARY
+            && !self.is_oldest(pod)
+            && !changed
+                .filter_map(|node| node_info::find(&self.node_infos, node))
+                .any(|node_index| self.may_take(node_index, &least))
+    }
+
+    /// Notes that a pod has a reservation, or has got a node and will end.
+    pub(super) fn note_served(&mut self, pod: &'a Pod) {
+        let oldest = self.oldest_served(&pod.metadata().namespace);
+        *oldest = created(pod).min(*oldest);
+    }
+
+    fn is_oldest(&mut self, pod: &'a Pod) -> bool {
+        created(pod) < *self.oldest_served(&pod.metadata().namespace)
+    }
+
+    /// The creation time, in seconds, of the oldest pod of a namespace that has a reservation, or runs and is expected to end.
+    fn oldest_served(&mut self, namespace: &'a str) -> &mut i64 {
+        let (snapshot, now) = (self.snapshot, self.now);
+        self.oldest_served.entry(namespace).or_insert_with(|| {
+            let oldest = snapshot
+                .ending_pods(namespace)
+                .find(|pod| !backfill::is_overdue(snapshot, pod, now));
+            oldest.map_or(i64::MAX, |pod| created(pod))
+        })
+    }
+
+    /// Remembers pods without a node, in case that later pods overtake them.
+    fn note_blocked(&mut self, asked_by: usize, pods: &[&'a Arc<Pod>], group: usize, message: &str) {
+        let first: &'a Pod = pods[0];
+        let alike = self.groups[group]
             .blocked
             .entry((&first.metadata().namespace, pods.len()))
             .or_default();
         *alike += 1;
-        if *alike > BLOCKED_ALIKE_MAX {
-            return;
-        }
-        // Only the cheap part of the check, since most of these pods are never overtaken.
-        let mut nodes = self.groups[group].fits.iter();
-        if !nodes.any(|fit| self.fits_beside(group, fit.node_index, ResourceAmounts::default())) {
-            self.groups[group].reservation_is_futile = true;
+        if *alike > BLOCKED_ALIKE_MAX || self.blocked.len() == BLOCKED_MAX || !self.will_fit_together(pods) {
             return;
         }
         let mut requests = ResourceAmounts::default();
@@ -121,163 +144,96 @@ impl<'a> Batch<'a> {
         Some(self.blocked.remove(position))
     }
 
-    /// Reserves room on the nodes that are likely to have it first.
-    pub(super) fn reserve(&mut self, blocked: &Blocked<'a>, overtaking: &Pod) {
-        let pods = &blocked.pods;
-        let anywhere = |batch: &Self, group, pod: &Pod, planned: &Planned| {
-            batch.future_nodes(group, pod, planned).next()
-        };
-        if !self.is_fair(blocked, &overtaking.metadata().namespace)
-            || self.plan_ahead(pods, anywhere).is_none()
-        {
-            return;
+    /// Reserves room for pods that another is about to overtake: always for replacements, and once for each namespace. Against other
+    /// namespaces, a namespace reserves further room up to its fair share.
+    pub(super) fn reserve_against(&mut self, blocked: &Blocked<'a>, overtaking: &Pod) {
+        let Blocked {
+            asked_by,
+            pods,
+            requests,
+            message,
+            ..
+        } = blocked;
+        let own = pods[0].metadata().namespace.as_str();
+        let is_allowed = !self.standings.of(pods[0]).is_new_work
+            || !self.reserving.contains_key(own)
+            || (own != overtaking.metadata().namespace && self.is_within_fair_share(own, requests.clone()));
+        let earlier = self.decisions.len();
+        if is_allowed && self.reserve(*asked_by, pods, message) {
+            // A second write to a pod would conflict with the first.
+            let nominations = self.decisions.split_off(earlier);
+            self.decisions
+                .retain(|decision| !pods.iter().any(|pod| Arc::ptr_eq(pod, decision.pod)));
+            self.decisions.extend(nominations);
         }
-        let soonest = self.plan_ahead(pods, |batch, group, pod, planned| {
-            let nodes = batch
-                .future_nodes(group, pod, planned)
-                .filter(|node_index| batch.is_unreserved(group, *node_index));
-            let requests = &batch.groups[group].requirements.requests;
-            nodes.take(COMPARED_NODES_MAX).min_by_key(|node_index| {
-                backfill::likely_room_at(
-                    batch.snapshot,
-                    &batch.node_infos[*node_index],
-                    requests,
-                    batch.now,
-                )
-            })
-        });
-        let Some(assignments) = soonest else {
-            // Only other reservations are in the way. If later pods could make new ones, that might never end.
-            self.may_reserve = false;
-            return self.blocked.clear();
-        };
-        // A second write to a pod would conflict with the first.
-        self.decisions
-            .retain(|decision| !pods.iter().any(|pod| Arc::ptr_eq(pod, decision.pod)));
-        self.nominate(blocked.asked_by, &assignments, &blocked.message);
-        self.add_gaps(pods[0], &assignments.iter().map(|it| it.node_index).collect());
     }
 
-    /// Whether this is the first reservation of a namespace, or leaves its share within that of the namespace that gives way.
-    fn is_fair(&self, blocked: &Blocked<'_>, other: &str) -> bool {
-        let own = blocked.pods[0].metadata().namespace.as_str();
-        let Some(mut reserved) = self.reserving.get(own).filter(|it| it.pods > 0).cloned() else {
-            return true;
+    /// Whether the namespace's pods and reservations, with `wanted`, are within its part of the weights of all namespaces that wait.
+    fn is_within_fair_share(&self, namespace: &str, mut wanted: ResourceAmounts) -> bool {
+        wanted.add(self.reserving.get(namespace).unwrap_or(&NO_AMOUNTS));
+        wanted.add(
+            self.snapshot
+                .namespace_requests()
+                .get(namespace)
+                .unwrap_or(&NO_AMOUNTS),
+        );
+        let capacity = self
+            .capacity
+            .get_or_init(|| dominant_share::capacity(self.snapshot));
+        let weight = |name: &str| i128::from(dominant_share::weight(self.snapshot, name));
+        let weights: i128 = self.snapshot.backlogs().keys().map(|name| weight(name)).sum();
+        dominant_share::of(&wanted, capacity).0 <= dominant_share::WHOLE * weight(namespace) / weights.max(1)
+    }
+
+    /// Nominates the pods. False if they do not fit beside the pods that never end.
+    fn reserve(&mut self, asked_by: usize, pods: &[&'a Arc<Pod>], message: &str) -> bool {
+        let Some((assignments, planned)) = self.plan_ahead(pods, Self::node_to_reserve) else {
+            return false;
         };
-        reserved.add(&blocked.requests);
-        let mut of_own = self.usage(own).clone();
-        of_own.add(&reserved);
-        // The other namespace gives up only what is not free anyway.
-        let mut left = self.capacity().clone();
-        left.subtract(&reserved);
-        for (_, usage) in self
-            .snapshot
-            .namespace_requests()
-            .iter()
-            .filter(|(name, _)| ***name != *other)
+        for Assignment {
+            pod,
+            group,
+            node_index,
+        } in assignments
         {
-            left.subtract(usage);
-        }
-        own != other
-            && self.weighted_share(own, &of_own)
-                <= self.weighted_share(other, &self.usage(other).clone().least(&left))
-    }
-
-    /// The requests of the namespace's pods that had a node before the batch.
-    pub(super) fn usage(&self, namespace: &str) -> &'a ResourceAmounts {
-        self.snapshot
-            .namespace_requests()
-            .get(namespace)
-            .unwrap_or(&NO_AMOUNTS)
-    }
-
-    pub(super) fn weighted_share(&self, namespace: &str, usage: &ResourceAmounts) -> i128 {
-        dominant_share::of(usage, self.capacity()).0
-            / i128::from(dominant_share::weight(self.snapshot, namespace))
-    }
-
-    fn capacity(&self) -> &ResourceAmounts {
-        self.capacity
-            .get_or_init(|| dominant_share::capacity(self.snapshot))
-    }
-
-    fn nominate(&mut self, asked_by: usize, assignments: &[Assignment<'a>], message: &str) {
-        for &Assignment { pod, node_index, .. } in assignments {
-            let pause = loans::recheck_seconds(pod, self.now).min(RECHECK_SECONDS);
-            self.requeue(asked_by, self.now.plus_seconds(pause));
-            self.node_infos[node_index].reserve(pod);
+            let (requirements, node_info) =
+                (&self.groups[group].requirements, &mut self.node_infos[node_index]);
+            node_info.reserve(pod, requirements.standing.reserving());
             self.reserving
                 .entry(&pod.metadata().namespace)
                 .or_default()
-                .add(&ResourceAmounts::of_pod(pod::spec(pod)));
-            let plan =
-                pod_plans::unschedulable(pod, message, self.node_infos[node_index].name(), false, self.now);
+                .add(&requirements.requests);
+            let plan = pod_plans::unschedulable(pod, message, node_info.name(), false, self.now);
             self.record(asked_by, pod, plan);
+            self.note_served(pod);
         }
+        self.add_gaps(&planned);
+        self.requeue(asked_by, self.now.plus_seconds(RECHECK_SECONDS));
+        true
     }
 
-    /// Finds a node for each pod, and leaves the batch as it was.
-    fn plan_ahead(
-        &mut self,
-        pods: &[&'a Arc<Pod>],
-        choose: impl Fn(&Self, usize, &Pod, &Planned) -> Option<usize>,
-    ) -> Option<Vec<Assignment<'a>>> {
-        let mut planned = Planned::new();
-        let assignments = self.assign_all(pods, |batch, group, pod| {
-            let node_index = choose(batch, group, pod, &planned)?;
-            planned
-                .entry(node_index)
-                .or_default()
-                .add(&batch.groups[group].requirements.requests);
-            Some(node_index)
-        })?;
-        self.take_back(&assignments);
-        Some(assignments)
-    }
-
-    fn future_nodes(&self, group: usize, pod: &Pod, planned: &Planned) -> impl Iterator<Item = usize> {
-        let (before, after) = self.groups[group]
-            .fits
-            .split_at(start(&self.groups[group], hash(&pod.metadata().uid)));
-        let nodes = after.iter().chain(before).map(|fit| fit.node_index);
-        nodes.filter(move |node_index| self.will_have_room(group, *node_index, planned))
-    }
-
-    /// Whether a pod of the group can run on the node once the pods there have ended that end by themselves.
-    fn will_have_room(&self, group: usize, node_index: usize, planned: &Planned) -> bool {
-        let mut staying = planned.get(&node_index).cloned().unwrap_or_default();
-        if !self.fits_beside(group, node_index, staying.clone()) {
-            return false;
-        }
-        for held in self.node_infos[node_index].running_pods() {
-            if backfill::is_overdue(self.snapshot, held.pod, self.now) {
-                staying.add(&held.holds);
-            }
-        }
-        self.fits_beside(group, node_index, staying)
-    }
-
-    /// Whether a pod of the group can run on the node beside `staying` and the pods that never end. Reads no pods.
-    fn fits_beside(&self, group: usize, node_index: usize, mut staying: ResourceAmounts) -> bool {
-        let node_info = &self.node_infos[node_index];
-        staying.add(&self.snapshot.lasting_usage(node_info.name()));
-        staying.leaves_room(node_info.allocatable, &self.groups[group].requirements.requests)
-            && self.suits_but_for_room(group, node_index)
-    }
-
-    /// Whether only the requests of other pods can keep a pod of the group off the node.
-    pub(super) fn suits_but_for_room(&self, group: usize, node_index: usize) -> bool {
-        let (group, node_info) = (&self.groups[group], &self.node_infos[node_index]);
-        group
-            .fits
-            .binary_search_by_key(&node_index, |fit| fit.node_index)
-            .is_ok()
-            && filters::has_free_ports(&group.requirements, node_info)
-            && explain_topology(&self.anti_affinity, group, node_info).is_none()
+    /// The node that the pod has reserved before, because a reservation that moves might never get its room. Otherwise the node that
+    /// is likely to have room first, if possible one without a reservation.
+    fn node_to_reserve(&self, group: usize, pod: &Pod, planned: &Planned) -> Option<usize> {
+        let requests = &self.groups[group].requirements.requests;
+        let soonest = |nodes: &mut dyn Iterator<Item = usize>| {
+            nodes.take(COMPARED_NODES_MAX).min_by_key(|node_index| {
+                backfill::likely_room_at(self.snapshot, &self.node_infos[*node_index], requests, self.now)
+            })
+        };
+        let nodes = || self.future_nodes(group, pod, planned);
+        self.nominated(pod)
+            .filter(|node_index| self.will_have_room(group, *node_index, planned))
+            .or_else(|| soonest(&mut nodes().filter(|node_index| self.is_unreserved(group, *node_index))))
+            .or_else(|| soonest(&mut nodes()))
     }
 
     fn is_unreserved(&self, group: usize, node_index: usize) -> bool {
         let node_info = &self.node_infos[node_index];
         *node_info.unavailable_to(&self.groups[group].requirements) == *node_info.used()
     }
+}
+
+fn created(pod: &Pod) -> i64 {
+    pod.metadata().creation_timestamp.unwrap_or_default().seconds
 }

@@ -6,11 +6,11 @@ use bosun_proto::batch_v1::Job;
 use bosun_proto::{Key, Kind};
 use proptest::prelude::*;
 
-use super::queue_tests::{cluster, counts, end, queue, reserved, running, submit, submit_with};
+use super::queue_tests::{cluster, counts, end, queue, reserved, running, serve, submit, submit_with};
 use crate::Fixture;
 
-const GANG: &str = "scheduling: {schedulingPolicy: {gang: {}}}";
-const ALL: &str =
+pub(super) const GANG: &str = "scheduling: {schedulingPolicy: {gang: {}}}";
+pub(super) const ALL: &str =
     "completionMode: Indexed, scheduling: {schedulingPolicy: {gang: {}}, disruptionMode: {all: {}}}";
 
 fn submit_gang(fixture: &mut Fixture, job: &str, pods: usize) {
@@ -77,54 +77,19 @@ fn small_pods_do_not_starve_a_gang_and_a_hopeless_gang_reserves_nothing() {
 }
 
 #[test]
-fn a_team_that_waits_for_its_own_pod_holds_up_only_itself() {
+fn another_team_does_not_get_reserved_room() {
     for (pods, requests, in_job) in [(4, "cpu: 1", GANG), (1, "cpu: 4", "")] {
         let mut fixture = cluster(&["4"]);
         submit(&mut fixture, "a/long", 1, "cpu: 100m");
         submit_with(&mut fixture, "a/large", pods, requests, (in_job, ""));
         submit(&mut fixture, "a/small", 1, "cpu: 1");
-        submit(&mut fixture, "b/small", 30, "cpu: 1");
-        end(&mut fixture, "b/small", 5);
-        assert_eq!(counts(&fixture, ["a/small", "b/small"]), [0, 3]);
+        serve(&mut fixture, "Deployment", "b/web", "cpu: 1", "");
+        fixture.advance(600);
         end(&mut fixture, "a/long", 1);
-        end(&mut fixture, "b/small", 3);
-        assert_eq!(counts(&fixture, ["a/large", "b/small"]), [pods, 0]);
+        assert_eq!(counts(&fixture, ["a/large", "b/web"]), [pods, 0]);
+        end(&mut fixture, "a/large", pods);
+        assert_eq!(counts(&fixture, ["a/small", "b/web"]), [1, 1]);
     }
-}
-
-#[test]
-fn a_team_with_a_smaller_share_borrows_room_while_a_gang_waits_for_a_long_pod() {
-    for (gang, borrowed) in [("a/large", 3), ("heavy/large", 0)] {
-        let mut fixture = cluster(&["2", "2", "2"]);
-        submit(&mut fixture, "b/long", 1, "cpu: 2");
-        submit_with(&mut fixture, gang, 3, "cpu: 1300m", (GANG, ""));
-        submit(&mut fixture, "b/small", 3, "cpu: 1");
-        assert_eq!(counts(&fixture, ["b/small"]), [0]);
-        fixture.advance(30);
-        assert_eq!(counts(&fixture, ["b/small"]), [borrowed], "{gang}");
-    }
-}
-
-#[test]
-fn a_long_borrower_keeps_no_room_idle_and_a_stream_of_them_starves_no_gang() {
-    let mut fixture = cluster(&["2", "2", "2"]);
-    submit(&mut fixture, "b/first", 1, "cpu: 1");
-    submit_with(&mut fixture, "a/large", 3, "cpu: 1300m", (GANG, ""));
-    submit(&mut fixture, "b/long", 1, "cpu: 1");
-    fixture.advance(40);
-    end(&mut fixture, "b/first", 1);
-    submit(&mut fixture, "b/stream", 90, "cpu: 1");
-    assert_eq!(counts(&fixture, ["b/long", "b/stream"]), [1, 0]);
-    fixture.advance(60);
-    assert_eq!(counts(&fixture, ["b/stream"]), [5]);
-    end(&mut fixture, "b/long", 1);
-    // With five at most, each pod runs for up to 1,000 s.
-    let waited = (200..=3_000).step_by(200).find(|_| {
-        fixture.advance(200);
-        end(&mut fixture, "b/stream", 1);
-        counts(&fixture, ["a/large"]) == [3]
-    });
-    assert!(waited.is_some(), "{:?}", queue(&fixture, ""));
 }
 
 #[test]
@@ -218,7 +183,7 @@ fn younger_jobs_do_not_starve_a_gang_at_a_quota() {
         fixture.apply("{apiVersion: v1, kind: ResourceQuota, metadata: {name: q, namespace: a}, spec: {hard: {requests.cpu: 3}}}");
         submit(&mut fixture, "a/first", 2, "cpu: 1");
         submit_with(&mut fixture, "a/x", pods, requests, (policy, ""));
-        assert!(queue(&fixture, "a")[0].starts_with("0 x x0: "));
+        assert!(queue(&fixture, "a")[0].starts_with("1 x x0: "));
         submit(&mut fixture, "a/small", 9, "cpu: 1");
         end(&mut fixture, "a/first", 2);
         assert_eq!(counts(&fixture, ["a/x", "a/small"]), expected);

@@ -1,9 +1,11 @@
 //! Fair shares, reservations and backfill.
 
+use bosun_core::admission;
 use bosun_core::kinds::pod;
-use bosun_proto::Resource;
 use bosun_proto::core_v1::Pod;
+use bosun_proto::{Key, Kind, Resource};
 use bosun_scheduler::QueueReport;
+use serde_json::json;
 
 use crate::Fixture;
 
@@ -51,6 +53,46 @@ pub(super) fn submit_with(
 
 pub(super) fn submit(fixture: &mut Fixture, job: &str, pods: usize, requests: &str) {
     submit_with(fixture, job, pods, requests, ("", ""));
+}
+
+/// Creates the Deployment, ReplicaSet or StatefulSet NAMESPACE/NAME of one pod.
+pub(super) fn serve(fixture: &mut Fixture, kind: &str, owner: &str, requests: &str, in_pod: &str) {
+    let (namespace, name) = owner.split_once('/').unwrap();
+    fixture.apply(&format!(
+        "{{apiVersion: apps/v1, kind: {kind}, metadata: {{name: {name}, namespace: {namespace}}}, spec: {{selector: {{matchLabels: \
+         {{app: {name}}}}}, template: {{metadata: {{labels: {{app: {name}}}}}, spec: {{containers: [{{name: c, image: x, resources: \
+         {{requests: {{{requests}}}}}}}], {in_pod}}}}}}}}}"
+    ));
+    fixture.advance(1);
+}
+
+/// Submits a Job that never runs out of pods, and has so many at once.
+pub(super) fn stream(fixture: &mut Fixture, job: &str, pods: usize, requests: &str) {
+    submit_with(fixture, job, 9_999, requests, ("suspend: true", ""));
+    let (namespace, name) = job.split_once('/').unwrap();
+    let patch = json!({"spec": {"parallelism": pods, "suspend": false}});
+    fixture
+        .try_patch(&Key::new(Kind::Job, namespace, name), &patch, admission::update)
+        .unwrap();
+    fixture.advance(1);
+}
+
+/// Deletes a running pod of an owner, and lets it end. The scheduler sees that before any controller.
+pub(super) fn lose(fixture: &mut Fixture, owner: &str) {
+    let pod = running(fixture, owner).remove(0);
+    let (namespace, name) = pod.split_once('/').unwrap();
+    fixture.delete(&Key::new(Kind::Pod, namespace, name), None);
+    fixture.stop(&pod);
+    fixture.observe();
+    if fixture.schedule() {
+        let flight = fixture.in_flight.remove(0);
+        fixture.land(flight);
+    }
+}
+
+pub(super) fn set_quota(fixture: &mut Fixture, namespace: &str, hard: &str) {
+    fixture.apply(&format!("{{apiVersion: v1, kind: ResourceQuota, metadata: {{name: q, namespace: {namespace}}}, spec: {{hard: {{{hard}}}}}}}"));
+    fixture.settle();
 }
 
 /// The active pods of a Job that have a node, as NAMESPACE/NAME, those first that got it first.
@@ -119,7 +161,8 @@ fn a_second_team_starts_at_the_next_end_and_has_its_share_after_one_round() {
         assert_eq!(counts(&fixture, [second]), [1]);
         end(&mut fixture, "a/x", cpus - 1);
         assert_eq!(counts(&fixture, ["a/x", second]), expected);
-        assert!(reserved(&fixture).is_empty());
+        // Only a team that runs nothing has a reservation.
+        assert_eq!(reserved(&fixture).len(), usize::from(expected[0] == 0));
     }
 }
 
@@ -164,7 +207,7 @@ fn a_class_goes_before_shares_and_the_report_has_that_order() {
     assert_eq!(
         queue(&fixture, "b"),
         [
-            full("2 y x2"),
+            "2 y x2: Has reserved room on n0. 0/1 nodes are available: 1 Insufficient cpu.".to_owned(),
             "0 gated x1: It has the scheduling gate later.".into()
         ]
     );
@@ -269,4 +312,35 @@ fn a_team_with_large_pods_has_its_share_after_one_round_of_small_ones() {
     submit(&mut fixture, "b/large", 10, "cpu: 4");
     end(&mut fixture, "a/small", 40);
     assert_eq!(counts(&fixture, ["a/small", "b/large"]), [20, 5]);
+}
+
+#[test]
+fn a_team_with_the_larger_share_gets_a_resource_that_another_team_keeps_busy() {
+    let mut fixture = cluster(&["4"]);
+    fixture.add_node("spare", &[("ephemeral-storage", "1Gi"), ("pods", "9")]);
+    stream(&mut fixture, "a/busy", 4, "cpu: 1");
+    stream(&mut fixture, "b/disk", 2, "ephemeral-storage: 5Gi");
+    submit(&mut fixture, "a/disk", 1, "ephemeral-storage: 5Gi");
+    end(&mut fixture, "a/busy", 4);
+    end(&mut fixture, "b/disk", 1);
+    assert_eq!(counts(&fixture, ["a/disk"]), [1]);
+}
+
+#[test]
+fn the_end_of_a_pod_reads_the_whole_queue_only_if_it_leaves_room() {
+    let mut fixture = cluster(&["2"]);
+    submit(&mut fixture, "a/disk", 1, "ephemeral-storage: 9Gi");
+    submit(&mut fixture, "a/cpu", 1, "cpu: 2");
+    submit(&mut fixture, "a/many", 40, "cpu: 1, ephemeral-storage: 9Gi");
+    submit(&mut fixture, "a/last", 1, "cpu: 1");
+    // A second node changes the message of each pod that is read.
+    fixture.add_node("tiny", &[("cpu", "1m"), ("pods", "9")]);
+    let plans = bosun_scheduler::schedule(
+        &fixture.snapshot(),
+        &[Key::new(Kind::Node, "", "n0")],
+        fixture.now(),
+    );
+    assert!(plans.len() < 20, "{}", plans.len());
+    end(&mut fixture, "a/cpu", 1);
+    assert_eq!(counts(&fixture, ["a/last"]), [1]);
 }

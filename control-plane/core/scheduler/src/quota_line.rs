@@ -1,0 +1,336 @@
+//! Who gets the room in the quotas of a namespace. Pods that are not created yet have the order that they would have at full nodes: by
+//! priority, then replacements, then by the time since which they are missing. The first pod or gang that does not fit reserves its room.
+//!
+//! An owner is in the line while it has lost pods or the condition `bosun.dev/OverQuota`. So every decision about an owner has to drop that
+//! condition, unless [`grant`] still holds the owner back. Only the head of the line is read and woken, however many owners wait.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::iter::Peekable;
+
+use bosun_core::admission::pod_template;
+use bosun_core::kinds::job::gang;
+use bosun_core::kinds::{pod, stateful_set};
+use bosun_core::state::{Arrival, BacklogPart, Change, Shortfall, Snapshot};
+use bosun_proto::core_v1::{Pod, PodTemplateSpec};
+use bosun_proto::meta_v1::ObjectMeta;
+use bosun_proto::{Key, Kind, Object, Resource, Time};
+
+use super::batch::{Batch, backfill};
+use super::priority::Priority;
+
+/// So many owners get room for new work at once, and each wakes the next ones. This limits the cost of a decision after a quota was raised.
+const GRANTS_MAX: usize = 16;
+/// The arrival of an owner that is not in the line yet.
+const LAST: Arrival = (Some(Time::from_seconds(i64::MAX)), u64::MAX);
+
+/// How many pods an owner may create now.
+#[derive(Clone, Debug)]
+pub struct Grant {
+    /// The number of pods.
+    pub count: usize,
+    /// Why these are fewer than the owner wants. The text does not change with the usage.
+    pub obstacle: Option<String>,
+}
+
+/// How many of the `wanted` pods of an admitted template the quotas allow. A gang gets all that it needs at once, or none.
+pub fn grant(
+    snapshot: &Snapshot,
+    owner: &ObjectMeta,
+    template: &PodTemplateSpec,
+    wanted: usize,
+    now: Time,
+) -> Grant {
+    let limited = limit(snapshot, owner, template, wanted, now).filter(|grant| grant.count < wanted);
+    limited.unwrap_or(Grant {
+        count: wanted,
+        obstacle: None,
+    })
+}
+
+/// The waiting owners of a kind that may go on after this change, in the order of the line.
+pub fn woken_by(change: &Change, snapshot: &Snapshot, kind: Kind) -> Vec<Key> {
+    let namespace = &change.key.namespace;
+    if !snapshot.has_over_quota(kind, namespace) {
+        return Vec::new();
+    }
+    // A pod that gives up its reservation will not start, so it will not leave its part of the quota either.
+    let gives_up = matches!((&change.old, &change.new), (Some(Object::Pod(old)), Some(Object::Pod(new)))
+        if pod::needs_node(new) && pod::nominated_node(old).is_some() && pod::nominated_node(new).is_none());
+    let owners: Vec<&Object> = if change.key.kind == Kind::LimitRange || change.changes_quota() {
+        // The conditions of all owners name the limits.
+        snapshot
+            .quota_lines(namespace)
+            .into_iter()
+            .flatten()
+            .map(|(shortfall, ..)| shortfall.owner)
+            .collect()
+    } else if change.may_free_pod_quota()
+        || change.was_over_quota()
+        || change.may_cancel_replacements()
+        || gives_up
+    {
+        let grants = share_out(snapshot, namespace, lines(snapshot, namespace), snapshot.time());
+        grants.into_iter().map(|(owner, _)| owner).collect()
+    } else {
+        Vec::new()
+    };
+    owners
+        .into_iter()
+        .filter(|owner| owner.kind() == kind)
+        .map(Object::key)
+        .collect()
+}
+
+/// The owners in the line of a namespace, in its order. An owner may come several times.
+pub(crate) fn in_order<'a>(snapshot: &'a Snapshot, namespace: &str) -> Vec<&'a Object> {
+    let mut all: Vec<_> = lines(snapshot, namespace).into_iter().flatten().collect();
+    all.sort_by_key(Demand::rank);
+    all.into_iter().map(|demand| demand.owner).collect()
+}
+
+/// Missing pods of one owner that have one place in the line.
+struct Demand<'a> {
+    owner: &'a Object,
+    priority: Priority,
+    is_new_work: bool,
+    arrival: Arrival,
+    count: usize,
+    /// The most pods that the owner would create now, for all its places together.
+    most: usize,
+    /// The fewest pods that are of use to the owner.
+    together: usize,
+    /// What one pod takes of each limit.
+    each: Vec<i128>,
+    ends: bool,
+}
+
+/// Demands in the order of their ranks, which count against the same limits.
+type Line<'a> = Peekable<Box<dyn Iterator<Item = Demand<'a>> + 'a>>;
+
+impl<'a> Demand<'a> {
+    /// `most` pods like `sample`, at the end of the line.
+    fn new(snapshot: &Snapshot, owner: &'a Object, sample: &Object, most: usize) -> Option<Self> {
+        let pod = Pod::from_object(sample)?;
+        let together = match owner {
+            Object::Job(job) => gang::size(job)
+                .saturating_sub(snapshot.shortfall(&job.metadata().uid).map_or(0, |it| it.active)),
+            _ => 1,
+        };
+        Some(Self {
+            owner,
+            priority: Priority::of(snapshot, pod::spec(pod)),
+            is_new_work: true,
+            arrival: LAST,
+            count: most,
+            most,
+            together: together.min(most).max(1),
+            each: snapshot.quota_taken_by(sample),
+            ends: pod::ends_by_itself(pod),
+        })
+    }
+
+    /// `None` if admission refuses the pods.
+    fn of(snapshot: &Snapshot, shortfall: &Shortfall<'a>, most: usize) -> Option<Self> {
+        let namespace = &shortfall.owner.metadata().namespace;
+        let template = pod_template::admit(snapshot, namespace, shortfall.template).ok()?;
+        Self::new(
+            snapshot,
+            shortfall.owner,
+            &pod_template::sample(namespace, &template),
+            most,
+        )
+    }
+
+    fn rank(&self) -> (Reverse<Priority>, bool, Arrival) {
+        (Reverse(self.priority), self.is_new_work, self.arrival)
+    }
+
+    /// For each limit that the pods count against: what is left, and what a pod takes.
+    fn limits(&self, left: &[i128]) -> impl Iterator<Item = (i128, i128)> {
+        left.iter()
+            .copied()
+            .zip(self.each.iter().copied())
+            .filter(|(_, each)| *each > 0)
+    }
+
+    fn fitting(&self, left: &[i128]) -> usize {
+        let counts = self
+            .limits(left)
+            .filter_map(|(left, each)| usize::try_from(left.max(0) / each).ok());
+        counts.min().unwrap_or(usize::MAX)
+    }
+
+    fn take(&self, left: &mut [i128], count: usize) {
+        for (left, each) in left.iter_mut().zip(&self.each) {
+            *left = left.saturating_sub(each.saturating_mul(i128::try_from(count).unwrap_or(i128::MAX)));
+        }
+    }
+}
+
+/// `None` if no quota limits the pods.
+fn limit(
+    snapshot: &Snapshot,
+    owner: &ObjectMeta,
+    template: &PodTemplateSpec,
+    wanted: usize,
+    now: Time,
+) -> Option<Grant> {
+    let namespace = owner.namespace.as_str();
+    snapshot.list(Kind::ResourceQuota, Some(namespace)).next()?;
+    let sample = pod_template::sample(namespace, template);
+    let room = snapshot.quota_room(&sample)?;
+    let own = Demand::new(snapshot, snapshot.by_uid(&owner.uid)?, &sample, wanted)?;
+    let together = own.together;
+    if room.count < together {
+        return Some(Grant {
+            count: 0,
+            obstacle: Some(room.message(together)),
+        });
+    }
+    let mut lines = lines(snapshot, namespace);
+    lines.push(line([own]));
+    let grants = share_out(snapshot, namespace, lines, now).into_iter();
+    let count: usize = grants
+        .filter(|(to, _)| to.metadata().uid == owner.uid)
+        .map(|(_, count)| count)
+        .sum();
+    let count = if count < together {
+        0
+    } else {
+        count.min(room.count)
+    };
+    let obstacle = if count < room.count {
+        format!(
+            "exceeded quota: {}, whose room goes to work that is ahead in the queue",
+            room.quota()
+        )
+    } else {
+        room.message(together)
+    };
+    Some(Grant {
+        count,
+        obstacle: Some(obstacle),
+    })
+}
+
+fn lines<'a>(snapshot: &'a Snapshot, namespace: &str) -> Vec<Line<'a>> {
+    let replacements = snapshot.losses(Some(namespace)).into_iter().filter_map(|loss| {
+        // Some owners replace a pod only after its end. Until they ask, the pod itself holds their room.
+        let count = if loss.is_over_quota {
+            loss.unreplaced
+        } else {
+            loss.vacant
+        };
+        let demand = Demand::of(snapshot, &loss, Some(count).filter(|count| *count > 0)?)?;
+        let arrival = (loss.owner.metadata().creation_timestamp, 0);
+        Some(line([Demand {
+            is_new_work: false,
+            arrival,
+            ..demand
+        }]))
+    });
+    let new_work = snapshot.quota_lines(namespace).into_iter().map(|entries| {
+        line(entries.filter_map(move |(shortfall, arrival, count)| {
+            let most = match shortfall.owner {
+                Object::StatefulSet(set) if stateful_set::is_ordered(stateful_set::spec(set)) => 1,
+                _ => shortfall.missing,
+            };
+            Some(Demand {
+                arrival,
+                count,
+                ..Demand::of(snapshot, &shortfall, most)?
+            })
+        }))
+    });
+    replacements.chain(new_work).collect()
+}
+
+fn line<'a>(demands: impl IntoIterator<Item = Demand<'a>, IntoIter: 'a>) -> Line<'a> {
+    let boxed: Box<dyn Iterator<Item = Demand<'a>> + 'a> = Box::new(demands.into_iter());
+    boxed.peekable()
+}
+
+/// Takes the demand whose turn it is, and says from which line.
+fn next<'a>(lines: &mut [Line<'a>]) -> Option<(usize, Demand<'a>)> {
+    let heads = lines.iter_mut().enumerate();
+    let (_, number) = heads
+        .filter_map(|(number, line)| Some((line.peek()?.rank(), number)))
+        .min()?;
+    Some((number, lines[number].next()?))
+}
+
+/// Gives the free room to the demands in their order: which owner gets how many pods.
+fn share_out<'a>(
+    snapshot: &Snapshot,
+    namespace: &str,
+    mut lines: Vec<Line<'a>>,
+    now: Time,
+) -> Vec<(&'a Object, usize)> {
+    // Below zero where a demand has reserved more than is free.
+    let mut left = snapshot.quota_left(namespace);
+    // Counts only the grants for pods that never end.
+    let mut left_later = left.clone();
+    let (mut grants, mut totals, mut owners) = (Vec::new(), BTreeMap::new(), 0);
+    while owners < GRANTS_MAX
+        && let Some((number, demand)) = next(&mut lines)
+    {
+        let total: &mut usize = totals.entry(&demand.owner.metadata().uid).or_default();
+        let together = demand.together.saturating_sub(*total).max(1);
+        let wanted = demand.count.max(together).min(demand.most.saturating_sub(*total));
+        let mut count = demand.fitting(&left).min(wanted);
+        if count >= together {
+            owners += usize::from(demand.is_new_work && *total == 0);
+            *total += count;
+            grants.push((demand.owner, count));
+            demand.take(&mut left, count);
+            demand.take(&mut left_later, if demand.ends { 0 } else { count });
+        } else {
+            count = 0;
+        }
+        let needed = if count == 0 { together } else { 1 };
+        if count < wanted
+            && demand.limits(&left).all(|(left, _)| left >= 0)
+            && demand.limits(&left).any(|(left, _)| left > 0)
+            && will_fit(snapshot, &demand, needed, left_later.clone(), now)
+        {
+            demand.take(&mut left, needed);
+        }
+        if count < wanted && demand.limits(&left).any(|(left, _)| left <= 0) {
+            drop(lines.remove(number));
+        }
+    }
+    grants
+}
+
+/// Whether so many pods of the demand fit once the pods have ended that are expected to end. A pod that will get no node is not among these.
+fn will_fit(snapshot: &Snapshot, demand: &Demand<'_>, count: usize, mut left: Vec<i128>, now: Time) -> bool {
+    let namespace = demand.owner.metadata().namespace.as_str();
+    let running = snapshot
+        .ending_pods(namespace)
+        .filter(|pod| !backfill::is_overdue(snapshot, pod, now));
+    let backlog = snapshot.backlogs().get(namespace).into_iter();
+    let waiting = backlog.flat_map(|it| {
+        it.pods(BacklogPart::WithClass)
+            .chain(it.pods(BacklogPart::WithoutClass))
+    });
+    let (mut batch, mut verdicts) = (None, BTreeMap::new());
+    let mut ending = running.chain(waiting.filter(|&pod| {
+        let verdict = verdicts.entry(gang::job_uid(pod).unwrap_or(&pod.metadata().uid));
+        pod::ends_by_itself(pod)
+            && *verdict.or_insert_with(|| {
+                batch
+                    .get_or_insert_with(|| Batch::new(snapshot, now))
+                    .will_fit(pod)
+            })
+    }));
+    while demand.fitting(&left) < count {
+        let Some(pod) = ending.next() else {
+            return false;
+        };
+        for (left, freed) in left.iter_mut().zip(snapshot.quota_taken_by(&pod.clone().into())) {
+            *left += freed;
+        }
+    }
+    true
+}

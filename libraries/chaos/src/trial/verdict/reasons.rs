@@ -1,6 +1,6 @@
 //! Explains a verdict: what keeps pods from running, and where one machine differs from a real cluster.
 
-use bosun_core::kinds::{self, job, pod};
+use bosun_core::kinds::{self, pod, problem};
 use bosun_proto::core_v1::{ContainerStateTerminated, Pod};
 use bosun_proto::{Object, Resource as _};
 
@@ -103,15 +103,7 @@ pub(super) fn of(history: &History, subject: &Seen) -> Vec<String> {
 fn obstacle(object: &Object) -> Option<String> {
     match object {
         Object::Pod(pod) => pod::obstacle(pod),
-        Object::Job(job) => {
-            let mut waits = job::status(job)
-                .conditions
-                .iter()
-                .filter(|found| found.status == "True");
-            let wait =
-                waits.find(|found| [job::OVER_QUOTA, job::WAITING].contains(&found.r#type.as_str()))?;
-            Some(wait.message.clone())
-        }
+        Object::Job(job) => problem::of_job(job).map(|found| found.message),
         Object::ReplicaSet(set) => {
             let mut conditions = set.status.as_ref()?.conditions.iter();
             Some(

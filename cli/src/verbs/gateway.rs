@@ -83,6 +83,9 @@ async fn forward(host: Host, client: Connection, servers: String, chosen: watch:
 
 /// Copies in both directions. Calls `on_silence` if the server's first byte takes longer than [`ANSWER_TIMEOUT`].
 async fn relay(client: Connection, server: Connection, on_silence: impl FnOnce()) -> io::Result<()> {
+    // The client speaks first, and may keep a connection idle.
+    let mut client = BufReader::new(client);
+    client.fill_buf().await?;
     let (mut from_client, mut to_client) = split(client);
     let (from_server, mut to_server) = split(server);
     let requests = async {

@@ -1,9 +1,9 @@
 //! The result of a step: the termination message of the last of its pods that has succeeded with one. A result is passed on whole, or
 //! its step fails.
 
-use bosun_proto::Resource;
 use bosun_proto::batch_v1::{Job, JobCondition};
 use bosun_proto::core_v1::Pod;
+use bosun_proto::{Resource, Time};
 
 use crate::kinds::{job, pod};
 use crate::state::Snapshot;
@@ -23,9 +23,9 @@ const CHARACTER_BYTES_MAX: usize = 4;
 pub fn of_job(snapshot: &Snapshot, job: &Job) -> Option<JobCondition> {
     let pods = snapshot.controlled_by::<Pod>(&job.metadata().uid);
     let kept = job::condition(job::status(job), PENDING_RESULT).cloned();
-    pods.filter_map(|found| of_pod(found))
+    kept.into_iter()
+        .chain(pods.filter_map(|found| of_pod(found)))
         .max_by_key(|result| result.last_transition_time)
-        .or(kept)
 }
 
 /// The result of one pod. With the reason [`INVALID_RESULT`], the message says what is wrong.
@@ -50,11 +50,12 @@ pub fn of_pod(found: &Pod) -> Option<JobCondition> {
         // Like $(...) in a shell, because `echo` adds a line end.
         None => ("Succeeded", last.message.trim_end_matches('\n').to_owned()),
     };
+    let time = last.finished_at.map(Time::whole_seconds);
     Some(JobCondition {
         r#type: PENDING_RESULT.to_owned(),
         status: "True".to_owned(),
-        last_probe_time: last.finished_at,
-        last_transition_time: last.finished_at,
+        last_probe_time: time,
+        last_transition_time: time,
         reason: reason.to_owned(),
         message,
     })

@@ -37,7 +37,7 @@ pub(super) fn await_earlier_steps(context: &JobContext<'_>, status: &mut JobStat
     before.iter().find(|earlier| earlier.job.is_none())?;
     let leftover = run.leftover_pod(snapshot, &metadata.namespace)?;
     Some(format!(
-        "pod {} of a deleted Job has ended",
+        "pod {} of a deleted Job has ended, or is deleted too",
         leftover.metadata().name
     ))
 }
@@ -71,11 +71,13 @@ pub(super) fn touched_by_pod(
     keys
 }
 
-/// Copies the first result of a step with several pods into its Job, because the pod may be deleted before the step ends.
+/// Copies the latest result of a step with several pods into its Job, because the pod may be deleted before the step ends.
 pub(super) fn keep_result(snapshot: &Snapshot, pod: &Pod) -> Option<Plan> {
     let (stored, result) = result_to_keep(snapshot, pod)?;
     let mut changed = stored.as_ref().clone();
-    job::set_condition(changed.status.get_or_insert_default(), result);
+    let conditions = &mut changed.status.get_or_insert_default().conditions;
+    conditions.retain(|condition| condition.r#type != PENDING_RESULT);
+    conditions.push(result);
     Some(Plan {
         writes: vec![Write::replace(&Object::from(stored.clone()), changed)],
         ..Plan::default()
@@ -86,10 +88,13 @@ fn result_to_keep<'a>(snapshot: &'a Snapshot, pod: &Pod) -> Option<(&'a Arc<Job>
     let result = step_result::of_pod(pod)?;
     let owner = snapshot.controller::<Job>(pod.metadata())?;
     step::run_of(owner.metadata())?;
-    let has_result = [PENDING_RESULT, "SuccessCriteriaMet"]
-        .into_iter()
-        .any(|name| job::has_condition(job::status(owner), name));
-    (job::spec(owner).completions != Some(1) && !has_result).then_some((owner, result))
+    let status = job::status(owner);
+    // Times have whole seconds, so a wide Job is written once a second at most.
+    let is_new = job::condition(status, PENDING_RESULT)
+        .is_none_or(|kept| kept.last_transition_time < result.last_transition_time);
+    let goes_on =
+        job::spec(owner).completions != Some(1) && !job::has_condition(status, "SuccessCriteriaMet");
+    (is_new && goes_on).then_some((owner, result))
 }
 
 /// The failure of a step whose pods have succeeded, if its result is not whole.

@@ -389,12 +389,14 @@ fn a_result_that_is_not_whole_fails_its_step_and_a_retry_runs_it_again() {
 #[test]
 fn a_result_outlasts_its_pod_and_the_retries_of_other_indexes() {
     let mut fixture = chain("", "");
-    fixture.apply(&step("a", "", "", "", "completions: 2, completionMode: Indexed"));
+    fixture.apply(&step("a", "", "", "", "completions: 3, completionMode: Indexed"));
     fixture.advance(HOUR);
-    let first = fixture.pod_names().remove(0);
-    fixture.succeed_with(&first, "v42");
-    fixture.settle();
-    delete(&mut fixture, Kind::Pod, &first);
+    for result in ["v41", "v42"] {
+        let name = fixture.pod_names().remove(0);
+        fixture.succeed_with(&name, result);
+        fixture.advance(1);
+        delete(&mut fixture, Kind::Pod, &name);
+    }
     for _ in 0..2 {
         end_steps(&mut fixture, "a", 1, 1);
         retry(&mut fixture, "a", 1).unwrap();

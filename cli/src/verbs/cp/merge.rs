@@ -51,14 +51,18 @@ pub(super) fn merge(source: &Path, target: &Path, bound: &Path) -> Result<()> {
             .create(target)
             .with_context(context)?;
     }
+    // Like cp, go on with the other files.
+    let mut failures = Vec::new();
     for entry in source.read_dir()? {
         let entry = entry?;
-        merge(&entry.path(), &target.join(entry.file_name()), bound)?;
+        let merged = merge(&entry.path(), &target.join(entry.file_name()), bound);
+        failures.extend(merged.err().map(|error| format!("{error:#}")));
     }
     let added = OWNER_BITS & !found.mode();
     if is_new && added != 0 {
         fs::set_permissions(target, Permissions::from_mode(target.metadata()?.mode() & !added))?;
     }
+    ensure!(failures.is_empty(), "{}", failures.join("\n"));
     Ok(())
 }
 

@@ -2,10 +2,12 @@
 # Runs in the container. Unpacks the archive of pack.rs in a private folder, and moves it to the path $1 by the rules of `cp -r`.
 # Neither tar nor the cp of BusyBox can do that: they replace an existing file, with its mode, owner and links. $2 is a unique name.
 set -eu
+status=0
 
+# Like cp, go on with the other files.
 fail() {
     printf '%s\n' "$1" >&2
-    exit 1
+    status=1
 }
 
 exists() { [ -e "$1" ] || [ -L "$1" ]; }
@@ -29,8 +31,9 @@ create() {
 merge() {
     if ! exists "$2"; then
         create "$1" "$2"
+    elif is_real_folder "$1" && [ ! -d "$2" ]; then
+        fail "cannot overwrite $2 with a folder"
     elif is_real_folder "$1"; then
-        [ -d "$2" ] || fail "cannot overwrite $2 with a folder"
         [ -w "$1" ] || chmod u+w "$1"
         for entry in "$1"/* "$1"/.[!.]* "$1"/..?*; do
             if exists "$entry"; then merge "$entry" "$2/${entry##*/}"; fi
@@ -40,11 +43,13 @@ merge() {
     elif [ -L "$1" ] || [ -p "$1" ]; then
         rm -f "$2"
         create "$1" "$2"
-    else
-        [ -e "$2" ] || fail "cannot write through the dangling link $2"
-        cat <"$1" >"$2"
+    elif [ ! -e "$2" ]; then
+        fail "cannot write through the dangling link $2"
+    elif cat <"$1" >"$2"; then
         # Only the owner may set the time.
         touch -r "$1" "$2" 2>/dev/null || :
+    else
+        fail "cannot write $2"
     fi
 }
 
@@ -58,5 +63,5 @@ staging=$folder/$2
 trap 'rm -rf "$staging" 2>/dev/null || { chmod -R u+w "$staging"; rm -rf "$staging"; }' EXIT
 trap 'exit 1' HUP INT PIPE TERM
 (cd -P "$staging" && tar -xof - --no-same-permissions)
-[ -e "$staging/complete" ] || fail "the archive is incomplete"
-merge "$staging/content" "$1"
+if [ -e "$staging/complete" ]; then merge "$staging/content" "$1"; else fail "the archive is incomplete"; fi
+exit "$status"

@@ -75,6 +75,9 @@ pub(crate) fn run(context: &CommandContext, args: &Args) -> Result<()> {
     let mut crontabs = Vec::new();
     for path in machine.crontabs_in(&options.files, terminal)? {
         crontabs.push(read(&path, options, &machine)?);
+        if options.name.is_none() && machine::full_path(&path).is_none() {
+            terminal.note("A pipe counts as its user's one crontab. For a second one, add --name, or it may replace the first.");
+        }
     }
     let mut converter = Converter::new(options, &machine, &zone);
     let (mut printed, mut is_complete) = (0, true);
@@ -152,20 +155,29 @@ fn read(path: &Path, options: &Options, machine: &Machine) -> Result<Crontab> {
         .or_else(|| owner.clone());
     let node = options.node.as_deref().and_then(|node| node.split('.').next());
     let name = format!("{}-{}", node.unwrap_or_default(), stem.unwrap_or_default());
-    // `crontab -l` prints the user's file in the spool, so both are one source.
-    let file = machine::full_path(path)
-        .filter(|path| !is_in_spool(path))
-        .map_or_else(
-            || format!("the crontab of {}", owner.as_deref().unwrap_or("the system")),
-            |path| path.display().to_string(),
-        );
     Ok(Crontab {
         source,
-        origin: format!("{file} on {}", options.node.clone().unwrap_or_else(hostname)),
+        origin: origin(path, owner.as_deref(), options),
         name: options.name.clone().unwrap_or(name),
         owner,
         lines,
     })
+}
+
+/// What tells a crontab from others.
+fn origin(path: &Path, owner: Option<&str>, options: &Options) -> String {
+    // `crontab -l` prints the user's file in the spool, so both are one source.
+    let path = machine::full_path(path).filter(|path| !is_in_spool(path));
+    // A CI job may import the crontab of a project on another machine each time.
+    let is_of_machine = options.name.is_none() && path.as_ref().is_none_or(|path| path.starts_with("/etc"));
+    let file = path.map_or_else(
+        || format!("the crontab of {}", owner.unwrap_or("the system")),
+        |path| path.display().to_string(),
+    );
+    match options.node.clone().or_else(|| is_of_machine.then(hostname)) {
+        Some(machine) => format!("{file} on {machine}"),
+        None => file,
+    }
 }
 
 /// The user of all commands; `None` if each line names its own. cron knows this from the place of a file, which a copy has lost.

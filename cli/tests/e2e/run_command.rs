@@ -147,7 +147,9 @@ fn start_run(cluster: &Cluster, words: &str, input: Stdio) -> Child {
 #[test]
 fn input_passes_unchanged_or_stays_unread_with_a_warning() {
     let cluster = Cluster::up();
-    let script = cluster.place.file("script", "printf remark >&2; cat; exit 7");
+    let script = cluster
+        .place
+        .file("script", "printf remark >&2; exec 3<&0; cat <&3 & exit 7");
     // More than a log keeps, with a period that no buffer has.
     let data = (0..251).collect::<Vec<u8>>().repeat(100_000);
     let run = |words: &str| finish(start_run(&cluster, words, Stdio::piped()), data.clone());

@@ -5,8 +5,9 @@
 // The agent creates SOCKET when the client has come. The connection carries, in this order:
 //
 //   from the agent   One byte with the command's three standard streams. The command starts only then.
-//   from the agent   One byte when the input is complete.
+//   from the agent   INPUT_COMPLETE, if the input ends before the command.
 //   to the agent     One byte with the command's exit code.
+//   from the agent   OUTPUT_COMPLETE. As under ssh, background processes may write until then.
 //
 // If the connection ends earlier, the command is killed before its input ends.
 
@@ -25,6 +26,7 @@
 #include "runtime.h"
 
 enum { STDIN, STDOUT, STDERR, STREAMS };
+enum { INPUT_COMPLETE, OUTPUT_COMPLETE };
 // As in env(1) and in shells.
 enum { EXIT_FAILED = 125, EXIT_NOT_EXECUTABLE, EXIT_NOT_FOUND, EXIT_SIGNALLED };
 // The client has one minute to come.
@@ -131,20 +133,31 @@ static int become_command(const int *streams, char **command, char **environment
     return is_missing ? EXIT_NOT_FOUND : EXIT_NOT_EXECUTABLE;
 }
 
-// Forwards signals and reaps orphans until the command ends or the client is lost. Returns the exit code.
+// Forwards signals and reaps orphans until the output ends or the client is lost. Returns the exit code.
 static int supervise(long command, long agent, long signals, long input) {
+    unsigned char code = 0;
+    int has_ended = 0, is_stopping = 0;
     for (;;) {
         struct pollfd ready[] = {{(int)signals, POLLIN, 0}, {(int)agent, POLLIN, 0}};
         SYSCALL(ppoll, ready, 2);
         static struct signalfd_siginfo received;
         if (ready[0].revents != 0 && SYSCALL(read, signals, &received, sizeof received) > 0 && received.ssi_signo != SIGCHLD) {
+            if (has_ended) {
+                return EXIT_SIGNALLED + (int)received.ssi_signo;
+            }
+            is_stopping |= received.ssi_signo == SIGTERM;
             SYSCALL(kill, command, received.ssi_signo);
         }
         int status = 0;
         for (long ended; (ended = SYSCALL(wait4, -1, &status, WNOHANG)) > 0;) {
-            if (ended == command) {
-                return WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_SIGNALLED + WTERMSIG(status);
+            if (ended == command && !has_ended) {
+                has_ended = 1;
+                code = (unsigned char)(WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_SIGNALLED + WTERMSIG(status));
+                SYSCALL(sendto, agent, &code, 1, MSG_NOSIGNAL);
             }
+        }
+        if (has_ended && is_stopping) {
+            return code;
         }
         if (ready[1].revents == 0) {
             continue;
@@ -153,10 +166,15 @@ static int supervise(long command, long agent, long signals, long input) {
         if (SYSCALL(read, agent, &byte, 1) != 1) {
             print(STDERR, "the command was killed, because the connection to `bosun run -i` ended\n");
             // Programs such as timeout(1) lead a process group of their own.
-            SYSCALL(kill, -command, SIGKILL);
+            if (!has_ended) {
+                SYSCALL(kill, -command, SIGKILL);
+            }
             // The container's process group or, for PID 1, all other processes of the container (kill(2)).
             SYSCALL(kill, -SYSCALL(getpid), SIGKILL);
             return EXIT_SIGNALLED + SIGKILL;
+        }
+        if (byte == OUTPUT_COMPLETE) {
+            return code;
         }
         SYSCALL(close, input);
     }
@@ -178,7 +196,7 @@ static int run(char **arguments, char **environment) {
     if (command == 0) {
         return become_command(streams, arguments + 2, environment);
     }
-    unsigned char code = (unsigned char)supervise(command, agent, signals, input);
-    SYSCALL(write, agent, &code, 1);
-    return code;
+    SYSCALL(close, streams[STDOUT]);
+    SYSCALL(close, streams[STDERR]);
+    return supervise(command, agent, signals, input);
 }

@@ -14,6 +14,7 @@ use bosun_core::kinds::pod_security::needs_isolation;
 use bosun_proto::api::job_result::Outcome;
 use bosun_proto::api::run_job_request::Work;
 use bosun_proto::api::{ContainerExit, FollowJobRequest, JobOutput, JobResult, RunJobRequest};
+use bosun_proto::batch_v1::Job;
 use bosun_proto::core_v1::{Namespace, Pod};
 use bosun_proto::pod_runtime::TETHER;
 use bosun_proto::{Kind, Object};
@@ -29,8 +30,8 @@ use tokio::time::{sleep, timeout};
 const INTERRUPTED: u8 = 130;
 /// How often to check whether a Job's pods can start at all.
 const START_CHECK_INTERVAL: Duration = Duration::from_secs(35);
-/// How long to wait for the reason after a command with `-i` has failed. The Job of an evicted pod may go on.
-const REASON_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long to wait for the Job's result after a command with `-i` has ended. The Job of an evicted pod may go on.
+const RESULT_TIMEOUT: Duration = Duration::from_secs(10);
 const CONNECTION_LOST: &str =
     "Input and output may be incomplete. The node kills the command, and does not run it again.";
 
@@ -114,16 +115,29 @@ impl Follower<'_> {
         if let Err(error) = self.client.cancel_job(self.context.namespace(), name).await {
             return Err(anyhow::Error::from(error).context(may_run()));
         }
-        let code = given_up?;
-        self.context.terminal.note(&format!(
-            "{}: waiting for the command to end; Ctrl-C again returns at once",
-            self.subject(name)
-        ));
+        let ending = async {
+            if given_up.is_ok() {
+                let subject = self.subject(name);
+                self.context.terminal.note(&format!(
+                    "{subject}: waiting for the command to end; Ctrl-C again returns at once"
+                ));
+                drop(following.await);
+            }
+            // The command may outlast the reader of its output.
+            let mut pods = self.client.follow(self.placed_pods(name));
+            let mut is_current = false;
+            while let Ok(step) = pods.next().await {
+                is_current |= matches!(step, Step::CaughtUp);
+                if is_current && pods.known().is_empty() {
+                    break;
+                }
+            }
+        };
         tokio::select! {
-            _ = following => {}
+            () = ending => {}
             () = self.stop.requested_again() => {}
         }
-        Ok(code)
+        given_up
     }
 
     /// Attaches once, because no input can be sent twice.
@@ -137,11 +151,11 @@ impl Follower<'_> {
         }
         let stream = self.client.attach(start).await?;
         match interactive::forward(self.context, self.stop, stream).await {
-            Ok(0) => self.follow(name, told).await,
-            Ok(code) => {
-                drop(timeout(REASON_TIMEOUT, self.follow(name, told)).await);
-                Ok(code)
-            }
+            Ok(code) => match timeout(RESULT_TIMEOUT, self.follow(name, told)).await {
+                // A command that is stopped may still exit with 0.
+                Ok(Ok(of_job)) if code == 0 => Ok(of_job),
+                Ok(_) | Err(_) => Ok(code),
+            },
             Err(error) if error.is::<std::io::Error>() => Err(error),
             // The Job stays, and shows how the command has ended.
             Err(error) => {
@@ -161,9 +175,22 @@ impl Follower<'_> {
     }
 
     async fn wait_for_start_failure(self, name: &str) -> String {
+        let mut ended_before = None;
         loop {
             sleep(START_CHECK_INTERVAL).await;
-            if let Ok(pods) = self.client.list_as::<Pod>(self.placed_pods(name)).await
+            // The other indexes of an array may be between two pods.
+            let job = self
+                .client
+                .get_as::<Job>(self.context.namespace(), name)
+                .await
+                .ok();
+            let ended = job.and_then(|job| {
+                job.status
+                    .as_ref()
+                    .map(|status| (status.succeeded, status.failed))
+            });
+            if std::mem::replace(&mut ended_before, ended) == ended
+                && let Ok(pods) = self.client.list_as::<Pod>(self.placed_pods(name)).await
                 && let Some(why) = start_failure(pods.iter().map(|pod| &**pod), self.context.now())
             {
                 return why;
@@ -190,6 +217,7 @@ impl Follower<'_> {
                     }
                 }
                 JobEvent::Output(output) => self.print(&output)?,
+                JobEvent::Gap(_) if self.is_interactive => {}
                 JobEvent::Gap(gap) => {
                     has_gap = true;
                     terminal.error(&format!("{subject}: the output is incomplete: {}", gap.message));

@@ -3,6 +3,7 @@
 
 use std::collections::VecDeque;
 
+use bosun_proto::output_gap;
 use tokio::sync::mpsc;
 
 use crate::error::StreamError;
@@ -11,7 +12,7 @@ use crate::streams::{Exec, ExecOutput, pass_on};
 
 /// Only the end of longer output is kept, in bytes.
 const BYTES_MAX: usize = 1 << 20;
-const CUT_NOTE: &[u8] = b"bosun: the beginning of the output is missing here; see the container's log\n";
+const CUT_REASON: &str = "only the last MiB waits for a client to attach";
 /// Output is kept in chunks of about this size, in bytes.
 const CHUNK_BYTES: usize = 16 << 10;
 /// Two texts that are alike for this many bytes count as the same.
@@ -81,7 +82,9 @@ impl EarlyOutput {
 
     /// Sends it to a client. Returns false if the client has disconnected.
     pub(crate) async fn send(self, client: &mpsc::Sender<Result<ExecOutput, StreamError>>) -> bool {
-        let note = self.is_cut.then(|| (Stream::Stderr, CUT_NOTE.to_vec()));
+        let note = self
+            .is_cut
+            .then(|| (Stream::Stderr, output_gap::mark(None, CUT_REASON).into_bytes()));
         for (stream, chunk) in note.into_iter().chain(self.chunks) {
             let piece = match stream {
                 Stream::Stdout => ExecOutput::Stdout(chunk.into()),
@@ -131,7 +134,7 @@ mod tests {
         assert!(early.send(&client).await);
         assert_eq!(
             received.recv().await.unwrap().unwrap(),
-            ExecOutput::Stderr(CUT_NOTE.into())
+            ExecOutput::Stderr(output_gap::mark(None, CUT_REASON).into())
         );
     }
 

@@ -31,6 +31,9 @@ use crate::streams::{Exec, ExecInput, ExecOutput, INPUT_CHUNKS_MAX, OUTPUT_CHUNK
 const MOUNT_POINT: &str = "/.tether";
 const PROGRAM: &str = "tether";
 const SOCKET: &str = "socket";
+/// The messages to the program.
+const INPUT_COMPLETE: u8 = 0;
+const OUTPUT_COMPLETE: u8 = 1;
 /// How long a running container may take to connect.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
 /// The container may have any user. The pod's directory keeps other users of the node out.
@@ -83,10 +86,14 @@ pub async fn connect(data_directory: &Path, id: &ContainerId) -> io::Result<Exec
     let (input, pieces) = mpsc::channel(INPUT_CHUNKS_MAX);
     bosun_host::spawn(async move {
         let (reader, writer) = socket.split();
-        tokio::select! {
-            () = forward_input(pieces, &mut stdin, writer) => {}
-            () = forward_output(stdout, stderr, reader, &sender) => {}
-            () = sender.closed() => {}
+        let code = tokio::select! {
+            () = forward_input(pieces, &mut stdin, writer) => None,
+            code = forward_output(stdout, stderr, reader, &sender) => code,
+            () = sender.closed() => None,
+        };
+        if let Some(code) = code {
+            drop(socket.write_u8(OUTPUT_COMPLETE).await);
+            drop(sender.send(Ok(ExecOutput::Ended(code))).await);
         }
         drop((socket, sender));
         // Incomplete input stays open until its last reader is dead, which a pipe reports as an error.
@@ -155,26 +162,24 @@ async fn forward_input(
             None => return,
         }
     }
-    drop(socket.write_u8(0).await);
+    drop(socket.write_u8(INPUT_COMPLETE).await);
     std::future::pending::<()>().await;
 }
 
+/// Returns the exit code, unless the client has disconnected.
 async fn forward_output(
     mut stdout: Source,
     mut stderr: Source,
     mut socket: ReadHalf<'_>,
     client: &mpsc::Sender<Result<ExecOutput, StreamError>>,
-) {
+) -> Option<i32> {
     loop {
         let piece = tokio::select! {
             Some(data) = stdout.read() => ExecOutput::Stdout(data),
             Some(data) = stderr.read() => ExecOutput::Stderr(data),
             else => break,
         };
-        if client.send(Ok(piece)).await.is_err() {
-            return;
-        }
+        client.send(Ok(piece)).await.ok()?;
     }
-    let code = socket.read_u8().await.map_or(KILLED, i32::from);
-    drop(client.send(Ok(ExecOutput::Ended(code))).await);
+    Some(socket.read_u8().await.map_or(KILLED, i32::from))
 }

@@ -1,4 +1,4 @@
-//! The problems of a CronJob: it starts no runs, or its last run has failed. A run that cannot start is a problem of its Job.
+//! The problems of a CronJob: it starts no runs, or its last run has failed or was replaced. A run that cannot start is a problem of its Job.
 
 use std::sync::Arc;
 
@@ -6,7 +6,7 @@ use bosun_proto::Resource;
 use bosun_proto::batch_v1::{CronJob, Job};
 use bosun_proto::scalars::Time;
 
-use super::{last_refusal, of_job};
+use super::{last_event, of_job};
 use crate::kinds::cron_job::{self, LAST_RESULT_ANNOTATION, last_result};
 use crate::kinds::job;
 use crate::kinds::problem::{Problem, Severity};
@@ -17,7 +17,17 @@ use crate::state::Snapshot;
 const LATE_SECONDS: i64 = 120;
 
 pub(super) fn of(snapshot: &Snapshot, cron_job: &Arc<CronJob>, now: Time) -> Option<Problem> {
-    starts_no_runs(snapshot, cron_job, now).or_else(|| last_failure(snapshot, cron_job))
+    starts_no_runs(snapshot, cron_job, now)
+        .or_else(|| last_failure(snapshot, cron_job))
+        .or_else(|| replaced_run(snapshot, cron_job))
+}
+
+/// That `concurrencyPolicy: Replace` has stopped a run, and none has succeeded since.
+fn replaced_run(snapshot: &Snapshot, cron_job: &CronJob) -> Option<Problem> {
+    let said = last_event(snapshot, cron_job.metadata(), cron_job::REPLACED_REASON)?;
+    let is_open =
+        said.last_timestamp.map(Time::whole_seconds) > cron_job::status(cron_job).last_successful_time;
+    is_open.then(|| Problem::new(Severity::Failed, &said.reason, &said.message, said.last_timestamp))
 }
 
 fn starts_no_runs(snapshot: &Snapshot, cron_job: &Arc<CronJob>, now: Time) -> Option<Problem> {
@@ -47,7 +57,7 @@ fn starts_no_runs(snapshot: &Snapshot, cron_job: &Arc<CronJob>, now: Time) -> Op
     let last_run = starts
         .chain(last_result::recorded(cron_job).map(|(end, _)| end))
         .max();
-    if let Some(said) = last_refusal(snapshot, metadata)
+    if let Some(said) = last_event(snapshot, metadata, "FailedCreate")
         .filter(|said| said.last_timestamp.map(Time::whole_seconds) > last_run)
     {
         return Some(Problem::new(

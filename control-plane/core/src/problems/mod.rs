@@ -23,10 +23,14 @@ use crate::state::Snapshot;
 
 /// At most this many unready pods of one object are looked at.
 const PODS_READ_MAX: usize = 1_000;
+/// A shorter wait needs no attention.
+const WAIT_SECONDS: i64 = 60;
+/// The reason of a pod that is not ready, although nothing has failed.
+const SLOW: &str = "Unready";
 
 /// The worst problem of an object; `None` if it is well, or only needs time to start.
 pub fn of(snapshot: &Snapshot, object: &Object, now: Time) -> Option<Problem> {
-    match object {
+    let found = match object {
         Object::Job(job) => of_job(snapshot, job),
         Object::CronJob(cron_job) => cron_jobs::of(snapshot, cron_job, now),
         Object::Pod(pod) => of_pod(snapshot, pod),
@@ -48,7 +52,8 @@ pub fn of(snapshot: &Snapshot, object: &Object, now: Time) -> Option<Problem> {
             _ => worst_pod(snapshot, snapshot.pods_with_claim(&object.key())),
         },
         _ => None,
-    }
+    };
+    found.filter(|found| found.reason != SLOW || found.since.plus_seconds(WAIT_SECONDS) <= now)
 }
 
 /// [`of`] for a Job. Pods that wait for room are no problem while other pods of the Job run.
@@ -103,8 +108,20 @@ fn of_pod(snapshot: &Snapshot, pod: &Pod) -> Option<Problem> {
                 ready.last_transition_time,
             ))
         }
-        _ => problem::of_pod(pod),
+        _ => problem::of_pod(pod).or_else(|| slow_start(pod)),
     }
+}
+
+/// A pod that ends by itself need not be ready while it works, and a pull may take long.
+fn slow_start(pod: &Pod) -> Option<Problem> {
+    let mut states = pod::container_statuses(pod).filter_map(|container| container.state.as_ref());
+    if pod::pull_progress(pod).is_some()
+        || (pod::ends_by_itself(pod) && states.any(|state| state.waiting.is_none()))
+    {
+        return None;
+    }
+    let since = pod::condition(pod, "Ready")?.last_transition_time;
+    Some(Problem::new(Severity::Waiting, SLOW, &pod::obstacle(pod)?, since))
 }
 
 /// The worst problem among the pods that have not ended.
@@ -121,15 +138,15 @@ fn worst(problems: impl Iterator<Item = Problem>) -> Option<Problem> {
     problems.min_by_key(|found| (found.severity, found.since))
 }
 
-/// The latest Event FailedCreate about an object, for the kinds whose status has no condition for it.
-fn last_refusal<'a>(snapshot: &'a Snapshot, object: &ObjectMeta) -> Option<&'a Arc<Event>> {
+/// The latest Event with this reason about an object, for the kinds whose status has no condition for it.
+fn last_event<'a>(snapshot: &'a Snapshot, object: &ObjectMeta, reason: &str) -> Option<&'a Arc<Event>> {
     // The name of an Event begins with that of its object.
     let prefix = format!("{}.", object.name);
     snapshot
         .list_after(&Key::new(Kind::Event, object.namespace.as_str(), prefix.as_str()))
         .take_while(|event| event.metadata().name.starts_with(&prefix))
         .filter_map(Event::from_object)
-        .filter(|event| event.reason == "FailedCreate")
+        .filter(|event| event.reason == reason)
         .filter(|event| {
             event
                 .involved_object

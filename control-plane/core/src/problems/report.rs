@@ -7,6 +7,7 @@ use bosun_proto::scalars::Time;
 use bosun_proto::{Kind, Object};
 use serde::Serialize;
 
+use super::WAIT_SECONDS;
 use crate::kinds::job::retry::RETRY_OF_ANNOTATION;
 use crate::kinds::problem::{Problem, Severity};
 use crate::kinds::{self, cron_job, node};
@@ -14,8 +15,6 @@ use crate::state::Snapshot;
 
 /// A report lists this many problems, and counts the others.
 const ENTRIES_MAX: usize = 500;
-/// A shorter wait needs no attention.
-const WAIT_SECONDS: i64 = 60;
 /// A Job or pod that has failed needs attention for this long. No later run ends its problem.
 const FAILURE_SECONDS: i64 = 24 * 3_600;
 /// The kinds that can have problems.

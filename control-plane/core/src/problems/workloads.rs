@@ -3,7 +3,7 @@
 use bosun_proto::apps_v1::ReplicaSet;
 use bosun_proto::{Object, Resource};
 
-use super::{last_refusal, worst, worst_pod};
+use super::{last_event, worst, worst_pod};
 use crate::kinds::deployment::conditions::REPLICA_FAILURE;
 use crate::kinds::problem::{self, Problem};
 use crate::kinds::{daemon_set, deployment, job, replica_set, stateful_set};
@@ -75,7 +75,7 @@ pub fn uncreated_pods(snapshot: &Snapshot, object: &Object) -> Option<Problem> {
     if named.is_some() || !lacks_pods {
         return named;
     }
-    let said = last_refusal(snapshot, object.metadata())?;
+    let said = last_event(snapshot, object.metadata(), FAILED_CREATE)?;
     Some(Problem::no_room(
         FAILED_CREATE,
         &said.message,

@@ -25,7 +25,9 @@ fn start(fixture: &mut Fixture, kind: Kind, requests: &str) {
     let job = format!("backoffLimit: 0, template: {{spec: {{restartPolicy: Never, {containers}}}}}");
     let spec = match kind {
         Kind::Job => job,
-        Kind::CronJob => format!("schedule: '* * * * *', jobTemplate: {{spec: {{{job}}}}}"),
+        Kind::CronJob => {
+            format!("schedule: '* * * * *', concurrencyPolicy: Replace, jobTemplate: {{spec: {{{job}}}}}")
+        }
         _ => format!(
             "selector: {{matchLabels: {{a: b}}}}, template: {{metadata: {{labels: {{a: b}}}}, spec: {{{containers}}}}}"
         ),
@@ -109,7 +111,7 @@ fn an_owner_speaks_for_its_pod() {
         let waiting = json!([{"name": "main", "state": {"waiting": {"reason": "ImagePullBackOff"}}}]);
         let pod = fixture.pod_names().remove(0);
         fixture.report(&pod, false, |_, status| {
-            status.container_statuses = serde_json::from_value(waiting).unwrap()
+            status.container_statuses = serde_json::from_value(waiting).unwrap();
         });
         assert_eq!(attention(&fixture), format!("{kind} ImagePullBackOff"));
     }
@@ -172,4 +174,18 @@ fn a_cron_job_needs_attention_while_it_starts_no_runs() {
     fixture.delete(&Key::new(Kind::ResourceQuota, "default", "q"), None);
     fixture.advance(10);
     assert_eq!(attention(&fixture), "");
+}
+
+#[test]
+fn a_pod_that_never_gets_ready_and_a_replaced_run_need_attention() {
+    let mut fixture = Fixture::with_node();
+    start(&mut fixture, Kind::StatefulSet, "");
+    let unready = json!([{"type": "Ready", "status": "False", "message": "its probe fails", "lastTransitionTime": fixture.now()}]);
+    fixture.report("x-0", false, |_, status| {
+        status.conditions = serde_json::from_value(unready).unwrap();
+    });
+    assert!(report(&fixture).items.is_empty());
+    start(&mut fixture, Kind::CronJob, "");
+    fixture.advance(120);
+    assert_eq!(attention(&fixture), "CronJob ReplacedJob, StatefulSet Unready");
 }

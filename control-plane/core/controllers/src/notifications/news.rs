@@ -6,12 +6,12 @@ use bosun_core::kinds::cron_job;
 use bosun_core::kinds::deployment::conditions::{COMPLETE, PROGRESSING};
 use bosun_core::kinds::deployment::{condition, status};
 use bosun_core::kinds::job::{self, JobOutcome};
-use bosun_core::kinds::problem::{self, Severity};
+use bosun_core::kinds::problem::{self, Problem, Severity};
 use bosun_core::problems;
 use bosun_core::state::Snapshot;
 use bosun_proto::apps_v1::{Deployment, DeploymentCondition};
 use bosun_proto::batch_v1::{CronJob, Job};
-use bosun_proto::core_v1::Event;
+use bosun_proto::core_v1::{Event, Pod};
 use bosun_proto::notifications_v1::NotificationStatus;
 use bosun_proto::scalars::Time;
 use bosun_proto::{Kind, Object, Resource};
@@ -65,9 +65,7 @@ pub(super) enum NewsKind {
 pub(super) fn of_change(snapshot: &Snapshot, old: Option<&Object>, new: &Object) -> Option<News> {
     let (time, kind) = match new {
         Object::Job(job) if job.metadata().annotations.contains_key(NOTIFICATION_ANNOTATION) => return None,
-        Object::Job(job) if job::outcome_of(job).is_none() => {
-            cannot_start(old.and_then(Job::from_object), job)?
-        }
+        Object::Job(job) if job::outcome_of(job).is_none() => stuck_job(old.and_then(Job::from_object), job)?,
         Object::Job(job) if job::step::run_of(job.metadata()).is_some() => {
             pipeline_news::of_change(snapshot, old.and_then(Job::from_object).map(AsRef::as_ref), job)?
         }
@@ -80,6 +78,7 @@ pub(super) fn of_change(snapshot: &Snapshot, old: Option<&Object>, new: &Object)
             }
             end_of(snapshot, job)?
         }
+        Object::Pod(pod) => stuck_pod(snapshot, old.and_then(Pod::from_object), pod)?,
         Object::Event(event) => missed_run(event)?,
         Object::Deployment(deployment) => rollout(old.and_then(Deployment::from_object), deployment)?,
         _ => return None,
@@ -110,15 +109,33 @@ pub(super) fn failure_of(snapshot: &Snapshot, job: &Job) -> Option<String> {
 }
 
 /// That a Job has begun to be stuck.
-fn cannot_start(old: Option<&Arc<Job>>, new: &Job) -> Option<(Time, NewsKind)> {
+fn stuck_job(old: Option<&Arc<Job>>, new: &Job) -> Option<(Time, NewsKind)> {
     let stuck = |job: &Job| problem::of_job(job).filter(|found| found.severity == Severity::Stuck);
     let found = stuck(new).filter(|_| old.is_none_or(|old| stuck(old).is_none()))?;
+    Some(cannot_start(new, found))
+}
+
+/// That a pod of a Job has begun to be stuck.
+fn stuck_pod(snapshot: &Snapshot, old: Option<&Arc<Pod>>, new: &Pod) -> Option<(Time, NewsKind)> {
+    let found = start_obstacle(new).filter(|_| old.is_none_or(|old| start_obstacle(old).is_none()))?;
+    let job = snapshot.controller::<Job>(new.metadata())?;
+    let is_news =
+        job::outcome_of(job).is_none() && !job.metadata().annotations.contains_key(NOTIFICATION_ANNOTATION);
+    is_news.then(|| cannot_start(job, found))
+}
+
+/// Why a pod cannot start, however long it waits. A container that crashes fails its Job in the end, which is news then.
+pub(super) fn start_obstacle(pod: &Pod) -> Option<Problem> {
+    problem::of_pod(pod).filter(|found| found.severity == Severity::Stuck && found.output.is_none())
+}
+
+fn cannot_start(job: &Job, found: Problem) -> (Time, NewsKind) {
     let kind = NewsKind::Problem {
         reason: CANNOT_START.to_owned(),
-        message: found.message,
-        job: new.metadata().name.clone(),
+        message: format!("{}: {}", found.reason, found.message),
+        job: job.metadata().name.clone(),
     };
-    Some((found.since, kind))
+    (found.since, kind)
 }
 
 fn missed_run(event: &Event) -> Option<(Time, NewsKind)> {

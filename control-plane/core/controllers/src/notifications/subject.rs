@@ -36,6 +36,11 @@ impl ProblemSubject {
                     None => (Kind::Job, first_name(first_job(snapshot, metadata))),
                 }
             }
+            Object::Pod(pod) => {
+                super::news::start_obstacle(pod)?;
+                let owner = snapshot.owner(&metadata.namespace, kinds::controller_of(metadata)?);
+                return Self::of(snapshot, owner.filter(|owner| owner.kind() == Kind::Job)?);
+            }
             Object::CronJob(_) => (Kind::CronJob, metadata.name.as_str()),
             Object::Deployment(_) => (Kind::Deployment, metadata.name.as_str()),
             Object::Node(_) => (Kind::Node, metadata.name.as_str()),

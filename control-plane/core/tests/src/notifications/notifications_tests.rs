@@ -358,3 +358,17 @@ fn a_job_that_can_never_start_is_told_once_and_its_later_failure_too() {
         );
     }
 }
+
+#[test]
+fn a_job_without_its_image_is_told_until_it_succeeds() {
+    let mut fixture = fixture(TEAM);
+    start(&mut fixture, "a");
+    let waiting = serde_json::json!([{"name": "main", "state": {"waiting": {"reason": "ErrImagePull"}}}]);
+    let pod = fixture.pod_names().remove(0);
+    fixture.report(&pod, false, |_, status| {
+        status.container_statuses = serde_json::from_value(waiting).unwrap();
+    });
+    assert!(messages(&mut fixture, 1)[0].starts_with("Job default/a cannot start\nErrImagePull"));
+    end(&mut fixture, "a", 0);
+    assert!(messages(&mut fixture, 1)[0].starts_with("Job default/a is well again"));
+}

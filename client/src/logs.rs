@@ -64,8 +64,8 @@ impl Client {
     /// When the request is refused. An older server does not know the call.
     pub async fn run_logs(&self, request: api::RunLogsRequest) -> Result<LogStream, ApiError> {
         let opening = self.call(RetrySafety::Safe, || {
-            let (mut tails, request) = (self.tails(), request.clone());
-            async move { tails.logs(request).await }
+            let (mut runs, request) = (self.container_runs(), request.clone());
+            async move { runs.logs(request).await }
         });
         Ok(LogStream {
             stream: opening.await?,

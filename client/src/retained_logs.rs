@@ -28,8 +28,8 @@ impl Client {
     pub async fn retained_runs(&self, of: &Key, uid: &str) -> Result<FindTailsResponse, ApiError> {
         let request = request(of, uid);
         self.call(RetrySafety::Safe, || {
-            let (mut tails, request) = (self.tails(), request.clone());
-            async move { tails.list(request).await }
+            let (mut runs, request) = (self.container_runs(), request.clone());
+            async move { runs.list(request).await }
         })
         .await
     }

@@ -4,6 +4,7 @@ use crate::client::Client;
 use crate::connect::ConnectError;
 use crate::endpoint::MESSAGE_BYTES_MAX;
 use bosun_proto::api::cluster_client::ClusterClient;
+use bosun_proto::api::container_runs_client::ContainerRunsClient;
 use bosun_proto::api::invitations_client::InvitationsClient;
 use bosun_proto::api::job_records_client::JobRecordsClient;
 use bosun_proto::api::jobs_client::JobsClient;
@@ -71,5 +72,9 @@ impl Client {
 
     pub(crate) fn tails(&self) -> TailsClient<WithToken> {
         TailsClient::new(self.channel()).max_decoding_message_size(MESSAGE_BYTES_MAX)
+    }
+
+    pub(crate) fn container_runs(&self) -> ContainerRunsClient<WithToken> {
+        ContainerRunsClient::new(self.channel()).max_decoding_message_size(MESSAGE_BYTES_MAX)
     }
 }

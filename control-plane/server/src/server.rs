@@ -9,6 +9,7 @@ use std::sync::Arc;
 use bosun_host::{DataDirectory, Host, Listener};
 use bosun_identity::Keyring;
 use bosun_proto::api::cluster_server::ClusterServer;
+use bosun_proto::api::container_runs_server::ContainerRunsServer;
 use bosun_proto::api::images_server::ImagesServer;
 use bosun_proto::api::job_records_server::JobRecordsServer;
 use bosun_proto::api::jobs_server::JobsServer;
@@ -383,6 +384,11 @@ async fn routes(
     let warnings = HealthWarnings::new(rest.metrics.server());
     warnings.watch_disk(&rest.objects_service, &rest.end);
     warnings.watch_health(&rest.objects_service, &rest.end);
+    let runs = Arc::new(RetainedLogsService {
+        api: api.clone(),
+        logs: retained_logs,
+        replica: replica.clone(),
+    });
     let mut routes = Routes::builder();
     routes
         .add_service(objects)
@@ -393,11 +399,8 @@ async fn routes(
         .add_service(sized!(NodeAgentsServer::new(agents)))
         .add_service(sized!(RelayedHeartbeatsServer::from_arc(heartbeats)))
         .add_service(sized!(RelayedRequestsServer::new(requests)))
-        .add_service(TailsServer::new(RetainedLogsService {
-            api: api.clone(),
-            logs: retained_logs,
-            replica: replica.clone(),
-        }))
+        .add_service(TailsServer::from_arc(Arc::clone(&runs)))
+        .add_service(ContainerRunsServer::from_arc(runs))
         .add_service(JobRecordsServer::new(JobRecordsService(api.clone())))
         .add_service(replica.raft().service())
         .add_service(health_service().await)

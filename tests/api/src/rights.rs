@@ -462,8 +462,8 @@ fn pod_calls() -> [(&'static str, &'static str, char, Vec<u8>); 9] {
     [
         ("Objects/Logs", "/log", 'r', logs.encode_to_vec()),
         ("Tails/Find", "/log", 'r', find.encode_to_vec()),
-        ("Tails/List", "/log", 'r', find.encode_to_vec()),
-        ("Tails/Logs", "/log", 'r', run.encode_to_vec()),
+        ("ContainerRuns/List", "/log", 'r', find.encode_to_vec()),
+        ("ContainerRuns/Logs", "/log", 'r', run.encode_to_vec()),
         ("Objects/Evict", "/eviction", 'w', evict.encode_to_vec()),
         ("Objects/Bind", "/binding", 'w', bind.encode_to_vec()),
         ("Objects/Exec", "/exec", 'w', start.encode_to_vec()),

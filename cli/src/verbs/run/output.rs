@@ -16,8 +16,8 @@ use tokio::sync::{Semaphore, mpsc};
 const STREAMS_MAX: usize = 64;
 /// How many chunks may wait to be shown; a full queue slows the reading down, never the containers.
 const CHUNKS_WAITING_MAX: usize = 256;
-/// How often in a row a stream may break without new lines.
-const ATTEMPTS_MAX: usize = 5;
+/// How often in a row a stream may break without new lines: long enough for the restart of an agent or a supervisor.
+const ATTEMPTS_MAX: usize = 50;
 /// The pause before that.
 const PAUSE: Duration = Duration::from_millis(300);
 /// How many of a pod's last lines are kept for the summary of a failure.
@@ -103,7 +103,7 @@ async fn read(client: &Client, source: &Source, sender: &mpsc::Sender<PrintedLin
             return;
         }
         attempts = if position == before { attempts + 1 } else { 1 };
-        if attempts == ATTEMPTS_MAX {
+        if attempts == ATTEMPTS_MAX || error.reason() == Some("Forbidden") {
             // The run may have ended before.
             drop(
                 sender

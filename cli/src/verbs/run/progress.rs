@@ -217,11 +217,12 @@ impl Progress {
     }
 
     /// Whether a gap in the output of this pod fails the run. It does not if the pod has failed, was lost with its node or was deleted
-    /// before its end: then another pod does the work, or the run fails anyway.
+    /// before its end: then another pod does the work, or the run fails anyway. The output of a pod that never ends is never whole.
     pub(super) fn needs_output(&self, uid: &str) -> bool {
-        let pod = self.objects.get(uid).and_then(Pod::from_object);
-        !self.is_over(uid)
-            || pod.is_some_and(|pod| kinds::pod::status(pod).phase == kinds::pod::phase::SUCCEEDED)
+        let work = self.objects.get(uid).filter(|object| is_work(object));
+        work.and_then(Pod::from_object).is_some_and(|pod| {
+            !self.is_over(uid) || kinds::pod::status(pod).phase == kinds::pod::phase::SUCCEEDED
+        })
     }
 
     /// Whether a gap fails the run.

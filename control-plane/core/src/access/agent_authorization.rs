@@ -276,7 +276,6 @@ impl AgentMessage for Tail {
             owner_kind: _,
             owner_name: _,
             owner_uid: _,
-            scheduled_at: _,
             exit_code: _,
             reason: _,
             message: _,

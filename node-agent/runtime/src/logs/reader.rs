@@ -176,6 +176,9 @@ impl FileReader {
                 return Ok(Reading::Finished);
             }
             if let Some(mut later) = later {
+                if later.newest.file.is_none() {
+                    return Err(io::Error::other("it was removed before it was read to its end"));
+                }
                 // The log may have been rotated more than once while the client was slow.
                 let is_next = current.file.is_some() && later.older.id() == current.id();
                 if !is_next && later.dropped.is_some() && later.dropped != current.id() {
@@ -193,7 +196,7 @@ impl FileReader {
         }
     }
 
-    /// The present files, if `current` is no longer the newest one.
+    /// The present files, if `current` is no longer the newest one. They are absent if they were removed.
     fn files_after(&self, current: &LogFile) -> io::Result<Option<LogFiles>> {
         let length = current.length()?;
         let lacks_id = current.file.is_some() && length < TIME_BYTES as u64;
@@ -202,10 +205,8 @@ impl FileReader {
         }
         let files = self.open_files()?;
         // A shorter file was not rotated, so it was the last one.
-        if files.newest.file.is_none() && length > FILE_BYTES_MAX / 2 {
-            return Err(io::Error::other("it was removed before it was read to its end"));
-        }
-        Ok((files.newest.file.is_some() && files.newest.id() != current.id()).then_some(files))
+        let may_go_on = files.newest.file.is_some() || length > FILE_BYTES_MAX / 10 * 7;
+        Ok((may_go_on && files.newest.id() != current.id()).then_some(files))
     }
 
     /// Whether the run writes nothing more.

@@ -146,9 +146,7 @@ fn each_method_for_agents_has_a_row() {
         methods.extend(of_service.map(|method| format!("{}/{}", service.name(), method.name())));
     }
     // People ask for what agents have delivered.
-    for method in ["Tails/Find", "Tails/List", "Tails/Logs"] {
-        methods.remove(method);
-    }
+    methods.remove("Tails/Find");
     methods.retain(|method| method.starts_with("Node") || method.starts_with("Tails/"));
     let rows = messages_about("n1", &fixture()).into_iter();
     let mut tested: BTreeSet<String> = rows.map(|(method, _)| method.to_owned()).collect();

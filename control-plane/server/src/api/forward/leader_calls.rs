@@ -1,7 +1,7 @@
 //! Which requests need the leader, and how forwarding may treat them.
 
 use bosun_proto::api::{
-    cluster_server, images_server, invitations_server, jobs_server, objects_server, tails_server,
+    cluster_server, container_runs_server, images_server, invitations_server, jobs_server, objects_server,
 };
 use bosun_proto::node::{node_agents_server, node_images_server};
 use http::Method;
@@ -76,7 +76,7 @@ fn grpc_call(path: &str) -> Option<LeaderCall> {
         | (jobs_server::SERVICE_NAME, "Start" | "Cancel") => Some(LeaderCall::Write),
         (cluster_server::SERVICE_NAME, "JoinServer" | "RotateDataKey") => Some(LeaderCall::Change),
         // Sessions with agents are in the leader's memory, and logs are requested through them.
-        (objects_server::SERVICE_NAME | tails_server::SERVICE_NAME, "Logs")
+        (objects_server::SERVICE_NAME | container_runs_server::SERVICE_NAME, "Logs")
         | (node_images_server::SERVICE_NAME, "Fetch")
         | (jobs_server::SERVICE_NAME, "Run" | "Follow" | "Wait") => Some(LeaderCall::Subscription),
         // A deletion that is repeated deletes nothing more. The two about servers can take the lead from the server

@@ -1,11 +1,11 @@
-//! The Tails service.
+//! The services Tails and ContainerRuns.
 
 use bosun_core::access::rbac::AccessRequest;
-use bosun_proto::api::tails_server;
 use bosun_proto::api::{
     FindTailsRequest, FindTailsResponse, KeepTailsRequest, KeepTailsResponse, KeepWholeResponse,
     RunLogsRequest, Tail, WholeOutput,
 };
+use bosun_proto::api::{container_runs_server, tails_server};
 use bosun_proto::retained_logs::{RETAINED_LOG_BYTES_MAX, RETAINED_LOGS_MAX};
 use bytes::BytesMut;
 use prost::Message as _;
@@ -31,8 +31,6 @@ pub(crate) struct RetainedLogsService {
 
 #[tonic::async_trait]
 impl tails_server::Tails for RetainedLogsService {
-    type LogsStream = Chunks;
-
     async fn keep(&self, request: Request<KeepTailsRequest>) -> Result<Response<KeepTailsResponse>, Status> {
         let (agent_caller, request) = receive(request, &self.replica)?;
         let KeepTailsRequest { mut tails, local } = request;
@@ -94,6 +92,11 @@ impl tails_server::Tails for RetainedLogsService {
         let (operations, request) = self.authorize_search(request).await?;
         Ok(Response::new(operations.retained_logs(request).await))
     }
+}
+
+#[tonic::async_trait]
+impl container_runs_server::ContainerRuns for RetainedLogsService {
+    type LogsStream = Chunks;
 
     async fn list(&self, request: Request<FindTailsRequest>) -> Result<Response<FindTailsResponse>, Status> {
         let (operations, request) = self.authorize_search(request).await?;

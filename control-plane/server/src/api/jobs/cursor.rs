@@ -18,6 +18,8 @@ use prost::Message as _;
 
 /// How many pods that are done a cursor lists. Up to this size of a Job, no clock decides which output a client gets.
 const DONE_MAX: usize = 100;
+/// The most pods that are listed as done although their rank says so. Of a deleted pod, only its end is left to rank it by.
+const OVERLAPPING_MAX: usize = 200;
 /// The longest cursor that is read, in bytes: enough for 20,000 pods at once.
 const BYTES_MAX: usize = 1 << 20;
 
@@ -79,6 +81,11 @@ impl Cursor {
         }
     }
 
+    /// For a deleted pod that is ranked by its end: whether it is unknown if the client has its output.
+    pub(super) fn is_in_doubt(&self, pod: &Pod) -> bool {
+        !self.0.pods.contains_key(&id(pod)) && !self.is_done(pod) && rank(pod).0 <= self.0.unlisted_end_max
+    }
+
     /// Lists a pod as not done, whatever its rank. Returns where its output goes on.
     pub(super) fn begin(&mut self, pod: &Pod) -> PodPosition {
         self.0.pods.entry(id(pod)).or_default().clone()
@@ -115,10 +122,12 @@ impl Cursor {
     /// among those with a node, and `oldest` the earliest creation.
     pub(super) fn finish(&mut self, pod: &Pod, next: Option<Rank>, oldest: Option<i64>) {
         // If the pod is deleted, only the time of its end is left to tell its age.
-        let ended = pod::finished_at(pod).map_or(0, |time| time.seconds);
+        let ended = pod::finished_at(pod).unwrap_or_default();
+        let (scheduled_at, _) = rank(pod);
         let done = PodPosition {
-            done_at: Some(ended.max(created(pod))),
-            scheduled_at: Some(rank(pod).0),
+            done_at: Some(ended.seconds.max(created(pod))),
+            scheduled_at: Some(scheduled_at),
+            duration_ms: ended.as_millis().saturating_sub(scheduled_at).max(0),
             ..PodPosition::default()
         };
         self.0.pods.insert(id(pod), done);
@@ -139,9 +148,22 @@ impl Cursor {
             .min(oldest.unwrap_or(i64::MAX))
             .max(self.0.done_before);
         self.0.done_before = seconds;
-        self.0.pods.retain(|id, pod| match pod.scheduled_at {
-            Some(time) => (time, *id) >= before,
-            None => pod.done_at.is_none_or(|time| time >= seconds),
+        let JobCursor {
+            pods,
+            unlisted_end_max,
+            ..
+        } = &mut self.0;
+        pods.retain(|id, pod| {
+            let Some(time) = pod.scheduled_at else {
+                return pod.done_at.is_none_or(|time| time >= seconds);
+            };
+            let end = time.saturating_add(pod.duration_ms);
+            let ends_later = (end, *id) >= before;
+            if ends_later && (time, *id) < before && ranks.len() > OVERLAPPING_MAX {
+                *unlisted_end_max = end.max(*unlisted_end_max);
+                return false;
+            }
+            ends_later
         });
     }
 }
@@ -200,6 +222,23 @@ mod tests {
                     "{number}"
                 );
             }
+        }
+    }
+
+    #[test]
+    fn a_deleted_pod_of_a_wide_job_is_done_or_in_doubt() {
+        let ended = Some(Time::from_seconds(2_000));
+        let mut pods: Vec<Pod> = (0..600).map(|number| pod(number, 600)).collect();
+        pods.sort_by_cached_key(rank);
+        let mut cursor = Cursor::new(&Key::new(Kind::Job, "a", "b"), "c");
+        for pod in &mut pods {
+            pod.metadata_mut().deletion_timestamp = ended;
+            cursor.finish(pod, None, None);
+            assert!(cursor.0.pods.len() <= OVERLAPPING_MAX);
+        }
+        for pod in &mut pods {
+            pod.metadata_mut().creation_timestamp = ended;
+            assert_ne!(cursor.is_done(pod), cursor.is_in_doubt(pod));
         }
     }
 

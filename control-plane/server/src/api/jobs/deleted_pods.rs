@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use bosun_core::kinds::pod::set_condition;
 use bosun_proto::Resource as _;
 use bosun_proto::api::Tail as RetainedLog;
-use bosun_proto::core_v1::{Container, ContainerStateTerminated, ContainerStatus, Pod, PodCondition};
+use bosun_proto::core_v1::{Container, ContainerStateTerminated, ContainerStatus, Pod};
 
 /// The pods of these runs, which are in the order in which they ended. The end of a pod's first run stands in for its creation.
 pub(super) fn pods_of(retained_logs: &[RetainedLog]) -> impl Iterator<Item = Pod> + use<> {
@@ -23,13 +22,6 @@ pub(super) fn pods_of(retained_logs: &[RetainedLog]) -> impl Iterator<Item = Pod
             ..ContainerStatus::default()
         };
         status.state.get_or_insert_default().terminated = Some(end_of(retained_log));
-        let scheduled = PodCondition {
-            r#type: "PodScheduled".into(),
-            status: "True".into(),
-            last_transition_time: retained_log.scheduled_at,
-            ..PodCondition::default()
-        };
-        set_condition(pod.status.get_or_insert_default(), scheduled);
         let statuses = &mut pod.status.get_or_insert_default().container_statuses;
         statuses.retain(|earlier| earlier.name != retained_log.container);
         statuses.push(status);

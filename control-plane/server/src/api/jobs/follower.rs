@@ -46,6 +46,7 @@ pub(super) fn events(
         pods: BTreeMap::new(),
         waiting: BTreeSet::new(),
         unread: BTreeSet::new(),
+        done: BTreeSet::new(),
         readers: JoinSet::new(),
         progress: None,
         warnings,
@@ -78,6 +79,8 @@ struct Follower {
     waiting: BTreeSet<(Rank, String)>,
     /// The waiting pods and those without a node, by their creation.
     unread: BTreeSet<(i64, String)>,
+    /// The uids of the pods whose output the client has. The cursor may be in doubt about them once they are deleted.
+    done: BTreeSet<String>,
     /// Each returns the uid of its pod.
     readers: JoinSet<String>,
     /// What the client was told last.
@@ -165,14 +168,24 @@ impl Follower {
         // The retained logs may be newer than the state.
         let newest = self.operations.replica().snapshot();
         let is_deleted = |pod: &Pod| stored(snapshot, pod).or(stored(&newest, pod)).is_none();
+        let mut lacks_pods = retained.more;
         for pod in deleted_pods::pods_of(&retained.tails).filter(is_deleted) {
+            let uid = &pod.metadata().uid;
             // A pod that was deleted before it finished may have had runs that its last status lacks.
-            let known = self.pods.get(&pod.metadata().uid);
-            if known.is_none_or(|known| !pod::is_finished(&known.borrow().pod)) {
+            let is_finished = self
+                .pods
+                .get(uid)
+                .map(|known| pod::is_finished(&known.borrow().pod));
+            if is_finished == Some(true) || self.done.contains(uid) {
+                continue;
+            }
+            if is_finished.is_none() && self.cursor.is_in_doubt(&pod) {
+                lacks_pods = true;
+            } else {
                 self.track(Arc::new(pod), true);
             }
         }
-        let lacks_pods = retained.more || self.may_lack_pods(snapshot).await?;
+        lacks_pods |= self.may_lack_pods(snapshot).await?;
         let known = self.pods.values().map(|state| Arc::clone(&state.borrow().pod));
         if self.cursor.forget_others(known) || lacks_pods {
             let message = "the servers cannot deliver the output of all deleted pods";
@@ -195,13 +208,9 @@ impl Follower {
             .values()
             .filter(|state| state.borrow().is_final())
             .count();
-        let present = snapshot
-            .controlled_by::<Pod>(uid)
-            .filter(|pod| pod::is_finished(pod))
-            .count();
         let since = created.unwrap_or_default().max(done_before);
         let logs = self.operations.run_logs().retained_logs();
-        Ok(ended > present.max(done + to_read) && logs.may_have_dropped(since.into()).await)
+        Ok(ended > done.max(self.done.len()) + to_read && logs.may_have_dropped(since.into()).await)
     }
 
     /// Takes in the state of any pod.
@@ -225,7 +234,10 @@ impl Follower {
         let is_readable_now = is_readable(&state);
         let was_readable = match self.pods.get(&uid) {
             Some(known) => is_readable(&known.send_replace(state)),
-            None if state.is_final() && self.cursor.is_done(&pod) => return,
+            None if state.is_final() && self.cursor.is_done(&pod) => {
+                self.done.insert(uid);
+                return;
+            }
             None => {
                 self.pods.insert(uid.clone(), watch::Sender::new(state));
                 self.unread.insert((created(&pod), uid.clone()));
@@ -266,6 +278,7 @@ impl Follower {
         let Some(state) = self.pods.remove(uid) else {
             return;
         };
+        self.done.insert(uid.to_owned());
         let next = self.waiting.first().map(|(rank, _)| *rank);
         let oldest = self.unread.first().map(|(created, _)| *created);
         self.cursor.finish(&state.borrow().pod, next, oldest);

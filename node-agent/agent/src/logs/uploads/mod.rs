@@ -215,10 +215,7 @@ fn tail_of(pod: &Pod) -> Tail {
     let mut owners = metadata.owner_references.iter();
     let owner = owners.find(|owner| owner.controller == Some(true)).cloned();
     let owner = owner.unwrap_or_default();
-    let mut conditions = pod.status.iter().flat_map(|status| status.conditions.iter());
-    let scheduled = conditions.find(|condition| condition.r#type == "PodScheduled");
     Tail {
-        scheduled_at: scheduled.and_then(|scheduled| scheduled.last_transition_time),
         namespace: metadata.namespace.clone(),
         pod: metadata.name.clone(),
         pod_uid: metadata.uid.clone(),

@@ -4,8 +4,7 @@ use bosun_host::OpenMode;
 use bosun_host_testing::Pipes;
 use bosun_proto::api::tails_server::{self, TailsServer};
 use bosun_proto::api::{
-    FindTailsRequest, FindTailsResponse, KeepTailsRequest, KeepTailsResponse, KeepWholeResponse, LogChunk,
-    RunLogsRequest, WholeOutput,
+    FindTailsRequest, FindTailsResponse, KeepTailsRequest, KeepTailsResponse, KeepWholeResponse, WholeOutput,
 };
 use bosun_runtime::{
     ContainerId, ContainerSpec, Ended, LogRequest, LogStream, Recovery, RuntimeError, RuntimeEvent,
@@ -142,8 +141,6 @@ struct FakeServer {
 
 #[tonic::async_trait]
 impl tails_server::Tails for FakeServer {
-    type LogsStream = futures::stream::Empty<Result<LogChunk, Status>>;
-
     async fn keep(&self, request: Request<KeepTailsRequest>) -> Result<Response<KeepTailsResponse>, Status> {
         if *self.refuses.borrow() {
             return Err(Status::unavailable("the disk is full"));
@@ -161,14 +158,6 @@ impl tails_server::Tails for FakeServer {
         while pieces.message().await?.is_some() {}
         sleep(WRITE_TIME).await;
         Ok(Response::new(KeepWholeResponse {}))
-    }
-
-    async fn logs(&self, _: Request<RunLogsRequest>) -> Result<Response<Self::LogsStream>, Status> {
-        Err(Status::unimplemented("nobody looks"))
-    }
-
-    async fn list(&self, _: Request<FindTailsRequest>) -> Result<Response<FindTailsResponse>, Status> {
-        Err(Status::unimplemented("nobody looks"))
     }
 
     async fn find(&self, _: Request<FindTailsRequest>) -> Result<Response<FindTailsResponse>, Status> {

@@ -78,10 +78,10 @@ fn connect_inside(pids: &[i32], address: SocketAddr) -> Connection {
         match entered {
             Ok(()) if is_local(address) => return connect_here(address),
             Ok(()) => {
-                result = Connection::Failed(format!("the pod does not have the address {}", address.ip()))
+                result = Connection::Failed(format!("the pod does not have the address {}", address.ip()));
             }
             Err(error) => {
-                result = Connection::NotTried(format!("cannot enter the pod's network namespace: {error}"))
+                result = Connection::NotTried(format!("cannot enter the pod's network namespace: {error}"));
             }
         }
     }

@@ -14,6 +14,15 @@ pub struct JobCursor {
     /// By a digest of the pod's uid.
     #[prost(btree_map = "fixed64, message", tag = "5")]
     pub pods: ::prost::alloc::collections::BTreeMap<u64, PodPosition>,
+    /// The client also has all output of the ended pods that are not listed and come before this place. Pods are ordered by the time at
+    /// which they got their node, in milliseconds since 1970, and then by the digest of their uid.
+    #[prost(int64, tag = "6")]
+    pub done_before_scheduled_at: i64,
+    #[prost(fixed64, tag = "7")]
+    pub done_before_digest: u64,
+    /// The latest end of those pods, if one ended after that place. Milliseconds since 1970.
+    #[prost(int64, tag = "8")]
+    pub unlisted_end_max: i64,
 }
 impl ::prost::Name for JobCursor {
     const NAME: &'static str = "JobCursor";
@@ -36,6 +45,12 @@ pub struct PodPosition {
         ::prost::alloc::string::String,
         RunPosition,
     >,
+    /// Set with done_at: when the pod got its node, in milliseconds since 1970. Older servers do not set it.
+    #[prost(int64, optional, tag = "3")]
+    pub scheduled_at: ::core::option::Option<i64>,
+    /// The time from then to the end of the pod.
+    #[prost(int64, tag = "4")]
+    pub duration_ms: i64,
 }
 impl ::prost::Name for PodPosition {
     const NAME: &'static str = "PodPosition";

@@ -375,7 +375,7 @@ impl ::prost::Name for Expect {
     }
 }
 /// The head of a snapshot of the state, before its objects, the remembered requests and the used keys.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct StateHeader {
     #[prost(uint64, tag = "1")]
     pub version: u64,
@@ -394,6 +394,12 @@ pub struct StateHeader {
     /// 0 before format 7.
     #[prost(uint64, tag = "22")]
     pub used_key_count: u64,
+    /// Only the order of the queue depends on these two, so a program that ignores them has the same objects.
+    #[prost(message, repeated, tag = "23")]
+    pub lost_pods: ::prost::alloc::vec::Vec<LostPods>,
+    /// For each nominated pod, in the order of their keys: the version since which it is nominated.
+    #[prost(uint64, repeated, tag = "24")]
+    pub nominated_since: ::prost::alloc::vec::Vec<u64>,
 }
 impl ::prost::Name for StateHeader {
     const NAME: &'static str = "StateHeader";
@@ -403,6 +409,24 @@ impl ::prost::Name for StateHeader {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/bosun.log.v1.StateHeader".into()
+    }
+}
+/// How many pods an owner has lost whose replacements have no node yet.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LostPods {
+    #[prost(string, tag = "1")]
+    pub owner_uid: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub count: u64,
+}
+impl ::prost::Name for LostPods {
+    const NAME: &'static str = "LostPods";
+    const PACKAGE: &'static str = "bosun.log.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.log.v1.LostPods".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.log.v1.LostPods".into()
     }
 }
 /// A key that has started a Job.

@@ -2,7 +2,6 @@
 
 use std::borrow::Cow;
 use std::cell::OnceCell;
-use std::cmp::Reverse;
 use std::sync::Arc;
 
 use bosun_core::kinds::pod;
@@ -42,11 +41,22 @@ pub(crate) struct NodeInfo<'a> {
 }
 
 struct Reserved<'a> {
-    uid: &'a str,
-    namespace: &'a str,
+    pod: &'a Pod,
     priority: Priority,
     standing: Standing,
     requests: ResourceAmounts,
+}
+
+impl Reserved<'_> {
+    /// A local priority counts only within its namespace.
+    fn goes_before(&self, other: &PodRequirements<'_>) -> bool {
+        let by_priority = if other.preempts_in == Some(self.pod.metadata().namespace.as_str()) {
+            self.priority.cmp(&other.priority)
+        } else {
+            self.priority.cluster.cmp(&other.priority.cluster)
+        };
+        by_priority.then(other.standing.cmp(&self.standing)).is_gt()
+    }
 }
 
 impl<'a> NodeInfo<'a> {
@@ -65,21 +75,25 @@ impl<'a> NodeInfo<'a> {
     }
 
     /// What is not available to a pod: the requests of other pods, and reservations for pods that
-    /// go before it. A local priority counts only within its namespace.
+    /// go before it.
     pub(crate) fn unavailable_to(&self, requirements: &PodRequirements<'_>) -> Cow<'_, ResourceAmounts> {
         let mut held = Cow::Borrowed(self.used());
-        let is_binding = |it: &&Reserved<'_>| {
-            if requirements.preempts_in == Some(it.namespace) {
-                (it.priority, Reverse(it.standing)) > (requirements.priority, Reverse(requirements.standing))
-            } else {
-                (it.priority.cluster, Reverse(it.standing))
-                    > (requirements.priority.cluster, Reverse(requirements.standing))
-            }
-        };
-        for reserved in self.reserved.iter().filter(is_binding) {
+        for reserved in self.reserved.iter().filter(|it| it.goes_before(requirements)) {
             held.to_mut().add(&reserved.requests);
         }
         held
+    }
+
+    /// The host ports that are not available to a pod: those in use, and those of the reservations that go before it.
+    pub(crate) fn ports_unavailable_to(
+        &self,
+        requirements: &PodRequirements<'_>,
+    ) -> impl Iterator<Item = HostPort<'a>> {
+        let ahead = self.reserved.iter().filter(|it| it.goes_before(requirements));
+        let reserved = ahead
+            .flat_map(|it| host_ports(it.pod))
+            .filter(|port| port.is_on(self.node));
+        self.host_ports().iter().copied().chain(reserved)
     }
 
     /// The host ports of its unfinished pods.
@@ -156,8 +170,7 @@ impl<'a> NodeInfo<'a> {
     pub(crate) fn reserve(&mut self, pod: &'a Pod, standing: Standing) {
         self.changes += 1;
         self.reserved.push(Reserved {
-            uid: &pod.metadata().uid,
-            namespace: &pod.metadata().namespace,
+            pod,
             priority: Priority::of(self.snapshot, pod::spec(pod)),
             standing,
             requests: ResourceAmounts::of_pod(pod::spec(pod)),
@@ -174,7 +187,8 @@ impl<'a> NodeInfo<'a> {
     /// Ends the reservation for a pod.
     pub(crate) fn release(&mut self, uid: &str) {
         self.changes += 1;
-        self.reserved.retain(|reserved| reserved.uid != uid);
+        self.reserved
+            .retain(|reserved| reserved.pod.metadata().uid != uid);
     }
 }
 

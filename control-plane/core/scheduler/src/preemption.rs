@@ -127,7 +127,7 @@ impl Cost {
 }
 
 /// Whether a pod on this node has one of these ports.
-fn wants_a_port_of(wanted: &[HostPort<'_>], pod: &Pod, node: &Node) -> bool {
+pub(crate) fn wants_a_port_of(wanted: &[HostPort<'_>], pod: &Pod, node: &Node) -> bool {
     !wanted.is_empty()
         && host_ports(pod).any(|taken| {
             let mut wanted = wanted.iter().filter(|port| port.is_on(node));

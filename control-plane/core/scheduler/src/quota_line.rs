@@ -161,6 +161,24 @@ impl<'a> Demand<'a> {
         counts.min().unwrap_or(usize::MAX)
     }
 
+    /// Adds what ending pods free to `left`, until so many pods fit. False if they never do.
+    fn will_fit(
+        &self,
+        count: usize,
+        left: &mut [i128],
+        ending: &mut impl Iterator<Item = Vec<i128>>,
+    ) -> bool {
+        while self.fitting(left) < count {
+            let Some(freed) = ending.next() else {
+                return false;
+            };
+            for (left, freed) in left.iter_mut().zip(freed) {
+                *left += freed;
+            }
+        }
+        true
+    }
+
     fn take(&self, left: &mut [i128], count: usize) {
         for (left, each) in left.iter_mut().zip(&self.each) {
             *left = left.saturating_sub(each.saturating_mul(i128::try_from(count).unwrap_or(i128::MAX)));
@@ -269,8 +287,9 @@ fn share_out<'a>(
 ) -> Vec<(&'a Object, usize)> {
     // Below zero where a demand has reserved more than is free.
     let mut left = snapshot.quota_left(namespace);
-    // Counts only the grants for pods that never end.
+    // What is left after the pods have ended that were read from `ending`, and the granted ones.
     let mut left_later = left.clone();
+    let mut ending = freed_by_ends(snapshot, namespace, now);
     let (mut grants, mut totals, mut owners) = (Vec::new(), BTreeMap::new(), 0);
     while owners < GRANTS_MAX
         && let Some((number, demand)) = next(&mut lines)
@@ -292,7 +311,7 @@ fn share_out<'a>(
         if count < wanted
             && demand.limits(&left).all(|(left, _)| left >= 0)
             && demand.limits(&left).any(|(left, _)| left > 0)
-            && will_fit(snapshot, &demand, needed, left_later.clone(), now)
+            && demand.will_fit(needed, &mut left_later, &mut ending)
         {
             demand.take(&mut left, needed);
         }
@@ -303,19 +322,18 @@ fn share_out<'a>(
     grants
 }
 
-/// Whether so many pods of the demand fit once the pods have ended that are expected to end. A pod that will get no node is not among these.
-fn will_fit(snapshot: &Snapshot, demand: &Demand<'_>, count: usize, mut left: Vec<i128>, now: Time) -> bool {
-    let namespace = demand.owner.metadata().namespace.as_str();
+/// What each pod takes of the limits that is expected to end. A pod that will get no node is not among these.
+fn freed_by_ends(snapshot: &Snapshot, namespace: &str, now: Time) -> impl Iterator<Item = Vec<i128>> {
     let running = snapshot
         .ending_pods(namespace)
-        .filter(|pod| !backfill::is_overdue(snapshot, pod, now));
+        .filter(move |pod| !backfill::is_overdue(snapshot, pod, now));
     let backlog = snapshot.backlogs().get(namespace).into_iter();
     let waiting = backlog.flat_map(|it| {
         it.pods(BacklogPart::WithClass)
             .chain(it.pods(BacklogPart::WithoutClass))
     });
     let (mut batch, mut verdicts) = (None, BTreeMap::new());
-    let mut ending = running.chain(waiting.filter(|&pod| {
+    let starting = waiting.filter(move |&pod| {
         let verdict = verdicts.entry(gang::job_uid(pod).unwrap_or(&pod.metadata().uid));
         pod::ends_by_itself(pod)
             && *verdict.or_insert_with(|| {
@@ -323,14 +341,9 @@ fn will_fit(snapshot: &Snapshot, demand: &Demand<'_>, count: usize, mut left: Ve
                     .get_or_insert_with(|| Batch::new(snapshot, now))
                     .will_fit(pod)
             })
-    }));
-    while demand.fitting(&left) < count {
-        let Some(pod) = ending.next() else {
-            return false;
-        };
-        for (left, freed) in left.iter_mut().zip(snapshot.quota_taken_by(&pod.clone().into())) {
-            *left += freed;
-        }
-    }
-    true
+    });
+    running
+        .chain(starting)
+        .map(|pod| snapshot.quota_taken_by(&pod.clone().into()))
+        .fuse()
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bosun_core::kinds::job::gang;
 use bosun_core::kinds::pod::needs_node;
-use bosun_core::kinds::{node, persistent_volume, pod, pod_security};
+use bosun_core::kinds::{controller_of, node, persistent_volume, pod, pod_security};
 use bosun_core::state::{Change, Snapshot};
 use bosun_proto::batch_v1::Job;
 use bosun_proto::core_v1::{Namespace, Node, PersistentVolume, Pod};
@@ -25,6 +25,31 @@ pub fn keys(snapshot: &Snapshot) -> Vec<Key> {
 /// pods. Or, while pods with affinity or spread rules wait, the namespace in which a pod changed that these rules may
 /// refer to. Or the waiting pods of a namespace that may now run on other nodes. Or what [`of_storage`] says.
 pub fn touched_by(change: &Change, snapshot: &Snapshot) -> Vec<Key> {
+    let mut keys = of_object(change, snapshot);
+    if may_end_placeholder(change, snapshot) && anything_waits(snapshot) {
+        // It is not known on which node the room was kept.
+        keys.push(Key::new(Kind::Node, "", ""));
+    }
+    keys
+}
+
+/// Whether the replacement of a lost pod was created, is no longer wanted, or may be forbidden now.
+fn may_end_placeholder(change: &Change, snapshot: &Snapshot) -> bool {
+    match change.key.kind {
+        Kind::Pod if change.old.is_some() => false,
+        Kind::Pod => {
+            let owner = controller_of(change.object().metadata());
+            owner.is_some_and(|owner| snapshot.has_lost_pods(&owner.uid))
+        }
+        Kind::ResourceQuota if !change.changes_quota() => false,
+        Kind::ResourceQuota | Kind::LimitRange | Kind::Namespace | Kind::PriorityClass => {
+            !snapshot.losses(None).is_empty()
+        }
+        _ => change.may_cancel_replacements(),
+    }
+}
+
+fn of_object(change: &Change, snapshot: &Snapshot) -> Vec<Key> {
     let old = change.old.as_ref();
     let new = change.new.as_ref();
     let (old_pod, new_pod) = (old.and_then(Pod::from_object), new.and_then(Pod::from_object));
@@ -35,17 +60,6 @@ pub fn touched_by(change: &Change, snapshot: &Snapshot) -> Vec<Key> {
             pod,
             snapshot,
         );
-    }
-    if change.may_cancel_replacements() && anything_waits(snapshot) {
-        // It is not known on which nodes room was kept.
-        let own = snapshot
-            .open_pods_of(&change.object().metadata().uid)
-            .find(|pod| needs_node(pod));
-        return own
-            .map(|pod| pod.key())
-            .into_iter()
-            .chain([Key::new(Kind::Node, "", "")])
-            .collect();
     }
     if let (Some(old), Some(new)) = (old.and_then(Job::from_object), new.and_then(Job::from_object)) {
         return of_gang(old, new, snapshot);

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use bosun_proto::apps_v1::StatefulSet;
 use bosun_proto::core_v1::{Pod, PodTemplateSpec};
 use bosun_proto::{Key, Kind, Name, Object, Resource, Time, log};
 use imbl::{OrdMap, OrdSet};
@@ -13,7 +14,7 @@ use super::index::Uid;
 use super::snapshot::Snapshot;
 use super::wanted_pods::{QuotaClass, WantedPods};
 use super::write::version_of;
-use crate::kinds::{self, pod};
+use crate::kinds::{self, pod, stateful_set};
 
 /// The missing pods of an owner have at most this many different arrivals. Further pods share the last one.
 const ARRIVALS_MAX: usize = 16;
@@ -36,7 +37,7 @@ pub struct Shortfall<'a> {
     pub lost: usize,
     /// How many of these replacements are not created yet.
     pub unreplaced: usize,
-    /// How many of the unreplaced pods have ended, and so hold no room any more.
+    /// How many of the unreplaced pods have ended, and wait for no other pod of the owner.
     pub vacant: usize,
     /// Whether it waits for a quota.
     pub is_over_quota: bool,
@@ -81,6 +82,11 @@ impl Snapshot {
     /// What the owner with this uid lacks; `None` if it wants no pods and has none.
     pub fn shortfall(&self, uid: &str) -> Option<Shortfall<'_>> {
         self.shortfall_of(Uid::new(uid))
+    }
+
+    /// Whether the owner with this uid has lost pods.
+    pub fn has_lost_pods(&self, uid: &str) -> bool {
+        !self.index.missing.with_losses.is_empty() && self.shortfall(uid).is_some_and(|it| it.lost > 0)
     }
 
     /// The owners that have lost pods, in one namespace or in all.
@@ -128,6 +134,21 @@ impl Snapshot {
         self.losses(None).into_iter().map(to_wire).collect()
     }
 
+    /// Whether a pod is missing whose predecessors are all ready.
+    fn lacks_next_pod(&self, set: &StatefulSet) -> bool {
+        let metadata = set.metadata();
+        let names = stateful_set::ordinals(stateful_set::spec(set))
+            .map(|ordinal| stateful_set::identity::pod_name(&metadata.name, ordinal));
+        let mut pods = names.map(|name| {
+            self.find::<Pod>(&metadata.namespace, &name)
+                .filter(|pod| !pod::is_finished(pod))
+        });
+        matches!(
+            pods.find(|pod| !pod.is_some_and(|pod| pod::is_ready(pod))),
+            Some(None)
+        )
+    }
+
     fn shortfall_of(&self, uid: Uid) -> Option<Shortfall<'_>> {
         let entry = self.index.missing.owners.get(&uid)?;
         let owner = self.get(self.index.by_uid.get(&uid)?)?;
@@ -139,7 +160,12 @@ impl Snapshot {
             missing: entry.missing(),
             lost: entry.lost,
             unreplaced: entry.lost.saturating_sub(waiting),
-            vacant: entry.lost.saturating_sub(waiting + leaving),
+            vacant: match (entry.lost.saturating_sub(waiting + leaving), owner) {
+                (1.., Object::StatefulSet(set)) if stateful_set::is_ordered(stateful_set::spec(set)) => {
+                    usize::from(self.lacks_next_pod(set))
+                }
+                (vacant, _) => vacant,
+            },
             is_over_quota: entry.wanted.quota_class.is_some(),
         })
     }

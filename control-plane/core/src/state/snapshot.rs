@@ -82,7 +82,7 @@ impl Snapshot {
         self.version
     }
 
-    /// The time of the last command, for readers without a clock; 1970 in a state that was just read from disk.
+    /// The time of the last command, for readers without a clock; 1970 in a state that was just read from disk, so `apply` must not read it.
     pub fn time(&self) -> Time {
         self.time
     }

@@ -8,7 +8,7 @@ use bosun_proto::{Kind, Object};
 
 use super::history::Change;
 use crate::kinds::job::{self, Indexes, OVER_QUOTA, gang};
-use crate::kinds::{self, daemon_set, replica_set, stateful_set};
+use crate::kinds::{self, daemon_set, replica_set, resource_quota, stateful_set};
 
 /// The pods that an owner wants. The default stands for an owner that wants none, and for any other object.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -27,7 +27,7 @@ pub(super) struct QuotaClass {
     pub(super) kind: Kind,
     priority: (String, Option<i32>),
     has_deadline: bool,
-    has_affinity: bool,
+    names_other_namespaces: bool,
     resources: BTreeSet<String>,
 }
 
@@ -63,7 +63,9 @@ impl Change {
     /// Whether an owner wants fewer pods, so that room which was kept for its lost pods may be free.
     pub fn may_cancel_replacements(&self) -> bool {
         let old = WantedPods::of(self.old.as_ref());
-        old.replaces_first && WantedPods::of(self.new.as_ref()).count < old.count
+        let has_progressed = matches!((&self.old, &self.new), (Some(Object::Job(old)), Some(Object::Job(new)))
+            if job::status(old).succeeded < job::status(new).succeeded);
+        old.replaces_first && !has_progressed && WantedPods::of(self.new.as_ref()).count < old.count
     }
 }
 
@@ -122,7 +124,7 @@ fn quota_class(object: &Object) -> Option<Arc<QuotaClass>> {
         kind: object.kind(),
         priority: (spec.priority_class_name.clone(), spec.priority),
         has_deadline: spec.active_deadline_seconds.is_some(),
-        has_affinity: spec.affinity.is_some(),
+        names_other_namespaces: resource_quota::names_other_namespaces(spec),
         resources: amounts
             .filter(|(_, amount)| amount.milli() > 0)
             .map(|(name, _)| name.clone())

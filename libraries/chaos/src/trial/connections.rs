@@ -87,7 +87,7 @@ pub(super) fn note(history: &mut History, round: &[(Target, Connection)]) {
                 match result {
                     Connection::Accepted => accepted += 1,
                     Connection::Failed(why) => {
-                        problems.push(format!("port {} of {}: {why}", target.address.port(), target.pod))
+                        problems.push(format!("port {} of {}: {why}", target.address.port(), target.pod));
                     }
                     Connection::NotTried(why) => seen.connections.not_tried = Some(why.clone()),
                 }

@@ -11,12 +11,15 @@ use bosun_proto::scalars::Time;
 
 use super::Batch;
 use super::outlook::Planned;
+use crate::filters;
 use crate::node_info::NodeInfo;
 
 /// The end of a pod without a deadline.
 const NEVER: i64 = i64::MAX;
 /// A pod without a deadline that has run for this long is not expected to end. Reserved room beside it could stay idle for ever.
 const EXPECTED_SECONDS_MAX: i64 = 86_400;
+/// The default grace period. Running pods may take it after their deadlines too, so only a longer one delays a reservation.
+const USUAL_GRACE_SECONDS: i64 = 30;
 
 /// The idle room on a reserved node.
 pub(super) struct Gap {
@@ -75,7 +78,9 @@ impl Batch<'_> {
         if self.gaps.is_empty() || !pod::ends_by_itself(pod) {
             NEVER
         } else {
+            let grace = pod::spec(pod).termination_grace_period_seconds.unwrap_or(0);
             deadline(self.snapshot, pod, self.now)
+                .saturating_add(grace.max(USUAL_GRACE_SECONDS) - USUAL_GRACE_SECONDS)
         }
     }
 
@@ -90,6 +95,7 @@ impl Batch<'_> {
             let fits = taken == *node_info.used()
                 && taken.leaves_room(node_info.allocatable, &requirements.requests)
                 && gap.admits(node_info, &requirements.requests, end)
+                && filters::has_free_ports(requirements, node_info)
                 && self.suits_but_for_room(group, *node_index);
             fits.then_some(*node_index)
         })

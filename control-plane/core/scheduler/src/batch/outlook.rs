@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bosun_core::kinds::job::gang;
+use bosun_core::kinds::pod;
 use bosun_core::resource_amounts::{NO_AMOUNTS, ResourceAmounts};
 use bosun_proto::Resource;
 use bosun_proto::core_v1::Pod;
 
 use super::trial::Assignment;
 use super::{Batch, backfill, explain_topology, hash, start};
-use crate::filters;
+use crate::preemption::wants_a_port_of;
 
 /// The requests of the pods of a trial, by node index.
 pub(super) type Planned = BTreeMap<usize, ResourceAmounts>;
@@ -82,11 +83,22 @@ impl<'a> Batch<'a> {
     /// Whether a pod of the group can run on the node once the pods there have ended that end by themselves.
     pub(super) fn will_have_room(&self, group: usize, node_index: usize, planned: &Planned) -> bool {
         let mut staying = planned.get(&node_index).cloned().unwrap_or_default();
-        if !self.fits_beside(group, node_index, staying.clone()) {
+        let (ports, node_info) = (
+            &self.groups[group].requirements.host_ports,
+            &self.node_infos[node_index],
+        );
+        let collides_with_gang = !staying.is_empty() && ports.iter().any(|port| port.is_on(node_info.node));
+        if collides_with_gang || !self.fits_beside(group, node_index, staying.clone()) {
             return false;
         }
-        for held in self.node_infos[node_index].running_pods() {
-            if backfill::is_overdue(self.snapshot, held.pod, self.now) {
+        for held in node_info.running_pods() {
+            let is_overdue = backfill::is_overdue(self.snapshot, held.pod, self.now);
+            if (is_overdue || !pod::ends_by_itself(held.pod))
+                && wants_a_port_of(ports, held.pod, node_info.node)
+            {
+                return false;
+            }
+            if is_overdue {
                 staying.add(&held.holds);
             }
         }
@@ -102,14 +114,13 @@ impl<'a> Batch<'a> {
             && self.suits_but_for_room(group, node_index)
     }
 
-    /// Whether only the requests of other pods can keep a pod of the group off the node.
+    /// Whether only the requests and ports of other pods can keep a pod of the group off the node.
     pub(super) fn suits_but_for_room(&self, group: usize, node_index: usize) -> bool {
         let (group, node_info) = (&self.groups[group], &self.node_infos[node_index]);
         group
             .fits
             .binary_search_by_key(&node_index, |fit| fit.node_index)
             .is_ok()
-            && filters::has_free_ports(&group.requirements, node_info)
             && explain_topology(&self.anti_affinity, group, node_info).is_none()
     }
 }

@@ -8,7 +8,7 @@ use bosun_core::kinds::pod;
 use bosun_core::kinds::stateful_set::{self, identity};
 use bosun_core::state::{Shortfall, Snapshot};
 use bosun_proto::core_v1::Pod;
-use bosun_proto::{Object, Time};
+use bosun_proto::{Kind, Object, Time};
 
 use super::Batch;
 use super::trial::Assignment;
@@ -33,11 +33,13 @@ fn of_owner(snapshot: &Snapshot, loss: &Shortfall<'_>) -> Option<Vec<Arc<Pod>>> 
         Time::default(),
     ));
     let room = snapshot.quota_room(&sample.clone().into());
-    if room.is_some_and(|room| room.count == 0) || !pod::needs_node(&sample) {
+    let count = room.map_or(loss.vacant, |room| room.count.min(loss.vacant));
+    let is_part_of_gang = loss.owner.kind() == Kind::Job && count < loss.vacant;
+    if is_part_of_gang || !pod::needs_node(&sample) {
         return None;
     }
     let Object::StatefulSet(set) = loss.owner else {
-        return Some(vec![sample; loss.vacant]);
+        return Some(vec![sample; count]);
     };
     // The claims of each pod decide on which node it needs the room.
     let spec = stateful_set::spec(set);
@@ -55,7 +57,7 @@ fn of_owner(snapshot: &Snapshot, loss: &Shortfall<'_>) -> Option<Vec<Arc<Pod>>> 
         );
         Arc::new(pod)
     };
-    Some(vacant.take(loss.vacant).map(with_claims).collect())
+    Some(vacant.take(count).map(with_claims).collect())
 }
 
 impl<'a> Batch<'a> {

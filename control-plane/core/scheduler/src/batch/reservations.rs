@@ -68,19 +68,20 @@ impl<'a> Batch<'a> {
     }
 
     /// Whether the pods behind this one in its namespace can neither reserve room, nor start on the nodes that have changed. So the end of a pod
-    /// costs the same however many wait.
+    /// costs the same however many wait. An unknown node stands for any.
     pub(crate) fn is_rest_futile<'n>(
         &mut self,
         pod: &'a Pod,
-        changed: impl Iterator<Item = &'n str>,
+        changed: impl IntoIterator<Item = &'n str>,
     ) -> bool {
         let backlog = self.snapshot.backlogs().get(pod.metadata().namespace.as_str());
         let least = backlog.map(Backlog::least_requests).unwrap_or_default();
         self.standings.of(pod) == Standing::ORDINARY
             && !self.is_oldest(pod)
-            && !changed
-                .filter_map(|node| node_info::find(&self.node_infos, node))
-                .any(|node_index| self.may_take(node_index, &least))
+            && changed.into_iter().all(|node| {
+                node_info::find(&self.node_infos, node)
+                    .is_some_and(|node_index| !self.may_take(node_index, &least))
+            })
     }
 
     /// Notes that a pod has a reservation, or has got a node and will end.

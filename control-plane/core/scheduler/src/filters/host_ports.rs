@@ -19,7 +19,7 @@ pub(super) fn explain(requirements: &PodRequirements<'_>, node_info: &NodeInfo<'
     }))
 }
 
-/// The first of the pod's ports that another pod has on the node.
+/// The first of the pod's ports that another pod has, or has reserved, on the node.
 pub(crate) fn taken_port<'a>(
     requirements: &PodRequirements<'a>,
     node_info: &NodeInfo<'_>,
@@ -32,8 +32,7 @@ pub(crate) fn taken_port<'a>(
     wanted
         .find(|port| {
             node_info
-                .host_ports()
-                .iter()
+                .ports_unavailable_to(requirements)
                 .any(|taken| taken.collides_with(port))
         })
         .copied()

@@ -65,7 +65,8 @@ fn is_in(object: &Object, scope: &str, operator: &str, values: &[String]) -> boo
     }
 }
 
-fn names_other_namespaces(spec: &PodSpec) -> bool {
+/// Whether pods with this spec are in the scope CrossNamespacePodAffinity.
+pub(crate) fn names_other_namespaces(spec: &PodSpec) -> bool {
     let Some(affinity) = &spec.affinity else {
         return false;
     };

@@ -344,3 +344,14 @@ fn the_end_of_a_pod_reads_the_whole_queue_only_if_it_leaves_room() {
     end(&mut fixture, "a/cpu", 1);
     assert_eq!(counts(&fixture, ["a/last"]), [1]);
 }
+
+#[test]
+fn a_host_port_is_reserved_too() {
+    let port = "initContainers: [{name: i, image: x, restartPolicy: Always, ports: [{containerPort: 80, hostPort: 80}]}]";
+    let mut fixture = cluster(&["4"]);
+    serve(&mut fixture, "ReplicaSet", "a/web", "cpu: 1", "");
+    submit_with(&mut fixture, "b/many", 3, "", ("", port));
+    submit_with(&mut fixture, "a/x", 1, "", ("", port));
+    end(&mut fixture, "b/many", 1);
+    assert_eq!(counts(&fixture, ["a/x"]), [1]);
+}

@@ -49,4 +49,7 @@ fn modes_owners_and_links_are_those_of_cp() {
             assert_eq!(shell(LISTING), expected, "{line}");
         }
     }
+    cluster
+        .bosun(&format!("cp p:/proc/version {here}"))
+        .refused(&["size"]);
 }

@@ -62,6 +62,7 @@ impl Container<'_> {
             }
             Direction::Download => {
                 ensure!(!name.is_empty(), "the container has no folder {remote}");
+                self.check_size(&remote).await?;
                 // -h follows a link such as `latest`.
                 let words = ["tar", "-chf", "-", "-C", parent, &format!("./{name}")];
                 self.download(&words, name, &archive::target(transfer.local, name)?)
@@ -73,6 +74,17 @@ impl Container<'_> {
             }
             Direction::Upload => self.upload(transfer.local, &remote).await,
         }
+    }
+
+    /// Refuses a file that has content but reports no size, as those of /proc do. tar would send it empty.
+    async fn check_size(&self, path: &str) -> Result<()> {
+        let script = r#"[ -f "$0" ] && [ ! -s "$0" ] && grep -q '' "$0" && [ ! -s "$0" ]"#;
+        let exit = self.run(&["sh", "-c", script, path], None).await;
+        ensure!(
+            !exit.is_ok_and(|exit| exit.is_success),
+            "cannot copy {path}, because it does not report its size; use `bosun exec POD -- cat {path}`"
+        );
+        Ok(())
     }
 
     /// Moves `member` of the archive that a command prints to `target`, after the command has succeeded.

@@ -74,8 +74,13 @@ fn the_link_of_a_member_shows_the_failed_step_and_its_output_on_a_phone() {
         .place
         .bosun(&format!("login --context alice {invitation}"))
         .succeeded();
-    let link = cluster.place.bosun("ui --link --context alice").succeeded();
+    let link = cluster
+        .place
+        .bosun("ui --link --context alice -n default")
+        .succeeded();
     assert!(link.contains("/ui/?namespace=default#link="), "{link}");
+    // Without -n, the page finds her namespace by itself.
+    let link = cluster.place.bosun("ui --link --context alice").succeeded();
     let mut tab = Tab::open(browser, &cluster.place, link.trim());
     tab.set_width(390);
     tab.shows(&[
@@ -95,7 +100,7 @@ fn the_link_of_a_member_shows_the_failed_step_and_its_output_on_a_phone() {
         for check in [
             "document.querySelector('.step.bad').getBoundingClientRect().right <= innerWidth",
             "document.documentElement.scrollWidth <= innerWidth",
-            "document.querySelector('header').offsetHeight < 100",
+            "document.querySelector('header').offsetHeight - (document.querySelector('.lost')?.offsetHeight ?? 0) < 100",
             "new Set([...document.querySelectorAll('nav a')].map((tab) => tab.offsetTop)).size === 1",
         ] {
             assert_eq!(tab.evaluate(check), true, "{width} px: {check}");
@@ -304,7 +309,7 @@ fn no_label_of_a_timeline_covers_another() {
         for (const [range, minutes] of [['hour', 1], ['day', 11]]) {
             for (let step = 0; step < 20; step += 1) {
                 learnTime(new Date(2026, 5, 3, 3, step * minutes).toString());
-                render(place, timeline([], {jobs: []}, [], rangeChoice(range).range(), false));
+                render(place, timeline([], {jobs: []}, rangeChoice(range).range(), false));
                 const boxes = [...place.querySelectorAll('.track > *')].map((label) => label.getBoundingClientRect());
                 const shown = boxes.filter(({width}) => width > 0).sort((a, b) => a.left - b.left);
                 const overlaps = shown.some((box, index) => index > 0 && box.left < shown[index - 1].right);

@@ -35,19 +35,22 @@ async function lastLines({namespace, pod, container}, lines) {
   return text.split('\n').filter(Boolean).map((line) => readLine(line, '').pieces.map((piece) => piece.text).join(''));
 }
 
+/** A second request would be refused as well. */
+const isRefusal = (error) => error instanceof ApiError && error.code >= 400 && error.code < 500;
+
 const outputs = new Map();
 
 /** The last lines of the container that has failed. Mostly they say why. */
 export function lastOutput(source) {
   const key = JSON.stringify(source);
-  return h('pre', {
-    key,
-    class: 'output',
-    mount: (element) => {
-      if (!outputs.has(key)) outputs.set(key, lastLines(source, LAST_LINES));
-      outputs.get(key).then((lines) => (element.textContent = lines.join('\n')), () => outputs.delete(key));
-    }
-  });
+  const mount = (element) => {
+    if (!outputs.has(key)) outputs.set(key, lastLines(source, LAST_LINES));
+    outputs.get(key).then((lines) => (element.textContent = lines.join('\n')), (error) => {
+      outputs.delete(key);
+      if (!isRefusal(error)) setTimeout(() => element.isConnected && mount(element), RETRY_PAUSE);
+    });
+  };
+  return h('pre', {key, class: 'output', mount});
 }
 
 class LogView {
@@ -102,8 +105,7 @@ class LogView {
         if (this.end.signal.aborted) return;
         this.status = error.message;
         this.drawTools();
-        // A refusal stays one.
-        if (error instanceof ApiError && error.code >= 400 && error.code < 500) return;
+        if (isRefusal(error)) return;
         await new Promise((resolve) => setTimeout(resolve, RETRY_PAUSE));
       }
     }

@@ -105,6 +105,10 @@ pub(super) fn prepare_single_job(snapshot: &Snapshot, object: &mut Object) -> Op
     }
     let name = &owner.metadata().name;
     if Membership::of(snapshot, owner).pipeline().is_some() {
+        // The retry of a run chooses its indexes itself. The client's list is empty, and so invalid, if only the result has failed.
+        if retried.is_some_and(|job| step::run_of(job.metadata()).is_some()) {
+            metadata.annotations.remove(job::ONLY_INDEXES_ANNOTATION);
+        }
         return Some(format!(
             "the Job runs one step of a pipeline by itself; `bosun trigger cronjob/{name}` runs all steps"
         ));

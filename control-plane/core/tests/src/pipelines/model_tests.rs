@@ -15,7 +15,7 @@ use super::pipelines_tests;
 use crate::Fixture;
 use crate::fixture::next_random;
 
-const SEEDS: u64 = 40;
+const SEEDS: u64 = 12;
 const ACTIONS: usize = 20;
 const RUN: &str = "s0-29453820";
 

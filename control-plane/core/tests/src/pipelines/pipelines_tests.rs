@@ -461,3 +461,27 @@ fn a_job_that_ignores_the_concurrency_policy_gets_a_warning() {
         .unwrap();
     assert!(admitted.warnings.concat().contains("concurrencyPolicy Forbid"));
 }
+
+#[test]
+fn a_cleanup_waits_for_the_pod_of_a_deleted_step_and_raises_no_alarm() {
+    let mut fixture = chain("", "");
+    for (name, after) in [
+        ("c", "b=finished"),
+        ("rollback", "c=failed"),
+        ("alarm", "rollback=failed"),
+    ] {
+        fixture.apply(&step(name, after, "", "", ""));
+    }
+    fixture.advance(HOUR);
+    delete(&mut fixture, Kind::Job, "a-29453820");
+    check(
+        &fixture,
+        &["1 Running, failed: b; deleted: a; waiting: c, rollback, alarm"],
+    );
+    fixture.stop_ending();
+    end_steps(&mut fixture, "c", 1, 0);
+    check(
+        &fixture,
+        &["1 Stopped, failed: b; deleted: a; skipped: rollback, alarm"],
+    );
+}

@@ -73,7 +73,7 @@ fn a_daemon_is_ended_with_an_event_or_with_its_pod() {
 
     cluster.ok("create job stopped --from=cronjob/tab-setsid");
     let pod = cluster.wait_pod_of("stopped");
-    cluster.wait_line(&pod, "root");
+    cluster.wait_line(&pod, ":");
     cluster.ok(&format!("delete pod {pod} --grace-period 3000"));
 }
 

@@ -11,7 +11,7 @@ use crate::ordinary_user::start_without_root;
 use crate::program::{Program, TestDirectory, text};
 
 /// Its faults are short.
-const SEED: u64 = 2081;
+const SEED: u64 = 26_812;
 const SLEEP: &str = "exec sleep 300";
 /// Works until it is killed, and succeeds at the second attempt. `$MARK` outlives pods, as a database would.
 const WORK: &str = "mkdir $MARK && exec sleep 300; true";
@@ -24,22 +24,22 @@ fn broken_applications_break_and_their_sound_twins_hold() {
     let _running = super::RUNNING.lock();
     let _own_ports = bosun_local_cluster::Network::make().expect("a network namespace");
     let _other_program = std::net::TcpListener::bind("0.0.0.0:8100").expect("a free port");
-    let (mut nodes, mut leader) = (Table::new(), Table::new());
-    workloads(&mut nodes, &mut leader);
-    jobs(&mut nodes, &mut leader);
-    services(&mut nodes, &mut leader);
-    cron_jobs(&mut leader);
+    let (mut nodes, mut outage) = (Table::new(), Table::new());
+    workloads(&mut nodes, &mut outage);
+    jobs(&mut nodes, &mut outage);
+    services(&mut nodes, &mut outage);
+    cron_jobs(&mut nodes, &mut outage);
     let trials = [
         nodes.start("kill-node --settle 20s"),
-        leader.start("kill-leader --settle 15s"),
+        outage.start("stop-servers --settle 15s"),
     ];
-    for (table, output) in [&nodes, &leader].into_iter().zip(trials.map(Program::end)) {
+    for (table, output) in [&nodes, &outage].into_iter().zip(trials.map(Program::end)) {
         assert_eq!(output.code, Some(1), "{output:#?}");
         assert_eq!(table.unmet(&output.stdout), [""; 0], "{}", output.stdout);
     }
 }
 
-fn workloads(nodes: &mut Table, leader: &mut Table) {
+fn workloads(nodes: &mut Table, outage: &mut Table) {
     let locks = "mkdir $MARK || { echo stale lock; exit 3; }; exec sleep 300";
     nodes.add(server("lock", locks), "broken", "stale lock");
     nodes.add(
@@ -52,7 +52,7 @@ fn workloads(nodes: &mut Table, leader: &mut Table) {
     nodes.add(server("bare-ok", SLEEP), "held", "not ready for");
 
     let setting = server("setting", "[ $URL ] || { echo no URL; exit 2; }; exec sleep 300");
-    leader.add(setting.clone(), "broken", "code 2: \"no URL\"");
+    outage.add(setting.clone(), "broken", "code 2: \"no URL\"");
     nodes.add(
         with(setting, CONTAINER, "env", json!([{"name": "URL", "value": "x"}])),
         "held",
@@ -106,13 +106,13 @@ fn workloads(nodes: &mut Table, leader: &mut Table) {
             "CreateContainerConfigError",
         ),
     ] {
-        leader.add(with(server(name, SLEEP), path, field, wrong), "broken", reason);
+        outage.add(with(server(name, SLEEP), path, field, wrong), "broken", reason);
         nodes.add(with(server(name, SLEEP), path, field, right), "held", "");
     }
-    leader.add(server("not-hit", SLEEP), "untested", "add a fault of a node");
+    outage.add(server("not-hit", SLEEP), "untested", "add a fault of a node");
 }
 
-fn jobs(nodes: &mut Table, leader: &mut Table) {
+fn jobs(nodes: &mut Table, outage: &mut Table) {
     let retrying = |name| with(job(name, WORK), "spec", "backoffLimit", json!(6));
     nodes.add(job("once", WORK), "broken", "backoffLimit of 0");
     nodes.add(retrying("once-ok"), "held", "pods lost: 1");
@@ -133,7 +133,7 @@ fn jobs(nodes: &mut Table, leader: &mut Table) {
             json!(seconds),
         )
     };
-    leader.add(deadline(1), "broken", "DeadlineExceeded");
+    outage.add(deadline(1), "broken", "DeadlineExceeded");
     nodes.add(deadline(600), "held", "");
 
     let after = |name, earlier| {
@@ -144,25 +144,25 @@ fn jobs(nodes: &mut Table, leader: &mut Table) {
             json!({"bosun.dev/after": earlier}),
         )
     };
-    leader.add(after("step", "typo"), "broken", "not finished");
+    outage.add(after("step", "typo"), "broken", "not finished");
     nodes.add(after("step", "once-ok"), "held", "pods lost: 1");
 }
 
-fn services(nodes: &mut Table, leader: &mut Table) {
+fn services(nodes: &mut Table, outage: &mut Table) {
     let web = |name, address| {
         let script = format!("mkdir -p $MARK; exec busybox httpd -f -h $MARK -p {address}");
         let variable = json!([{"name": "IP", "valueFrom": {"fieldRef": {"fieldPath": "status.podIP"}}}]);
         with(server(name, &script), CONTAINER, "env", variable)
     };
-    leader.add(web("web", "$IP:8001"), "untested", "");
-    leader.add(web("local", "127.0.0.1:8002"), "untested", "");
+    outage.add(web("web", "$IP:8001"), "untested", "");
+    outage.add(web("local", "127.0.0.1:8002"), "untested", "");
     nodes.add(web("web", "$IP:8003"), "held", "");
     for (name, app, target, reason) in [
         ("selector", "typo", 8001, "compare its selector"),
         ("target", "web", 8009, "port 8009 of pod/web-"),
         ("address", "local", 8002, "connection refused"),
     ] {
-        leader.add(service(name, app, target), "broken", reason);
+        outage.add(service(name, app, target), "broken", reason);
         nodes.add(
             service(name, "web", 8003),
             "held",
@@ -184,26 +184,35 @@ fn services(nodes: &mut Table, leader: &mut Table) {
     nodes.add(service("deaf-ok", "deaf-ok", 8005), "held", "");
 
     nodes.add(service("taken", "web", 8100), "untested", "another program");
-    leader.add(
+    outage.add(
         with(web("ports", "8006"), "spec", "replicas", json!(2)),
         "broken",
         "share the machine's ports",
     );
 }
 
-fn cron_jobs(leader: &mut Table) {
-    let cron = |name, script| cron_job(name, "@every 10s", script);
+fn cron_jobs(nodes: &mut Table, outage: &mut Table) {
+    // The outage is longer than the interval, so it hits each of them.
+    let catch_up = json!({"bosun.dev/catch-up": "all"});
+    let cron = |name, script| {
+        with(
+            cron_job(name, "@every 10s", script),
+            "metadata",
+            "annotations",
+            catch_up.clone(),
+        )
+    };
     let replacing = |name, script| with(cron(name, script), "spec", "concurrencyPolicy", json!("Replace"));
-    leader.add(cron("fails", "false"), "broken", "did not complete");
-    leader.add(cron("fails-ok", "true"), "held", "each once");
-    leader.add(replacing("hangs", SLEEP), "broken", "no run has completed");
-    leader.add(
+    outage.add(cron("fails", "false"), "broken", "did not complete");
+    outage.add(cron("fails-ok", "true"), "held", "each once");
+    outage.add(replacing("hangs", SLEEP), "broken", "no run has completed");
+    outage.add(
         replacing("hangs-ok", WORK),
         "held",
         "replaced by concurrencyPolicy",
     );
     let after = json!({"annotations": {"bosun.dev/after": "fails-ok=failed"}});
-    leader.add(
+    outage.add(
         with(cron("alert", "true"), "spec.jobTemplate", "metadata", after),
         "untested",
         "skipped",

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bosun_core::kinds::{pod, service};
-use bosun_proto::core_v1::Service;
+use bosun_proto::core_v1::{Pod, Service};
 use bosun_proto::{Kind, Object, Resource as _, Time, node_loss};
 
 use super::choices::Choice;
@@ -39,9 +39,28 @@ pub(super) fn exposed(history: &History, choice: Choice, node: &str) -> Vec<(Str
 /// The faults that have put a subject at risk.
 pub(super) fn hits<'a>(history: &'a History, subject: &'a Seen) -> impl Iterator<Item = &'a Strike> {
     history.faults.iter().filter(move |strike| {
-        strike.exposed.iter().any(|(_, uid)| uid == subject.uid())
+        strike
+            .exposed
+            .iter()
+            .any(|(pod, uid)| uid == subject.uid() && !has_escaped(&history.objects[pod], strike))
             || (strike.choice.hits_servers() && is_due(history, subject, strike.wall.0, strike.wall.1))
     })
+}
+
+/// Whether a pod has succeeded at its first attempt before the fault was over, for example just before its node lost power.
+fn has_escaped(seen: &Seen, strike: &Strike) -> bool {
+    seen.has_succeeded()
+        && seen.alive.map(|(_, to)| to) < strike.span.to
+        && Pod::from_object(&seen.object)
+            .is_some_and(|pod| pod::container_statuses(pod).all(|container| container.restart_count == 0))
+}
+
+/// How many subjects some fault has hit.
+pub(super) fn subjects_hit(history: &History) -> usize {
+    history
+        .subjects()
+        .filter(|seen| hits(history, seen).next().is_some())
+        .count()
 }
 
 /// The indexes of the nodes where a fault would hit the most of the wanted subjects. Jobs count first, because they end.

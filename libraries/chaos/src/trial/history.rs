@@ -175,10 +175,6 @@ impl History {
     pub(super) fn end_fault(&mut self) {
         if let Some(strike) = self.faults.last_mut() {
             (strike.span.to, strike.wall.1) = (Some(self.now), self.wall);
-            // A node reports nothing during its fault, so such a pod had ended just before.
-            strike
-                .exposed
-                .retain(|(pod, _)| !self.objects[pod].has_succeeded());
         }
     }
 

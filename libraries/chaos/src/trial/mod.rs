@@ -194,13 +194,21 @@ impl Trial {
 
     /// Waits for the Jobs and due times that no fault has hit because they come later, and makes a fault for each.
     async fn strike_late_jobs(&self, cluster: &mut Cluster, plan: &Plan, faults: &mut Faults) -> Result<()> {
-        let (begun, nodes) = (Instant::now(), names(&cluster.nodes));
+        let (mut progress_at, mut hit_max, nodes) = (Instant::now(), 0, names(&cluster.nodes));
         let since = self.history.now().wall;
-        while begun.elapsed() < plan.settle && aim::expects_chance(&self.history.now(), &plan.faults, since) {
+        // A program that keeps creating Jobs must not prolong the trial for ever.
+        let subjects = self.history.now().subjects().count();
+        while progress_at.elapsed() < plan.settle
+            && aim::expects_chance(&self.history.now(), &plan.faults, since)
+        {
             let chance = aim::chance(&self.history.now(), &plan.faults, &nodes);
             match chance {
                 Some(choice) => self.strike(cluster, faults, choice).await?,
                 None => sleep(SAMPLE_INTERVAL).await,
+            }
+            let hit = aim::subjects_hit(&self.history.now());
+            if hit > hit_max && hit <= subjects {
+                (progress_at, hit_max) = (Instant::now(), hit);
             }
         }
         Ok(())

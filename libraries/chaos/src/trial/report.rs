@@ -157,9 +157,7 @@ impl Report {
             held: true,
             status: Status::Untested,
             command: String::new(),
-            has_hit: history
-                .subjects()
-                .any(|seen| aim::hits(history, seen).next().is_some()),
+            has_hit: aim::subjects_hit(history) > 0,
             seed,
             seconds: history.now,
             findings: Vec::new(),

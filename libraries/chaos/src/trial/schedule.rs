@@ -10,10 +10,17 @@ use super::history::{History, Seen};
 /// The due times of a CronJob, from its creation on, whose Jobs should have started by `end`.
 pub(super) fn due_times(history: &History, cron_job: &CronJob, end: Time) -> Vec<Time> {
     let steps = steps(history, cron_job);
+    // `@every` counts from the creation of the first step.
+    let first = steps.iter().copied().min_by_key(|&step| {
+        (
+            steps.iter().any(|other| follows(step, other)),
+            &step.metadata().name,
+        )
+    });
     let (Ok(schedule), Ok(zone), Some(created), false) = (
         cron_job::schedule(cron_job),
         TimeZones::default().find(cron_job::spec(cron_job).time_zone.as_deref()),
-        cron_job.metadata().creation_timestamp,
+        first.unwrap_or(cron_job).metadata().creation_timestamp,
         steps
             .iter()
             .any(|step| cron_job::spec(step).suspend == Some(true)),
@@ -29,6 +36,7 @@ pub(super) fn due_times(history: &History, cron_job: &CronJob, end: Time) -> Vec
         .skip(1)
         .map(Time::from)
         .take_while(|time| *time <= end)
+        .filter(|time| Some(*time) > cron_job.metadata().creation_timestamp)
         .collect()
 }
 
@@ -40,11 +48,6 @@ pub(super) fn is_due(history: &History, seen: &Seen, from: Time, to: Time) -> bo
 
 /// The CronJob, and the other steps of its pipeline. The settings of one step hold for all.
 pub(super) fn steps<'a>(history: &'a History, cron_job: &'a CronJob) -> Vec<&'a CronJob> {
-    let follows = |later: &CronJob, earlier: &CronJob| {
-        cron_job::predecessors(later)
-            .iter()
-            .any(|named| named.job == earlier.metadata().name)
-    };
     let (mut steps, mut next) = (vec![cron_job], 0);
     while let Some(step) = steps.get(next).copied() {
         for other in history
@@ -64,6 +67,14 @@ pub(super) fn steps<'a>(history: &'a History, cron_job: &'a CronJob) -> Vec<&'a 
         next += 1;
     }
     steps
+}
+
+/// A step with another schedule is not part of the pipeline.
+fn follows(later: &CronJob, earlier: &CronJob) -> bool {
+    cron_job::spec(later).schedule == cron_job::spec(earlier).schedule
+        && cron_job::predecessors(later)
+            .iter()
+            .any(|named| named.job == earlier.metadata().name)
 }
 
 /// When the Job of a CronJob was due.

@@ -35,7 +35,9 @@ fn show(history: &mut History, kind: &str, name: &str, owner: Option<(&str, &str
     (rest["apiVersion"], rest["kind"]) = (group.into(), kind.into());
     let metadata = &mut rest["metadata"];
     (metadata["name"], metadata["uid"]) = (name.into(), name.into());
-    metadata["creationTimestamp"] = "2027-01-01T00:00:30Z".into();
+    if metadata["creationTimestamp"].is_null() {
+        metadata["creationTimestamp"] = "2027-01-01T00:00:30Z".into();
+    }
     if let Some((kind, uid)) = owner {
         metadata["ownerReferences"] =
             json!([{"apiVersion": "batch/v1", "kind": kind, "name": uid, "uid": uid, "controller": true}]);
@@ -479,5 +481,35 @@ fn the_settings_of_one_step_explain_the_missing_runs_of_another() {
         show(history, "Job", "j", Some(("CronJob", "b")), job);
         strike(history, Fault::KillLeader);
         check(history, &[], "cronjob/b", status, text);
+    }
+}
+
+#[test]
+fn a_fault_of_the_leader_is_aimed_at_the_due_time_of_the_first_step() {
+    let history = &mut history();
+    show(
+        history,
+        "CronJob",
+        "first",
+        None,
+        json!({"spec": {"schedule": "@every 20s"}}),
+    );
+    let spec = json!({"schedule": "@every 20s", "jobTemplate": {"metadata": {"annotations": {"bosun.dev/after": "first"}}}});
+    show(
+        history,
+        "CronJob",
+        "after",
+        None,
+        json!({"metadata": {"creationTimestamp": "2027-01-01T00:00:35Z"}, "spec": spec}),
+    );
+    let (choices, since) = (
+        [Choice::of(Fault::KillLeader)],
+        "2027-01-01T00:00:40Z".parse::<Time>().unwrap(),
+    );
+    history.wall = since;
+    assert!(aim::expects_chance(history, &choices, since));
+    for second in 0..20 {
+        history.wall = since.plus_seconds(second);
+        assert_eq!(aim::chance(history, &choices, &[]).is_some(), second == 8);
     }
 }

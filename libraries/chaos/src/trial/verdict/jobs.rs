@@ -125,8 +125,8 @@ pub(super) fn of_cron_job(
     }
     for time in &started {
         let count = judged().filter(|(other, _)| other == time).count();
-        // With jitter, a Job may exist for a time after the last one that has to have started.
-        if count > 1 || (!due.contains(time) && Some(time) < due.last()) {
+        // Jitter, and steps that are created late, allow Jobs beyond both ends.
+        if count > 1 || (!due.contains(time) && (due.first()..due.last()).contains(&Some(time))) {
             problems.push(format!("{} for {time}", counted(count, "Job")));
         }
     }

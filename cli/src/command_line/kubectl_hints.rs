@@ -153,8 +153,8 @@ const OPTIONS: &[(&str, &str, &str)] = &[
     ),
     (
         "run",
-        "-i",
-        "`bosun run` passes no input on; `kubectl run` works with Bosun: see `bosun kubeconfig`",
+        "-t",
+        "`bosun run -i` passes input on, but has no terminal; `kubectl run` works with Bosun: see `bosun kubeconfig`",
     ),
     (
         "",

@@ -79,6 +79,8 @@ pub(crate) struct Batch<'a> {
     oldest_served: BTreeMap<&'a str, i64>,
     /// The requests of the assigned pods that never end, by node index.
     lasting: BTreeMap<usize, ResourceAmounts>,
+    /// For a node on which a pod has started: the other node that the pod had reserved. Both by index.
+    vacated: BTreeMap<usize, usize>,
     /// By node index.
     gaps: BTreeMap<usize, Gap>,
     /// The plans that write or note something.
@@ -116,6 +118,7 @@ impl<'a> Batch<'a> {
             reserving: BTreeMap::new(),
             oldest_served: BTreeMap::new(),
             lasting: BTreeMap::new(),
+            vacated: BTreeMap::new(),
             gaps: BTreeMap::new(),
             decisions: Vec::new(),
             requeue_at: BTreeMap::new(),
@@ -148,16 +151,7 @@ impl<'a> Batch<'a> {
             Some(GangState::Starting) => self.requeue(asked_by, self.now),
             Some(GangState::Waiting) => {}
         }
-        if !pod::ends_by_itself(pod) {
-            for (pod, node_index) in &self.placed[before..] {
-                self.lasting
-                    .entry(*node_index)
-                    .or_default()
-                    .add(&ResourceAmounts::of_pod(pod::spec(pod)));
-            }
-        } else if self.placed.len() > before {
-            self.note_served(pod);
-        }
+        (before..self.placed.len()).for_each(|number| self.note_start(self.placed[number]));
         self.placed.len() - before
     }
 

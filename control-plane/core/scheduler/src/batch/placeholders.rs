@@ -11,6 +11,7 @@ use bosun_proto::core_v1::Pod;
 use bosun_proto::{Kind, Object, Time};
 
 use super::Batch;
+use super::outlook::Planned;
 use super::trial::Assignment;
 use crate::standing::Standing;
 
@@ -61,12 +62,19 @@ fn of_owner(snapshot: &Snapshot, loss: &Shortfall<'_>) -> Option<Vec<Arc<Pod>>> 
 }
 
 impl<'a> Batch<'a> {
-    /// Reserves room, for this batch, for each placeholder that could start now.
+    /// Reserves room, for this batch, for each placeholder.
     pub(crate) fn keep_room_for(&mut self, placeholders: &'a [Arc<Pod>]) {
-        let mut assignments = Vec::new();
+        let (mut assignments, mut planned) = (Vec::new(), Planned::new());
         for pod in placeholders {
             let group = self.group_with(pod, Standing::REPLACEMENT);
-            if let Some(node_index) = self.best_node(group, pod) {
+            let found = self
+                .best_node(group, pod)
+                .or_else(|| self.node_to_reserve(group, pod, &planned));
+            if let Some(node_index) = found {
+                planned
+                    .entry(node_index)
+                    .or_default()
+                    .add(&self.groups[group].requirements.requests);
                 let assignment = Assignment {
                     pod,
                     group,

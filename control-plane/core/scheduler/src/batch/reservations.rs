@@ -15,6 +15,7 @@ use bosun_proto::core_v1::Pod;
 use super::outlook::Planned;
 use super::trial::Assignment;
 use super::{Batch, backfill};
+use crate::domains::Placed;
 use crate::standing::Standing;
 use crate::{dominant_share, node_info, pod_plans};
 
@@ -84,8 +85,23 @@ impl<'a> Batch<'a> {
             })
     }
 
+    /// Notes what the start of a pod means for the reservations behind it.
+    pub(super) fn note_start(&mut self, (pod, node_index): Placed<'a>) {
+        if let Some(reserved) = self.nominated(pod).filter(|reserved| *reserved != node_index) {
+            self.vacated.insert(node_index, reserved);
+        }
+        if pod::ends_by_itself(pod) {
+            self.note_served(pod);
+        } else {
+            self.lasting
+                .entry(node_index)
+                .or_default()
+                .add(&ResourceAmounts::of_pod(pod::spec(pod)));
+        }
+    }
+
     /// Notes that a pod has a reservation, or has got a node and will end.
-    pub(super) fn note_served(&mut self, pod: &'a Pod) {
+    fn note_served(&mut self, pod: &'a Pod) {
         let oldest = self.oldest_served(&pod.metadata().namespace);
         *oldest = created(pod).min(*oldest);
     }
@@ -215,7 +231,7 @@ impl<'a> Batch<'a> {
 
     /// The node that the pod has reserved before, because a reservation that moves might never get its room. Otherwise the node that
     /// is likely to have room first, if possible one without a reservation.
-    fn node_to_reserve(&self, group: usize, pod: &Pod, planned: &Planned) -> Option<usize> {
+    pub(super) fn node_to_reserve(&self, group: usize, pod: &Pod, planned: &Planned) -> Option<usize> {
         let requests = &self.groups[group].requirements.requests;
         let soonest = |nodes: &mut dyn Iterator<Item = usize>| {
             nodes.take(COMPARED_NODES_MAX).min_by_key(|node_index| {
@@ -223,8 +239,13 @@ impl<'a> Batch<'a> {
             })
         };
         let nodes = || self.future_nodes(group, pod, planned);
-        self.nominated(pod)
-            .filter(|node_index| self.will_have_room(group, *node_index, planned))
+        // If an older reservation has taken that node, the two swap.
+        let before = self.nominated(pod);
+        let swapped = before.and_then(|before| self.vacated.get(&before).copied());
+        swapped
+            .into_iter()
+            .chain(before)
+            .find(|node_index| self.will_have_room(group, *node_index, planned))
             .or_else(|| soonest(&mut nodes().filter(|node_index| self.is_unreserved(group, *node_index))))
             .or_else(|| soonest(&mut nodes()))
     }

@@ -58,3 +58,19 @@ fn a_gang_keeps_its_room_while_it_backs_off_and_no_longer_than_it_exists() {
         assert_eq!(counts(&fixture, ["a/rival"]), [1]);
     }
 }
+
+#[test]
+fn new_work_does_not_get_what_a_higher_priority_leaves_of_the_room_of_a_lost_pod() {
+    let mut fixture = cluster(&["3"]);
+    serve(&mut fixture, "ReplicaSet", "a/web", "cpu: 2", "");
+    submit(&mut fixture, "b/sweep", 2, "cpu: 1");
+    submit_with(
+        &mut fixture,
+        "a/urgent",
+        1,
+        "cpu: 1",
+        ("", "priority: 1, preemptionPolicy: Never"),
+    );
+    lose(&mut fixture, "a/web");
+    assert_eq!(counts(&fixture, ["a/urgent", "b/sweep"]), [1, 1]);
+}

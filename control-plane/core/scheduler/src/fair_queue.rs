@@ -133,15 +133,16 @@ impl<'a> FairQueue<'a> {
         }
     }
 
-    /// Notes that the last pod has got no node. If `is_rest_futile`, its namespace goes on only with named pods.
+    /// Notes that the last pod has got no node, which ends the turn. If `is_rest_futile`, its namespace goes on only with named pods.
     pub(crate) fn miss(&mut self, is_rest_futile: impl FnOnce() -> bool) {
-        if let Some(turn) = self.turn {
+        if let Some(turn) = self.turn.take() {
             let line = &mut self.lines[turn.line];
             line.misses += 1;
             let may_ask = line.sources.len() > 1 && line.misses.is_multiple_of(MISSES_PER_CHECK);
             if line.misses >= self.misses_max || (may_ask && is_rest_futile()) {
                 line.sources.truncate(1);
             }
+            self.waiting.extend(line.turn(turn.line).map(Reverse));
         }
     }
 

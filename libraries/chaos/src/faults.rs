@@ -237,7 +237,7 @@ impl Faults {
     }
 
     /// Makes a fault and lets it last.
-    async fn begin(&mut self, cluster: &mut Cluster, planned: PlannedFault) -> Result<()> {
+    pub(crate) async fn begin(&mut self, cluster: &mut Cluster, planned: PlannedFault) -> Result<()> {
         let PlannedFault {
             fault,
             server,
@@ -384,7 +384,7 @@ fn deafen(machine: &dyn Machine, other: &dyn Machine) -> Result<()> {
 }
 
 /// Undoes a fault.
-async fn end(fault: Fault, cluster: &mut Cluster, server: usize, node: usize) -> Result<()> {
+pub(crate) async fn end(fault: Fault, cluster: &mut Cluster, server: usize, node: usize) -> Result<()> {
     match fault {
         Fault::PauseLeader => cluster.servers[server].thaw_bosun(),
         Fault::PauseAgent => cluster.nodes[node].thaw_bosun(),

@@ -1,7 +1,7 @@
 //! Broken applications and their sound twins, through real trials of `bosun chaos` as an ordinary user.
 //!
 //! One trial has the applications that a dying node breaks, and nearly all twins. The other has those that never work, for which the
-//! first fault waits in vain, and the CronJobs. Both mostly wait, so they run at the same time.
+//! first fault waits in vain, and most CronJobs. Both mostly wait, so they run at the same time.
 
 use serde_json::{Value, json};
 
@@ -206,10 +206,11 @@ fn cron_jobs(nodes: &mut Table, outage: &mut Table) {
     outage.add(cron("fails", "false"), "broken", "did not complete");
     outage.add(cron("fails-ok", "true"), "held", "each once");
     outage.add(replacing("hangs", SLEEP), "broken", "no run has completed");
-    outage.add(
-        replacing("hangs-ok", WORK),
+    let twin = with(replacing("hangs", WORK), "spec", "schedule", json!("@every 20s"));
+    nodes.add(
+        with(twin, "spec.jobTemplate.spec", "backoffLimit", json!(6)),
         "held",
-        "replaced by concurrencyPolicy",
+        "each once",
     );
     let after = json!({"annotations": {"bosun.dev/after": "fails-ok=failed"}});
     outage.add(

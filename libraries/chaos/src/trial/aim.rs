@@ -13,6 +13,8 @@ use crate::faults::Fault;
 
 /// How long before a due time a fault of the servers begins, at most.
 const LEAD_SECONDS: i64 = 2;
+/// How long a replacement may take to start.
+const REPLACEMENT_SECONDS: f64 = 3.5;
 /// How long a trial waits for the next due time of a CronJob that no fault has hit.
 const DUE_SECONDS_MAX: i64 = 60;
 
@@ -53,6 +55,20 @@ fn has_escaped(seen: &Seen, strike: &Strike) -> bool {
         && seen.alive.map(|(_, to)| to) < strike.span.to
         && Pod::from_object(&seen.object)
             .is_some_and(|pod| pod::container_statuses(pod).all(|container| container.restart_count == 0))
+}
+
+/// Whether the servers have given up the fenced pods that the present fault hits, and replacements have had time to start.
+pub(super) fn has_replaced_fenced_pods(history: &History) -> bool {
+    let exposed = history
+        .faults
+        .last()
+        .into_iter()
+        .flat_map(|strike| &strike.exposed);
+    exposed.map(|(pod, _)| &history.objects[pod]).all(|seen| {
+        seen.until
+            .is_some_and(|until| until + REPLACEMENT_SECONDS <= history.now)
+            || Pod::from_object(&seen.object).is_none_or(|pod| !node_loss::OnNodeLoss::of(pod).needs_lease())
+    })
 }
 
 /// How many subjects some fault has hit.

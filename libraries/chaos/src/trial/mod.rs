@@ -39,6 +39,8 @@ use crate::random::Random;
 const JOB_START_MAX: Duration = Duration::from_secs(30);
 /// For how long all has to be well at the end. The API still calls a pod ready that has just started again, and is about to crash.
 const SETTLED_SECONDS: f64 = 3.0;
+/// How much longer a node stays cut off if busy servers are late in replacing its pods.
+const OVERTIME_MAX: Duration = Duration::from_secs(30);
 /// How often one kind of fault is made in a row: once for each node, and once for pods that have started meanwhile.
 const REPEATS_MAX: usize = 4;
 /// How long a request may be repeated: longer than any fault.
@@ -227,7 +229,11 @@ impl Trial {
         self.history
             .now()
             .begin_fault(choice, &nodes[planned.node], servers, text);
-        faults.make(cluster, planned).await?;
+        faults.begin(cluster, planned).await?;
+        if choice.isolates_node() {
+            self.until(OVERTIME_MAX, aim::has_replaced_fenced_pods).await;
+        }
+        crate::faults::end(planned.fault, cluster, planned.server, planned.node).await?;
         self.history.now().end_fault();
         let calm = sleep(faults.calm());
         // Otherwise the next fault could take a second node or server away.

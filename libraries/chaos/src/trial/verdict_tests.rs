@@ -513,3 +513,17 @@ fn a_fault_of_the_leader_is_aimed_at_the_due_time_of_the_first_step() {
         assert_eq!(aim::chance(history, &choices, &[]).is_some(), second == 8);
     }
 }
+
+#[test]
+fn a_job_whose_pod_ended_just_before_the_fault_is_untested() {
+    let history = &mut history();
+    show(history, "Job", "j", None, json!({}));
+    pod(history, "a", ("Job", "j"), "Running");
+    run(history, "a");
+    strike(history, Fault::KillNode);
+    run(history, "");
+    history.end_fault();
+    pod(history, "a", ("Job", "j"), "Succeeded");
+    show(history, "Job", "j", None, complete(1));
+    check(history, &[], "job/j", Status::Untested, "no fault hit it");
+}

@@ -29,6 +29,10 @@ fn broken_applications_break_and_their_sound_twins_hold() {
     jobs(&mut nodes, &mut outage);
     services(&mut nodes, &mut outage);
     cron_jobs(&mut nodes, &mut outage);
+    nodes
+        .manifests
+        .push(include_str!("../../../../examples/chaos.yaml").into());
+    nodes.expected.push(("held", "service/greeter".into(), ""));
     let trials = [
         nodes.start("kill-node --settle 20s"),
         outage.start("stop-servers --settle 15s"),

@@ -73,6 +73,7 @@ struct Owner {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Stage {
+    /// Also any active pod of a Job that is no gang: its loss does not count, so its bind need not cost a change.
     Waiting,
     Bound,
     Leaving,
@@ -317,7 +318,9 @@ fn stage(pod: &Pod) -> Option<(&str, Stage)> {
     let owner = kinds::controller_of(pod.metadata()).filter(|_| !pod::is_finished(pod))?;
     let stage = if pod::is_terminating(pod) || pod::evicted_at(pod).is_some() {
         Stage::Leaving
-    } else if pod::spec(pod).node_name.is_empty() {
+    } else if pod::spec(pod).node_name.is_empty()
+        || (owner.kind == "Job" && pod::spec(pod).scheduling_group.is_none())
+    {
         Stage::Waiting
     } else {
         Stage::Bound

@@ -32,7 +32,9 @@ pub struct Backlog {
     parts: [OrdMap<(Rank, Name), Arc<Pod>>; 3],
     /// The [`Snapshot::arrival`] of the pods that have changed since.
     arrivals: OrdMap<Name, u64>,
-    /// For each resource: how many of the pods that need a node request it, and how many request each amount.
+    /// How many of the pods need a node and were tried. Each of the others has a key of its own for the scheduler.
+    tried: usize,
+    /// For each resource: how many of the tried pods request it, and how many request each amount.
     requests: OrdMap<Name, (usize, OrdMap<i128, usize>)>,
 }
 
@@ -63,12 +65,12 @@ impl Backlog {
         self.count() - self.parts[BacklogPart::Held as usize].len()
     }
 
-    /// What each of its pods that need a node requests at least.
+    /// What each of its pods requests at least, of those that the scheduler has tried.
     pub fn least_requests(&self) -> ResourceAmounts {
         let mut least = ResourceAmounts::default();
         least.set("pods", 1);
         for (resource, (pods, amounts)) in &self.requests {
-            if let Some((amount, _)) = amounts.get_min().filter(|_| *pods == self.count_needing_node()) {
+            if let Some((amount, _)) = amounts.get_min().filter(|_| *pods == self.tried) {
                 least.set(resource, *amount);
             }
         }
@@ -76,6 +78,7 @@ impl Backlog {
     }
 
     fn count_requests(&mut self, pod: &Pod, more: isize) {
+        self.tried = self.tried.saturating_add_signed(more);
         let requests = ResourceAmounts::of_pod(pod::spec(pod));
         for (resource, amount) in requests.amounts().filter(|(resource, _)| *resource != "pods") {
             let (pods, amounts) = self.requests.entry(resource.into()).or_default();
@@ -137,9 +140,10 @@ impl UnassignedPods {
             backlog.arrivals.insert(key.name.clone(), arrival);
         }
         // The requests of a pod never change.
-        let [needed, needs] = [old, new].map(|pod| isize::from(pod.is_some_and(|pod| pod::needs_node(pod))));
-        if needed != needs {
-            backlog.count_requests(either, needs - needed);
+        let [counted, counts] = [old, new]
+            .map(|pod| isize::from(pod.is_some_and(|pod| pod::needs_node(pod) && !is_untried(pod))));
+        if counted != counts {
+            backlog.count_requests(either, counts - counted);
         }
         let [was, is] = [old, new].map(|pod| pod.map(|pod| position(pod, arrival)));
         if let Some((part, rank)) = was

@@ -34,11 +34,23 @@ impl Model {
         let mut before = Vec::new();
         while before != self.works {
             before.clone_from(&self.works);
-            self.give_turns();
+            self.give_turns(None);
         }
     }
 
-    fn give_turns(&mut self) {
+    /// Adds the replacement of a lost pod. Until that is created, work behind it gets no leftovers of any reservation.
+    pub(super) fn replace(&mut self, lost: Work, created: usize) {
+        let replacement = Work {
+            runs: false,
+            is_replacement: true,
+            created,
+            ..lost
+        };
+        self.works.push(replacement.clone());
+        self.give_turns(Some(&replacement));
+    }
+
+    fn give_turns(&mut self, uncreated: Option<&Work>) {
         let mut waiting: BTreeSet<_> = (0..self.works.len()).filter(|it| !self.works[*it].runs).collect();
         let teams: BTreeSet<_> = waiting.iter().map(|it| self.works[*it].team).collect();
         let weights: usize = teams.iter().map(|team| TEAMS[*team].1).sum();
@@ -52,9 +64,11 @@ impl Model {
         {
             waiting.remove(&turn);
             let (work, used) = (self.works[turn].clone(), self.running(|_| true));
+            let may_backfill =
+                uncreated.is_none_or(|it| (work.is_urgent, work.is_replacement) >= (it.is_urgent, true));
             // Reserved room goes only to work that the holders leave room for, whichever pod ends next.
             let fits = |holders: &[Work]| {
-                let freed = if holders.iter().all(|it| used + it.cpus > CPUS) {
+                let freed = if may_backfill && holders.iter().all(|it| used + it.cpus > CPUS) {
                     smallest
                 } else {
                     0

@@ -49,6 +49,68 @@ fn order_of_starts(fixture: &mut Fixture, jobs: &[(usize, bool)]) -> Vec<String>
     order
 }
 
+/// A step is an action, a team, CPUs and a pick. Action 0 creates a server, 1 to 5 a Job, and the others end the picked pod. New work with
+/// the pick 0 is urgent.
+fn compare(steps: &[(usize, usize, usize, usize)]) {
+    let (mut fixture, mut model) = (cluster(&[&CPUS.to_string()]), Model::default());
+    for (created, (action, team, cpus, pick)) in steps.iter().copied().enumerate() {
+        let runs = model.works.iter().enumerate().filter(|(_, it)| it.runs);
+        let picked = runs.map(|(number, _)| number).cycle().nth(pick);
+        if let Some(number) = picked.filter(|_| action >= 6) {
+            let work = model.works.remove(number);
+            if work.never_ends {
+                lose(&mut fixture, &work.name);
+                model.replace(work, created);
+            } else {
+                end(&mut fixture, &work.name, 1);
+            }
+            fixture.restart_server();
+            fixture.advance(1);
+        } else {
+            let (name, requests) = (format!("{}/w{created}", TEAMS[team].0), format!("cpu: {cpus}"));
+            let (never_ends, is_urgent) = (action == 0 && cpus < 4, pick == 0);
+            let in_pod = if is_urgent { URGENT } else { "" };
+            if never_ends {
+                serve(&mut fixture, "ReplicaSet", &name, &requests, in_pod);
+            } else {
+                submit_with(&mut fixture, &name, 1, &requests, ("", in_pod));
+            }
+            model.works.push(Work {
+                name,
+                team,
+                cpus,
+                is_urgent,
+                never_ends,
+                created,
+                ..Work::default()
+            });
+        }
+        model.settle();
+        let holders = model.works.iter().filter(|it| it.reserved_at.is_some()).count();
+        let agrees = model
+            .works
+            .iter()
+            .all(|it| counts(&fixture, [&it.name]) == [usize::from(it.runs)]);
+        assert!(
+            agrees && holders == reserved(&fixture).len(),
+            "step {created}: {model:?}\n{:#?}",
+            queue(&fixture, "")
+        );
+    }
+}
+
+#[test]
+fn nothing_is_left_over_for_others_before_a_replacement_is_created() {
+    compare(&[
+        (0, 1, 2, 1),
+        (0, 2, 2, 1),
+        (1, 0, 2, 1),
+        (1, 1, 1, 1),
+        (1, 2, 1, 0),
+        (9, 0, 0, 1),
+    ]);
+}
+
 proptest! {
     #![proptest_config(config())]
 
@@ -56,36 +118,7 @@ proptest! {
     fn the_scheduler_starts_and_reserves_what_the_model_does(
         steps in prop::collection::vec((0..10_usize, 0..3_usize, prop::sample::select(vec![1, 1, 1, 2, 2, 3, 4, 6, 7]), 0..6_usize), 24),
     ) {
-        let (mut fixture, mut model) = (cluster(&[&CPUS.to_string()]), Model::default());
-        for (created, (action, team, cpus, pick)) in steps.into_iter().enumerate() {
-            let runs = model.works.iter().enumerate().filter(|(_, it)| it.runs);
-            let picked = runs.map(|(number, _)| number).cycle().nth(pick);
-            if let Some(number) = picked.filter(|_| action >= 6) {
-                let work = model.works.remove(number);
-                if work.never_ends {
-                    lose(&mut fixture, &work.name);
-                    model.works.push(Work { runs: false, is_replacement: true, created, ..work });
-                } else {
-                    end(&mut fixture, &work.name, 1);
-                }
-                fixture.restart_server();
-                fixture.advance(1);
-            } else {
-                let (name, requests) = (format!("{}/w{created}", TEAMS[team].0), format!("cpu: {cpus}"));
-                let (never_ends, is_urgent) = (action == 0 && cpus < 4, pick == 0);
-                let in_pod = if is_urgent { URGENT } else { "" };
-                if never_ends {
-                    serve(&mut fixture, "ReplicaSet", &name, &requests, in_pod);
-                } else {
-                    submit_with(&mut fixture, &name, 1, &requests, ("", in_pod));
-                }
-                model.works.push(Work { name, team, cpus, is_urgent, never_ends, created, ..Work::default() });
-            }
-            model.settle();
-            let holders = model.works.iter().filter(|it| it.reserved_at.is_some()).count();
-            let agrees = model.works.iter().all(|it| counts(&fixture, [&it.name]) == [usize::from(it.runs)]);
-            prop_assert!(agrees && holders == reserved(&fixture).len(), "step {}: {:?}\n{:#?}", created, model, queue(&fixture, ""));
-        }
+        compare(&steps);
     }
 
     #[test]

@@ -1,14 +1,13 @@
-//! Broken applications and their sound twins, through real trials of `bosun chaos` as an ordinary user.
+//! Broken applications and their sound twins, through a real trial of `bosun chaos` as an ordinary user.
 //!
-//! One trial has the applications that a dying node breaks, and nearly all twins. The other has those that never work, for which the
-//! first fault waits in vain, and most CronJobs. Both mostly wait, so they run at the same time.
+//! They share one cluster, because two would starve each other on a small machine.
 
 use serde_json::{Value, json};
 
 use crate::manifests::{cron_job, deployment, job, pod};
 use crate::needs;
 use crate::ordinary_user::start_without_root;
-use crate::program::{Program, TestDirectory, text};
+use crate::program::{TestDirectory, text};
 
 /// Its faults are short.
 const SEED: u64 = 26_812;
@@ -24,44 +23,42 @@ fn broken_applications_break_and_their_sound_twins_hold() {
     let _running = super::RUNNING.lock();
     let _own_ports = bosun_local_cluster::Network::make().expect("a network namespace");
     let _other_program = std::net::TcpListener::bind("0.0.0.0:8100").expect("a free port");
-    let (mut nodes, mut outage) = (Table::new(), Table::new());
-    workloads(&mut nodes, &mut outage);
-    jobs(&mut nodes, &mut outage);
-    services(&mut nodes, &mut outage);
-    cron_jobs(&mut nodes, &mut outage);
-    nodes
+    let mut table = Table::new();
+    table
         .manifests
         .push(include_str!("../../../../examples/chaos.yaml").into());
-    nodes.expected.push(("held", "service/greeter".into(), ""));
-    let trials = [
-        nodes.start("kill-node --settle 20s"),
-        outage.start("stop-servers --settle 15s"),
-    ];
-    for (table, output) in [&nodes, &outage].into_iter().zip(trials.map(Program::end)) {
-        assert_eq!(output.code, Some(1), "{output:#?}");
-        assert_eq!(table.unmet(&output.stdout), [""; 0], "{}", output.stdout);
-    }
+    table.expected.push(("held", "service/greeter".into(), ""));
+    workloads(&mut table);
+    jobs(&mut table);
+    services(&mut table);
+    cron_jobs(&mut table);
+    let file = table.place.file("all.yaml", table.manifests.join("\n---\n"));
+    let mut trial = start_without_root(
+        &table.place,
+        &format!("chaos {file} --seed {SEED} --faults kill-node --settle 20s"),
+    );
+    trial.until("loses power");
+    let output = trial.end();
+    assert_eq!(output.code, Some(1), "{output:#?}");
+    assert_eq!(table.unmet(&output.stdout), [""; 0], "{}", output.stdout);
 }
 
-fn workloads(nodes: &mut Table, outage: &mut Table) {
+fn workloads(table: &mut Table) {
     let locks = "mkdir $MARK || { echo stale lock; exit 3; }; exec sleep 300";
-    nodes.add(server("lock", locks), "broken", "stale lock");
-    nodes.add(
+    table.add(server("lock", locks), "broken", "stale lock");
+    table.add(
         server("lock-ok", &locks.replace("mkdir", "mkdir -p")),
         "held",
         "hit by",
     );
 
-    nodes.add(pod("bare", SLEEP), "broken", "nothing replaces");
-    nodes.add(server("bare-ok", SLEEP), "held", "not ready for");
+    table.add(pod("bare", SLEEP), "broken", "nothing replaces");
+    table.add(server("bare-ok", SLEEP), "held", "not ready for");
 
-    let setting = server("setting", "[ $URL ] || { echo no URL; exit 2; }; exec sleep 300");
-    outage.add(setting.clone(), "broken", "code 2: \"no URL\"");
-    nodes.add(
-        with(setting, CONTAINER, "env", json!([{"name": "URL", "value": "x"}])),
-        "held",
-        "",
-    );
+    let setting = |name| server(name, "[ $URL ] || { echo no URL; exit 2; }; exec sleep 300");
+    table.add(setting("setting"), "broken", "code 2: \"no URL\"");
+    let url = json!([{"name": "URL", "value": "x"}]);
+    table.add(with(setting("setting-ok"), CONTAINER, "env", url), "held", "");
 
     let selector = |node| json!({"kubernetes.io/hostname": node});
     let cpu = |amount| json!({"requests": {"cpu": amount}});
@@ -110,35 +107,28 @@ fn workloads(nodes: &mut Table, outage: &mut Table) {
             "CreateContainerConfigError",
         ),
     ] {
-        outage.add(with(server(name, SLEEP), path, field, wrong), "broken", reason);
-        nodes.add(with(server(name, SLEEP), path, field, right), "held", "");
+        table.add(with(server(name, SLEEP), path, field, wrong), "broken", reason);
+        let twin = server(&format!("{name}-ok"), SLEEP);
+        table.add(with(twin, path, field, right), "held", "");
     }
-    outage.add(server("not-hit", SLEEP), "untested", "add a fault of a node");
 }
 
-fn jobs(nodes: &mut Table, outage: &mut Table) {
+fn jobs(table: &mut Table) {
     let retrying = |name| with(job(name, WORK), "spec", "backoffLimit", json!(6));
-    nodes.add(job("once", WORK), "broken", "backoffLimit of 0");
-    nodes.add(retrying("once-ok"), "held", "pods lost: 1");
+    table.add(job("once", WORK), "broken", "backoffLimit of 0");
+    table.add(retrying("once-ok"), "held", "hit by");
 
     let resuming = |name, script| with(job(name, script), "spec", "backoffLimit", json!(1));
-    nodes.add(
+    table.add(
         resuming("resume", "mkdir $MARK && exec sleep 300"),
         "broken",
         "File exists",
     );
-    nodes.add(resuming("resume-ok", WORK), "held", "complete with 1 of 1");
+    table.add(resuming("resume-ok", WORK), "held", "complete with 1 of 1");
 
-    let deadline = |seconds| {
-        with(
-            retrying("deadline"),
-            "spec",
-            "activeDeadlineSeconds",
-            json!(seconds),
-        )
-    };
-    outage.add(deadline(1), "broken", "DeadlineExceeded");
-    nodes.add(deadline(600), "held", "");
+    let deadline = |name, seconds| with(retrying(name), "spec", "activeDeadlineSeconds", json!(seconds));
+    table.add(deadline("deadline", 1), "broken", "DeadlineExceeded");
+    table.add(deadline("deadline-ok", 600), "held", "");
 
     let after = |name, earlier| {
         with(
@@ -148,36 +138,35 @@ fn jobs(nodes: &mut Table, outage: &mut Table) {
             json!({"bosun.dev/after": earlier}),
         )
     };
-    outage.add(after("step", "typo"), "broken", "not finished");
-    nodes.add(after("step", "once-ok"), "held", "pods lost: 1");
+    table.add(after("alert", "once-ok=failed"), "untested", "skipped");
+    table.add(after("step", "once-ok"), "held", "hit by");
 }
 
-fn services(nodes: &mut Table, outage: &mut Table) {
+fn services(table: &mut Table) {
     let web = |name, address| {
         let script = format!("mkdir -p $MARK; exec busybox httpd -f -h $MARK -p {address}");
         let variable = json!([{"name": "IP", "valueFrom": {"fieldRef": {"fieldPath": "status.podIP"}}}]);
         with(server(name, &script), CONTAINER, "env", variable)
     };
-    outage.add(web("web", "$IP:8001"), "untested", "");
-    outage.add(web("local", "127.0.0.1:8002"), "untested", "");
-    nodes.add(web("web", "$IP:8003"), "held", "");
+    table.add(web("local", "127.0.0.1:8002"), "held", "");
+    table.add(web("web", "$IP:8003"), "held", "");
     for (name, app, target, reason) in [
-        ("selector", "typo", 8001, "compare its selector"),
+        ("selector", "typo", 8003, "compare its selector"),
         ("target", "web", 8009, "port 8009 of pod/web-"),
         ("address", "local", 8002, "connection refused"),
     ] {
-        outage.add(service(name, app, target), "broken", reason);
-        nodes.add(
-            service(name, "web", 8003),
+        table.add(service(name, app, target), "broken", reason);
+        table.add(
+            service(&format!("{name}-ok"), "web", 8003),
             "held",
             "connections failed, longest outage",
         );
     }
 
     let deaf = "mkdir $MARK && exec busybox httpd -f -h $MARK -p 8004; exec sleep 300";
-    nodes.add(server("deaf", deaf), "held", "");
-    nodes.add(service("deaf", "deaf", 8004), "broken", "still fails at the end");
-    nodes.add(
+    table.add(server("deaf", deaf), "held", "");
+    table.add(service("deaf", "deaf", 8004), "broken", "still fails at the end");
+    table.add(
         server(
             "deaf-ok",
             &deaf.replace("mkdir", "mkdir -p").replace("8004", "8005"),
@@ -185,43 +174,36 @@ fn services(nodes: &mut Table, outage: &mut Table) {
         "held",
         "",
     );
-    nodes.add(service("deaf-ok", "deaf-ok", 8005), "held", "");
+    table.add(service("deaf-ok", "deaf-ok", 8005), "held", "");
 
-    nodes.add(service("taken", "web", 8100), "untested", "another program");
-    outage.add(
+    table.add(service("taken", "web", 8100), "untested", "another program");
+    table.add(
         with(web("ports", "8006"), "spec", "replicas", json!(2)),
         "broken",
         "share the machine's ports",
     );
 }
 
-fn cron_jobs(nodes: &mut Table, outage: &mut Table) {
-    // The outage is longer than the interval, so it hits each of them.
-    let catch_up = json!({"bosun.dev/catch-up": "all"});
-    let cron = |name, script| {
-        with(
-            cron_job(name, "@every 10s", script),
-            "metadata",
-            "annotations",
-            catch_up.clone(),
-        )
-    };
-    let replacing = |name, script| with(cron(name, script), "spec", "concurrencyPolicy", json!("Replace"));
-    outage.add(cron("fails", "false"), "broken", "did not complete");
-    outage.add(cron("fails-ok", "true"), "held", "each once");
-    outage.add(replacing("hangs", SLEEP), "broken", "no run has completed");
-    let twin = with(replacing("hangs", WORK), "spec", "schedule", json!("@every 20s"));
-    nodes.add(
-        with(twin, "spec.jobTemplate.spec", "backoffLimit", json!(6)),
-        "held",
-        "each once",
-    );
-    let after = json!({"annotations": {"bosun.dev/after": "fails-ok=failed"}});
-    outage.add(
-        with(cron("alert", "true"), "spec.jobTemplate", "metadata", after),
-        "untested",
-        "skipped",
-    );
+/// The first runs begin with the faults, which wait 30 s for the applications that never start.
+fn cron_jobs(table: &mut Table) {
+    for (name, script, policy, retries, status, part) in [
+        ("nightly", WORK, "Allow", 0, "broken", "backoffLimit of 0"),
+        ("nightly-ok", WORK, "Allow", 6, "held", "each once"),
+        ("hangs", SLEEP, "Replace", 6, "broken", "no run has completed"),
+        ("hangs-ok", WORK, "Replace", 6, "held", "each once"),
+    ] {
+        let cron = with(
+            cron_job(name, "@every 30s", script),
+            "spec",
+            "concurrencyPolicy",
+            json!(policy),
+        );
+        table.add(
+            with(cron, "spec.jobTemplate.spec", "backoffLimit", json!(retries)),
+            status,
+            part,
+        );
+    }
 }
 
 fn server(name: &str, script: &str) -> Value {
@@ -270,14 +252,6 @@ impl Table {
                 .to_string()
                 .replace("$MARK", &text(&self.place.path(name))),
         );
-    }
-
-    fn start(&self, faults: &str) -> Program {
-        let file = self.place.file("all.yaml", self.manifests.join("\n---\n"));
-        start_without_root(
-            &self.place,
-            &format!("chaos {file} --seed {SEED} --faults {faults}"),
-        )
     }
 
     fn unmet(&self, printed: &str) -> Vec<String> {

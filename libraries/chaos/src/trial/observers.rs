@@ -1,7 +1,7 @@
 //! Feeds the history of a trial: from the API, the process table, and connections to Services.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use bosun_client::{Client, LogOptions, Query, Step};
 use bosun_local_cluster::{PodPorts, now_ms, process_table, uptime_seconds};
 use bosun_proto::{Kind, Resource as _, Time};
 use parking_lot::{Mutex, MutexGuard};
-use tokio::task::JoinSet;
+use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{sleep, timeout};
 
 use super::connections;
@@ -53,17 +53,25 @@ pub(super) async fn follow(client: Client, kind: Kind, history: SharedHistory) {
 /// Looks which pods really run. The API cannot know that of a node that is cut off.
 pub(super) async fn sample(program: PathBuf, directory: PathBuf, history: SharedHistory) {
     loop {
-        let mut pods = BTreeMap::<String, Vec<i32>>::new();
-        for process in process_table::below(&program, &directory) {
-            if let Some(uid) = process.pod() {
-                pods.entry(uid.to_owned())
-                    .or_default()
-                    .extend(process.is_running().then_some(process.pid));
-            }
+        let (program, directory) = (program.clone(), directory.clone());
+        // On a worker, reading all of /proc would delay the timers of the connections.
+        if let Ok(pods) = spawn_blocking(move || pod_processes(&program, &directory)).await {
+            history.now().sample(pods);
         }
-        history.now().sample(pods);
         sleep(SAMPLE_INTERVAL).await;
     }
+}
+
+fn pod_processes(program: &Path, directory: &Path) -> BTreeMap<String, Vec<i32>> {
+    let mut pods = BTreeMap::<String, Vec<i32>>::new();
+    for process in process_table::below(program, directory) {
+        if let Some(uid) = process.pod() {
+            pods.entry(uid.to_owned())
+                .or_default()
+                .extend(process.is_running().then_some(process.pid));
+        }
+    }
+    pods
 }
 
 /// Connects to the backends of all Services, round after round.

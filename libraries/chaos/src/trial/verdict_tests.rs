@@ -478,9 +478,21 @@ fn the_settings_of_one_step_explain_the_missing_runs_of_another() {
         job["metadata"]["annotations"]["batch.kubernetes.io/cronjob-scheduled-timestamp"] =
             "2027-01-01T00:01:00Z".into();
         job["status"]["conditions"][0]["lastTransitionTime"] = END.into();
-        show(history, "Job", "j", Some(("CronJob", "b")), job);
+        show(history, "Job", "j", Some(("CronJob", "b")), job.clone());
         strike(history, Fault::KillLeader);
         check(history, &[], "cronjob/b", status, text);
+        if status == Status::Held {
+            job["status"]["conditions"][0] =
+                json!({"type": "Failed", "status": "True", "reason": "Skipped", "lastTransitionTime": END});
+            show(history, "Job", "j", Some(("CronJob", "b")), job);
+            check(
+                history,
+                &[],
+                "cronjob/b",
+                Status::Untested,
+                "skipped or suspended",
+            );
+        }
     }
 }
 

@@ -191,7 +191,7 @@ impl RunRetry<'_> {
             .filter_map(|step| step.job)
             .filter(|job| job::outcome_of(job).is_some())
         {
-            admitted.writes.push(reopen(self.snapshot, ended));
+            admitted.writes.push(reopen(self.snapshot, ended, &self.repeated));
         }
         Ok(admitted)
     }
@@ -303,13 +303,22 @@ impl RunRetry<'_> {
 }
 
 /// Fails the retry if an ended Job changes meanwhile. A complete run also loses its end, or `ttlSecondsAfterFinished` would delete its Jobs.
-fn reopen(snapshot: &Snapshot, ended: &Arc<Job>) -> Write {
-    if RunState::recorded_in(ended) != RunState::Complete {
+fn reopen(snapshot: &Snapshot, ended: &Arc<Job>, repeated: &BTreeSet<&str>) -> Write {
+    let is_superseded = StepState::of_job(ended) == StepState::Complete
+        && cron_job::owner_name(ended.metadata()).is_some_and(|name| repeated.contains(name));
+    let was_complete = RunState::recorded_in(ended) == RunState::Complete;
+    if !is_superseded && !was_complete {
         let (key, version) = (ended.key(), snapshot.version_of(&ended.key()));
         return Write::Expect { key, version };
     }
     let mut reopened = ended.as_ref().clone();
-    let conditions = &mut reopened.status.get_or_insert_default().conditions;
-    conditions.retain(|condition| condition.r#type != step::RUN_ENDED);
+    if is_superseded {
+        let annotations = &mut reopened.metadata_mut().annotations;
+        annotations.insert(step::SUPERSEDED_ANNOTATION.to_owned(), "true".to_owned());
+    }
+    if was_complete {
+        let conditions = &mut reopened.status.get_or_insert_default().conditions;
+        conditions.retain(|condition| condition.r#type != step::RUN_ENDED);
+    }
     Write::replace(&Object::from(ended.clone()), reopened)
 }

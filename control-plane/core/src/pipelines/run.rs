@@ -81,6 +81,13 @@ impl<'a> Run<'a> {
     /// A step whose Job was deleted still counts as complete if another step has its result.
     pub(crate) fn state_of(&self, name: &str) -> StepState {
         if let Some(job) = self.step(name).and_then(|step| step.job) {
+            if job
+                .metadata()
+                .annotations
+                .contains_key(step::SUPERSEDED_ANNOTATION)
+            {
+                return StepState::Deleted;
+            }
             return StepState::of_job(job);
         }
         if self.result_of(name).is_some() {
@@ -183,6 +190,9 @@ pub enum StepState {
 }
 
 impl StepState {
+    /// What stands before the failed steps in a [`Self::summary`].
+    pub const FAILED_LABEL: &str = "failed:";
+
     /// The state of a step whose Job exists.
     pub fn of_job(job: &Job) -> Self {
         match job::outcome_of(job) {
@@ -217,13 +227,13 @@ impl StepState {
     /// Names the steps that have not succeeded: `failed: load; skipped: report, mail`.
     pub fn summary(steps: &[(&str, Self)]) -> String {
         let words = [
-            (Self::Failed, "failed"),
-            (Self::Blocked, "blocked"),
-            (Self::Stopped, "stopped"),
-            (Self::Deleted, "deleted"),
-            (Self::Running, "running"),
-            (Self::Waiting, "waiting"),
-            (Self::Skipped, "skipped"),
+            (Self::Failed, Self::FAILED_LABEL),
+            (Self::Blocked, "blocked:"),
+            (Self::Stopped, "stopped:"),
+            (Self::Deleted, "deleted:"),
+            (Self::Running, "running:"),
+            (Self::Waiting, "waiting:"),
+            (Self::Skipped, "skipped:"),
         ];
         let parts = words.into_iter().filter_map(|(wanted, word)| {
             let names: Vec<&str> = steps
@@ -231,7 +241,7 @@ impl StepState {
                 .filter(|(_, state)| *state == wanted)
                 .map(|(name, _)| *name)
                 .collect();
-            (!names.is_empty()).then(|| format!("{word}: {}", names.join(", ")))
+            (!names.is_empty()).then(|| format!("{word} {}", names.join(", ")))
         });
         let parts: Vec<String> = parts.collect();
         if parts.is_empty() {

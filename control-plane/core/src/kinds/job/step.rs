@@ -21,6 +21,8 @@ pub const RETRY_FROM_ANNOTATION: &str = "bosun.dev/retry-from";
 pub const RUN_DEADLINE_ANNOTATION: &str = "bosun.dev/run-deadline";
 /// The condition that all Jobs of a run get when the last one has ended. Its reason is the result of the run.
 pub const RUN_ENDED: &str = "bosun.dev/RunEnded";
+/// On a complete Job whose step a retry has repeated. Its success no longer counts, even if the Jobs of that retry are deleted.
+pub(crate) const SUPERSEDED_ANNOTATION: &str = "bosun.dev/superseded";
 /// With the name of a step, the condition that says that this step has succeeded. Its message is the step's result.
 pub const RESULT_PREFIX: &str = "bosun.dev/result.";
 /// The reason of a Job that did not start, because an earlier step has ended the other way.

@@ -485,3 +485,15 @@ fn a_cleanup_waits_for_the_pod_of_a_deleted_step_and_raises_no_alarm() {
         &["1 Stopped, failed: b; deleted: a; skipped: rollback, alarm"],
     );
 }
+
+#[test]
+fn deleting_a_whole_retry_restores_no_success() {
+    let mut fixture = chain("", "");
+    fixture.advance(HOUR);
+    end_steps(&mut fixture, "a b c", 1, 0);
+    let request = retry_from(&fixture.job("a-29453820"), "c", "c-29453820-retry-1");
+    fixture.create(request);
+    fixture.settle();
+    delete(&mut fixture, Kind::Job, "c-29453820-retry-1");
+    check(&fixture, &["1 Stopped, deleted: c"]);
+}

@@ -115,6 +115,12 @@ fn schedules_and_zones_are_translated() {
         fields(&manifests, "/metadata/annotations/bosun.dev~1schedule-rules")[0],
         "cron"
     );
+    let annotations = fields(&manifests, "/metadata/annotations");
+    assert_eq!(
+        annotations[0].as_object().unwrap().len(),
+        2,
+        "only the rules and the source"
+    );
     let manifests = import("", "0 3 * * sat-sun a\n0 3 * * 2,5-0 a\n0 3 * * sun-sun a").succeeded();
     assert_eq!(
         fields(&manifests, "/spec/schedule"),

@@ -12,9 +12,9 @@ use super::{deployment, job, node, pod};
 /// The condition that a Job has while admission refuses its pods, for example by a LimitRange.
 pub const FAILED_CREATE: &str = "bosun.dev/FailedCreate";
 /// Quotas say this of a request that exceeds their whole limit.
-const NEVER_FITS: &str = "never fits";
+pub(crate) const NEVER_FITS: &str = "never fits";
 /// The Job controller says this of a Job in `bosun.dev/after` that does not exist.
-const MISSING_JOB: &str = "there is none yet";
+pub const MISSING_JOB: &str = "there is none yet";
 /// The conditions that a healthy node does not have.
 const NODE_FAULTS: [&str; 5] = [
     "bosun.dev/UnknownPods",

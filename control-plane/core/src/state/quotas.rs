@@ -12,6 +12,7 @@ use super::history::Change;
 use super::snapshot::Snapshot;
 use super::write::Write;
 use crate::kinds::pod;
+use crate::kinds::problem::NEVER_FITS;
 use crate::kinds::resource_names::{Quantities, nanos, quantity};
 use crate::kinds::resource_quota::{self, Measure};
 
@@ -76,9 +77,9 @@ impl QuotaUsage {
             .map(|used| format!(", used: {}", shown(used)))
             .unwrap_or_default();
         let never = if requested > *hard {
-            "; this never fits: ask for less, or have the quota raised"
+            format!("; this {NEVER_FITS}: ask for less, or have the quota raised")
         } else {
-            ""
+            String::new()
         };
         format!(
             "exceeded quota: {}, requested: {}{used}, limited: {}{never}",

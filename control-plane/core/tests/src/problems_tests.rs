@@ -1,9 +1,10 @@
 //! What is wrong with objects, and when that needs attention.
 
 use bosun_core::kinds;
+use bosun_core::kinds::problem::Severity;
 use bosun_core::node_health::NodeHealth;
-use bosun_core::problems::ProblemReport;
-use bosun_proto::{Key, Kind, Resource};
+use bosun_core::problems::{self, ProblemReport};
+use bosun_proto::{Key, Kind, Object, Resource};
 use bosun_scheduler::QueueReport;
 use serde_json::json;
 
@@ -188,4 +189,49 @@ fn a_pod_that_never_gets_ready_and_a_replaced_run_need_attention() {
     start(&mut fixture, Kind::CronJob, "");
     fixture.advance(120);
     assert_eq!(attention(&fixture), "CronJob ReplacedJob, StatefulSet Unready");
+}
+
+#[test]
+fn pressure_is_the_problem_of_a_node_only_while_it_is_ready() {
+    let fixture = Fixture::default();
+    let (first, second) = (fixture.now(), fixture.now().plus_seconds(60));
+    for fault in ["DiskPressure", "MemoryPressure", "PIDPressure"] {
+        for (ready, pressure, expected) in [
+            ("True", "False", None),
+            ("True", "True", Some((Severity::Stuck, fault, second))),
+            ("Unknown", "True", Some((Severity::Failed, "NotReady", first))),
+        ] {
+            let node = json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n"}, "status": {"conditions": [
+                {"type": "Ready", "status": ready, "lastTransitionTime": first},
+                {"type": fault, "status": pressure, "lastTransitionTime": second},
+            ]}});
+            let node = Object::from_json(node).unwrap().0;
+            let found = problems::of(&fixture.snapshot(), &node, second);
+            let found = found
+                .as_ref()
+                .map(|found| (found.severity, found.reason.as_str(), found.since));
+            assert_eq!(found, expected);
+        }
+    }
+}
+
+#[test]
+fn a_claim_has_a_problem_if_it_is_lost_or_pending_for_a_pod_that_has_one() {
+    let mut fixture = Fixture::default();
+    fixture.apply(
+        "{apiVersion: v1, kind: Pod, metadata: {name: p}, spec: {schedulingGates: [{name: later}], containers: [{name: main, image: i}], \
+         volumes: [{name: v, persistentVolumeClaim: {claimName: used}}]}}",
+    );
+    for (name, phase, expected) in [
+        ("unused", "Pending", None),
+        ("used", "Pending", Some("SchedulingGated")),
+        ("used", "Bound", None),
+        ("unused", "Lost", Some("Lost")),
+    ] {
+        let claim = json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim",
+            "metadata": {"name": name, "namespace": "default"}, "status": {"phase": phase}});
+        let claim = Object::from_json(claim).unwrap().0;
+        let reason = problems::of(&fixture.snapshot(), &claim, fixture.now()).map(|found| found.reason);
+        assert_eq!(reason.as_deref(), expected, "{name} {phase}");
+    }
 }

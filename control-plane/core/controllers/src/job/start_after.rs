@@ -8,6 +8,7 @@
 use bosun_core::job_dependencies;
 use bosun_core::kinds::cron_job;
 use bosun_core::kinds::job::{self, AFTER_ANNOTATION, JobOutcome, Predecessor, is_waiting, step};
+use bosun_core::kinds::problem::MISSING_JOB;
 use bosun_core::plan::Plan;
 use bosun_core::state::{Change, Snapshot, Write};
 use bosun_proto::batch_v1::{CronJob, Job, JobCondition, JobStatus};
@@ -162,7 +163,7 @@ fn check_predecessors(context: &JobContext<'_>, status: &mut JobStatus) -> Resul
             None if run.is_some() && End::Failed.meets(named) => {}
             None => {
                 check_may_come(context, name)?;
-                awaited.push(format!("job {name} {wanted} (there is none yet)"));
+                awaited.push(format!("job {name} {wanted} ({MISSING_JOB})"));
             }
         }
     }

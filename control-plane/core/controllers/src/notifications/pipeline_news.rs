@@ -38,7 +38,8 @@ pub(super) fn of_change(snapshot: &Snapshot, old: Option<&Job>, job: &Job) -> Op
             RunState::Complete => return Some((time, NewsKind::Success)),
             // A run with a blocked step fails, although none of its Jobs does.
             state @ (RunState::Stopped | RunState::Failed)
-                if is_first && (state == RunState::Stopped || !end.message.contains("failed:")) =>
+                if is_first
+                    && (state == RunState::Stopped || !end.message.contains(StepState::FAILED_LABEL)) =>
             {
                 let how = if state == RunState::Stopped {
                     "was stopped"

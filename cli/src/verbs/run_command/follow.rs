@@ -7,6 +7,7 @@ use crate::failure::Advice;
 use crate::output::line_prefix::Prefixer;
 use crate::output::terminal::{Colour, eprint_bytes, print_bytes};
 use crate::signals::Stop;
+use crate::verbs::container_runs::may_be_old_server;
 use crate::verbs::restricted_container;
 use anyhow::{Result, anyhow, bail};
 use bosun_client::{ApiError, ChangeKind, Client, JobEvent, Query, Step};
@@ -17,7 +18,7 @@ use bosun_proto::api::{ContainerExit, FollowJobRequest, JobOutput, JobResult, Ru
 use bosun_proto::batch_v1::Job;
 use bosun_proto::core_v1::{Namespace, Pod};
 use bosun_proto::pod_runtime::TETHER;
-use bosun_proto::{Kind, Object};
+use bosun_proto::{Key, Kind, Object};
 use futures::FutureExt as _;
 use serde_json::{Value, json};
 use std::cell::RefCell;
@@ -28,6 +29,10 @@ use tokio::time::{sleep, timeout};
 
 /// The exit code after Ctrl-C, as in a shell.
 const INTERRUPTED: u8 = 130;
+/// The size from which a runtime may rotate a log, and the most that it adds to each line.
+const ROTATION_BYTES: usize = 9_000_000;
+const LINE_OVERHEAD_BYTES: usize = 80;
+const LONG_OUTPUT: &str = "lines may be missing, because a node keeps only the end of long output; write it to a claim, and use `bosun cp`";
 /// How often to check whether a Job's pods can start at all.
 const START_CHECK_INTERVAL: Duration = Duration::from_secs(35);
 /// How long to wait for the Job's result after a command with `-i` has ended. The Job of an evicted pod may go on.
@@ -206,6 +211,7 @@ impl Follower<'_> {
             name: name.to_owned(),
             cursor: String::new(),
         });
+        let mut log_sizes = LogSizes::default();
         let mut has_gap = false;
         // The exit code of the last attempt of each index.
         let mut codes = BTreeMap::new();
@@ -216,7 +222,12 @@ impl Follower<'_> {
                         self.tell_wait(name, progress.obstacle, told);
                     }
                 }
-                JobEvent::Output(output) => self.print(&output)?,
+                JobEvent::Output(output) => {
+                    self.print(&output)?;
+                    if log_sizes.reaches_rotation(&output) && self.has_old_server(name).boxed_local().await {
+                        terminal.warning(&format!("{subject}: {LONG_OUTPUT}"));
+                    }
+                }
                 JobEvent::Gap(_) if self.is_interactive => {}
                 JobEvent::Gap(gap) => {
                     has_gap = true;
@@ -261,6 +272,13 @@ impl Follower<'_> {
         if !why.is_empty() && told.borrow_mut().insert(why) {
             self.context.terminal.note(&note);
         }
+    }
+
+    /// Whether the server is too old to report rotated output. Such a server also lacks the call for retained runs.
+    async fn has_old_server(self, name: &str) -> bool {
+        let job = Key::new(Kind::Job, self.context.namespace(), name);
+        let runs = self.client.retained_runs(&job, "").await;
+        runs.is_err_and(|error| may_be_old_server(&error))
     }
 
     fn subject(self, name: &str) -> String {
@@ -322,5 +340,22 @@ impl Follower<'_> {
             );
         }
         self.context.terminal.error(&parts.join(": "));
+    }
+}
+
+/// About how large the log of each index is. An old server does not tell a slow reader that rotation has dropped lines.
+#[derive(Default)]
+struct LogSizes(BTreeMap<Option<i32>, usize>);
+
+impl LogSizes {
+    /// Counts more output. True once for each log, when it reaches [`ROTATION_BYTES`].
+    fn reaches_rotation(&mut self, output: &JobOutput) -> bool {
+        let size = self
+            .0
+            .entry(output.source.as_ref().and_then(|source| source.index))
+            .or_default();
+        let before = *size;
+        *size += output.text.len() + output.text.lines().count() * LINE_OVERHEAD_BYTES;
+        before < ROTATION_BYTES && *size >= ROTATION_BYTES
     }
 }

@@ -90,16 +90,17 @@ fn the_end_of_a_pod_wakes_one_of_many_jobs_and_all_get_their_turn() {
         fixture.advance(1);
     }
     for round in names.chunks(3) {
-        for name in round {
+        for (name, free_places) in round.iter().zip(1_usize..) {
             let pod = fixture.pods_of(Kind::Job, name).remove(0);
             let before = fixture.snapshot().version();
             fixture.finish(&pod.metadata().name, 0);
             let snapshot = fixture.snapshot();
             for change in snapshot.history().since(before).unwrap() {
-                assert!(JobController.touched_by(change, &snapshot).len() <= 2);
+                // The pod's own Job, and one for each free place.
+                assert!(JobController.touched_by(change, &snapshot).len() <= 1 + free_places);
             }
-            fixture.settle();
         }
+        fixture.settle();
     }
     assert!(
         names

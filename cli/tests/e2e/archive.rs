@@ -52,6 +52,10 @@ fn the_whole_output_outlives_pod_and_node() {
         cluster.ok(&format!("logs {pod} --tail=3"))
     );
     assert_eq!(cluster.ok("logs job/long --all").lines().count(), LINES);
+    assert_eq!(
+        cluster.ok("logs job/long --all --since=1h").lines().count(),
+        LINES
+    );
     // Nothing can be read below a file.
     let (folder, aside) = (cluster.place.path("archive"), cluster.place.path("aside"));
     std::fs::rename(&folder, &aside)

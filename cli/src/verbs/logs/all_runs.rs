@@ -140,7 +140,7 @@ async fn gather(
     let reading = known_runs(kept, pods, args)
         .into_iter()
         .map(|(run, known)| async move {
-            let is_enough = |tail: &Tail| !tail.cut || failed.load(Ordering::Relaxed) >= FAILURES_MAX;
+            let is_enough = |tail: &Tail| !needs_reading(tail, failed.load(Ordering::Relaxed));
             let lines = if known.tail.as_ref().is_some_and(is_enough) {
                 Ok(None)
             } else {
@@ -168,12 +168,7 @@ async fn gather(
                 .push(format!("{pod}/{container} run {run}"));
         }
         bytes += lines.len();
-        if bytes > BYTES_MAX {
-            bail!(
-                "there is more than {} MiB of output: choose some of it with --since, or single pods",
-                BYTES_MAX >> 20
-            );
-        }
+        check_size(bytes)?;
         outputs.push(Output {
             pod,
             container,
@@ -186,6 +181,21 @@ async fn gather(
     // Lines of one moment stay in this order.
     outputs.sort_by(|a, b| (&a.pod, &a.container).cmp(&(&b.pod, &b.container)));
     Ok((outputs, failures))
+}
+
+/// Whether to ask for more of a run than its retained lines, after this many failed reads.
+fn needs_reading(tail: &Tail, failures: usize) -> bool {
+    tail.cut && failures < FAILURES_MAX
+}
+
+fn check_size(bytes: usize) -> Result<()> {
+    if bytes > BYTES_MAX {
+        bail!(
+            "there is more than {} MiB of output: choose some of it with --since, or single pods",
+            BYTES_MAX >> 20
+        );
+    }
+    Ok(())
 }
 
 /// The wanted runs that are retained, or that are the present ones of these pods.
@@ -355,6 +365,20 @@ fn print(context: &CommandContext, args: &Args, outputs: &[Output]) -> Result<()
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn reading_ends_when_the_archive_keeps_failing_or_the_output_does_not_fit() {
+        let cut = Tail {
+            cut: true,
+            ..Tail::default()
+        };
+        assert!(!needs_reading(&Tail::default(), 0));
+        assert!(needs_reading(&cut, FAILURES_MAX - 1));
+        assert!(!needs_reading(&cut, FAILURES_MAX));
+        check_size(BYTES_MAX).unwrap();
+        let error = check_size(BYTES_MAX + 1).unwrap_err().to_string();
+        assert!(error.contains("--since"), "{error}");
+    }
 
     #[test]
     fn one_warning_names_the_first_runs() {

@@ -216,6 +216,32 @@ fn pressure_is_the_problem_of_a_node_only_while_it_is_ready() {
 }
 
 #[test]
+fn a_half_finished_rollout_is_a_problem_only_once_it_hangs() {
+    let fixture = Fixture::default();
+    let (since, later) = (fixture.now(), fixture.now().plus_seconds(300));
+    for (status, reason, expected) in [
+        ("True", "ReplicaSetUpdated", None),
+        (
+            "False",
+            "ProgressDeadlineExceeded",
+            Some((Severity::Failed, "no image", since)),
+        ),
+    ] {
+        let progressing = json!({"type": "Progressing", "status": status, "reason": reason,
+            "message": "no image", "lastUpdateTime": since});
+        let deployment = json!({"apiVersion": "apps/v1", "kind": "Deployment",
+            "metadata": {"name": "x", "namespace": "default", "uid": "u"}, "spec": {"replicas": 2},
+            "status": {"replicas": 3, "updatedReplicas": 1, "readyReplicas": 2, "conditions": [progressing]}});
+        let deployment = Object::from_json(deployment).unwrap().0;
+        let found = problems::of(&fixture.snapshot(), &deployment, later);
+        let found = found
+            .as_ref()
+            .map(|found| (found.severity, found.message.as_str(), found.since));
+        assert_eq!(found, expected);
+    }
+}
+
+#[test]
 fn a_claim_has_a_problem_if_it_is_lost_or_pending_for_a_pod_that_has_one() {
     let mut fixture = Fixture::default();
     fixture.apply(

@@ -260,11 +260,16 @@ impl Program {
         self.child.signal(signal).expect("it is not waited for yet");
     }
 
+    /// Gives the following waits a whole [`DEADLINE`] again.
+    pub(crate) fn renew_deadline(&mut self) {
+        self.limit = Instant::now() + DEADLINE;
+    }
+
     /// Waits for its end.
     #[track_caller]
     pub(crate) fn end(mut self) -> Output {
         // After a test has timed out, its cluster still needs time to stop. A second panic would abort all tests.
-        self.limit = Instant::now() + DEADLINE;
+        self.renew_deadline();
         while self.next().is_some() {}
         let status = self.child.wait().expect("a child can be waited for");
         Output {

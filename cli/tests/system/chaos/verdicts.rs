@@ -12,8 +12,8 @@ use crate::program::{TestDirectory, text};
 /// Its faults are short.
 const SEED: u64 = 26_812;
 const SLEEP: &str = "exec sleep 300";
-/// Works until it is killed, and succeeds at the second attempt. `$MARK` outlives pods, as a database would.
-const WORK: &str = "mkdir $MARK && exec sleep 300; true";
+/// Works until the test lets it end, so that a fault can hit it at any moment. `$MARK` is a path that outlives pods.
+const WORK: &str = "until [ -e $MARK.done ]; do sleep 1; done";
 const POD: &str = "spec.template.spec";
 const CONTAINER: &str = "spec.template.spec.containers.0";
 
@@ -38,6 +38,15 @@ fn broken_applications_break_and_their_sound_twins_hold() {
         &format!("chaos {file} --seed {SEED} --faults kill-node --settle 20s"),
     );
     trial.until("loses power");
+    trial.renew_deadline();
+    // The Job `step` waits for this one, so it needs a later fault.
+    trial.until("job/once-ok loses pods");
+    table.place.file("once-ok.done", "");
+    trial.until("no more faults");
+    for (_, subject, _) in &table.expected {
+        let (_, name) = subject.split_once('/').expect("a kind and a name");
+        table.place.file(&format!("{name}.done"), "");
+    }
     let output = trial.end();
     assert_eq!(output.code, Some(1), "{output:#?}");
     assert_eq!(table.unmet(&output.stdout), [""; 0], "{}", output.stdout);
@@ -184,7 +193,6 @@ fn services(table: &mut Table) {
     );
 }
 
-/// The first runs begin with the faults, which wait 30 s for the applications that never start.
 fn cron_jobs(table: &mut Table) {
     for (name, script, policy, retries, status, part) in [
         ("nightly", WORK, "Allow", 0, "broken", "backoffLimit of 0"),

@@ -7,14 +7,16 @@ use bosun_proto::core_v1::{Pod, Service};
 use bosun_proto::{Kind, Object, Resource as _, Time, node_loss};
 
 use super::choices::Choice;
-use super::history::{History, Seen, Strike};
+use super::history::{History, Seen, Strike, replaces};
 use super::schedule::is_due;
 use crate::faults::Fault;
 
 /// How long before a due time a fault of the servers begins, at most.
 const LEAD_SECONDS: i64 = 2;
-/// How long a replacement may take to start.
-const REPLACEMENT_SECONDS: f64 = 3.5;
+/// How long a replacement may take to start. Some pods get none.
+const REPLACEMENT_SECONDS: f64 = 20.0;
+/// How long a replacement runs before the fault ends, so that an overlap would show in several samples.
+const OVERLAP_SECONDS: f64 = 1.0;
 /// How long a trial waits for the next due time of a CronJob that no fault has hit.
 const DUE_SECONDS_MAX: i64 = 60;
 
@@ -57,7 +59,7 @@ fn has_escaped(seen: &Seen, strike: &Strike) -> bool {
             .is_some_and(|pod| pod::container_statuses(pod).all(|container| container.restart_count == 0))
 }
 
-/// Whether the servers have given up the fenced pods that the present fault hits, and replacements have had time to start.
+/// Whether the servers have given up the fenced pods that the present fault hits, and their replacements run or are overdue.
 pub(super) fn has_replaced_fenced_pods(history: &History) -> bool {
     let exposed = history
         .faults
@@ -65,7 +67,13 @@ pub(super) fn has_replaced_fenced_pods(history: &History) -> bool {
         .into_iter()
         .flat_map(|strike| &strike.exposed);
     exposed.map(|(pod, _)| &history.objects[pod]).all(|seen| {
-        seen.until
+        let mut replacements = history.objects.values().filter(|later| replaces(seen, later));
+        replacements.any(|later| {
+            later
+                .alive
+                .is_some_and(|(from, _)| from + OVERLAP_SECONDS <= history.now)
+        }) || seen
+            .until
             .is_some_and(|until| until + REPLACEMENT_SECONDS <= history.now)
             || Pod::from_object(&seen.object).is_none_or(|pod| !node_loss::OnNodeLoss::of(pod).needs_lease())
     })

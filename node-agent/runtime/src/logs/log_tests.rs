@@ -279,7 +279,7 @@ async fn a_full_file_is_rotated_and_both_are_read() {
     }
 }
 
-/// The Jobs API delivered the time of the second stream as output.
+/// A time in the middle of a line would reach readers as output.
 #[tokio::test]
 async fn a_time_stands_only_at_the_beginning_of_a_line() {
     let host = host();

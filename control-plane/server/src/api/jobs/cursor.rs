@@ -119,8 +119,8 @@ impl Cursor {
     }
 
     /// Notes that the client has got all output of a pod. Of the pods that have not [begun](Self::begin), `next` is the lowest rank
-    /// among those with a node, and `oldest` the earliest creation.
-    pub(super) fn finish(&mut self, pod: &Pod, next: Option<Rank>, oldest: Option<i64>) {
+    /// that one has or can get, and `oldest` the earliest creation.
+    pub(super) fn finish(&mut self, pod: &Pod, next: Rank, oldest: Option<i64>) {
         // If the pod is deleted, only the time of its end is left to tell its age.
         let ended = pod::finished_at(pod).unwrap_or_default();
         let (scheduled_at, _) = rank(pod);
@@ -140,7 +140,7 @@ impl Cursor {
         }
         ranks.sort_unstable();
         let recent = ranks[ranks.len() - DONE_MAX / 2];
-        let before = recent.min(next.unwrap_or(recent)).max(self.done_before());
+        let before = recent.min(next).max(self.done_before());
         (self.0.done_before_scheduled_at, self.0.done_before_digest) = before;
         // Older servers know only this time.
         let seconds = (before.0 / 1000)
@@ -210,7 +210,7 @@ mod tests {
             for (number, pair) in pods.windows(2).take(1_500).enumerate() {
                 cursor.begin(&pair[0]);
                 if !is_slow(number) {
-                    cursor.finish(&pair[0], Some(rank(&pair[1])), Some(created(&pair[1])));
+                    cursor.finish(&pair[0], rank(&pair[1]), Some(created(&pair[1])));
                 }
                 assert!(cursor.text().len() < 3_000);
             }
@@ -233,7 +233,7 @@ mod tests {
         let mut cursor = Cursor::new(&Key::new(Kind::Job, "a", "b"), "c");
         for pod in &mut pods {
             pod.metadata_mut().deletion_timestamp = ended;
-            cursor.finish(pod, None, None);
+            cursor.finish(pod, (i64::MAX, 0), None);
             assert!(cursor.0.pods.len() <= OVERLAPPING_MAX);
         }
         for pod in &mut pods {

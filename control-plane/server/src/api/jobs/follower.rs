@@ -9,15 +9,16 @@ use bosun_core::state::Snapshot;
 use bosun_proto::api::job_event::Event;
 use bosun_proto::api::{FindTailsRequest, JobEvent, JobOutputGap, JobProgress};
 use bosun_proto::core_v1::Pod;
-use bosun_proto::{Key, Kind, Resource as _};
+use bosun_proto::{Key, Kind, Resource as _, Time};
 use futures::stream::{self, BoxStream};
 use futures::{FutureExt, StreamExt};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tonic::Status;
 
-use super::cursor::{Cursor, Rank, created, rank};
+use super::cursor::{Cursor, created};
 use super::pod_output::{Piece, PodOutput, PodState};
+use super::waiting_pods::WaitingPods;
 use super::{deleted_pods, lookup};
 use crate::api::logs::{recently_deleted, stored};
 use crate::api::operations::Operations;
@@ -44,7 +45,7 @@ pub(super) fn events(
         cursor,
         reached: created_at,
         pods: BTreeMap::new(),
-        waiting: BTreeSet::new(),
+        waiting: WaitingPods::default(),
         unread: BTreeSet::new(),
         done: BTreeSet::new(),
         readers: JoinSet::new(),
@@ -76,7 +77,7 @@ struct Follower {
     /// By uid: the pods whose output the client lacks.
     pods: BTreeMap<String, watch::Sender<PodState>>,
     /// Those of them that could be read but are not yet.
-    waiting: BTreeSet<(Rank, String)>,
+    waiting: WaitingPods,
     /// The waiting pods and those without a node, by their creation.
     unread: BTreeSet<(i64, String)>,
     /// The uids of the pods whose output the client has. The cursor may be in doubt about them once they are deleted.
@@ -105,6 +106,7 @@ impl Follower {
                 self.tell(Event::Result(result)).await;
                 return Ok(());
             }
+            let state_time = snapshot.time();
             drop(snapshot);
             tokio::select! {
                 Some(piece) = pieces.recv() => self.pass_on(piece).await,
@@ -115,7 +117,8 @@ impl Follower {
                             self.pass_on(piece).await;
                         }
                     }
-                    self.finish(&read.map_err(|error| Refusal::Unavailable(format!("the output cannot be read: {error}")))?);
+                    let uid = read.map_err(|error| Refusal::Unavailable(format!("the output cannot be read: {error}")))?;
+                    self.finish(&uid, state_time);
                 }
                 changed = snapshots.changed() => changed.map_err(|_| Refusal::Unavailable("the server stops: ask another one".into()))?,
             }
@@ -240,7 +243,7 @@ impl Follower {
             }
             None => {
                 self.pods.insert(uid.clone(), watch::Sender::new(state));
-                self.unread.insert((created(&pod), uid.clone()));
+                self.unread.insert((created(&pod), uid));
                 false
             }
         };
@@ -249,7 +252,7 @@ impl Follower {
             if self.cursor.is_done(&pod) {
                 self.cursor.begin(&pod);
             }
-            self.waiting.insert((rank(&pod), uid));
+            self.waiting.insert(&pod);
         }
     }
 
@@ -258,7 +261,7 @@ impl Follower {
         let job = lookup::stored(snapshot, &self.job, self.cursor.job_uid());
         let parallelism = job.and_then(|job| usize::try_from(job::spec(job).parallelism?).ok());
         while self.readers.len() < parallelism.unwrap_or(1).clamp(1, READERS_MAX)
-            && let Some((_, uid)) = self.waiting.pop_first()
+            && let Some(uid) = self.waiting.pop()
             && let Some(state) = self.pods.get(&uid)
         {
             let pod = Arc::clone(&state.borrow().pod);
@@ -274,12 +277,12 @@ impl Follower {
         }
     }
 
-    fn finish(&mut self, uid: &str) {
+    fn finish(&mut self, uid: &str, state_time: Time) {
         let Some(state) = self.pods.remove(uid) else {
             return;
         };
         self.done.insert(uid.to_owned());
-        let next = self.waiting.first().map(|(rank, _)| *rank);
+        let next = self.waiting.lowest_rank(state_time);
         let oldest = self.unread.first().map(|(created, _)| *created);
         self.cursor.finish(&state.borrow().pod, next, oldest);
     }

@@ -11,5 +11,6 @@ mod lookup;
 mod new_job;
 mod pod_output;
 mod service;
+mod waiting_pods;
 
 pub(crate) use service::JobsService;

@@ -82,20 +82,30 @@ fn chaos_pulls_a_private_image_for_nodes_that_reach_no_registry() {
         "spec": {"selector": web["spec"]["selector"]["matchLabels"], "ports": [{"port": 80}]}});
     web["spec"]["template"]["spec"] = json!({"imagePullSecrets": [{"name": "login"}],
         "containers": [{"name": "main", "image": format!("{}/team/app", registry.address())}]});
-    let chaos = |manifests: String| {
+    let chaos = |options: &str, manifests: String| {
         let file = place.file("all.yaml", manifests);
         place.bosun(&format!(
-            "chaos {file} --strict --faults cut-node --seed 1 --settle 20s --registry-mirror {}",
+            "chaos {file} {options} --seed 1 --settle 20s --registry-mirror {}",
             registry.url()
         ))
     };
-    let refused = chaos(web.to_string());
+    let refused = chaos("--faults cut-leader", web.to_string());
     assert!(
         refused.code == Some(2) && refused.stderr.contains("cannot pull image"),
         "{refused:#?}"
     );
+    let manifests = format!("{secret}\n---\n{web}\n---\n{service}");
+    let said = chaos("--faults cut-leader", manifests.clone()).succeeded();
+    assert!(
+        said.contains("cut-leader") && said.contains("service/web"),
+        "{said}"
+    );
     // The Service holds only if the trial finds the processes of its pods, and connects inside their networks.
-    let said = chaos(format!("{secret}\n---\n{web}\n---\n{service}\n---\n{fenced}")).succeeded();
+    let said = chaos(
+        "--strict --faults cut-node",
+        format!("{manifests}\n---\n{fenced}"),
+    )
+    .succeeded();
     for part in [
         "service/web",
         "connections failed",

@@ -8,11 +8,11 @@ pub struct AbsentKind {
     pub group: &'static str,
     /// The version within the group.
     pub version: &'static str,
-    /// The name in manifests: `PodTemplate`.
+    /// The name in manifests: `IPAddress`.
     pub kind: &'static str,
-    /// The name in paths and on the command line: `podtemplates`.
+    /// The name in paths and on the command line: `ipaddresses`.
     pub plural: &'static str,
-    /// `hpa`; empty when there is none.
+    /// `ip`; empty when there is none.
     pub short_name: &'static str,
     /// Whether objects of the kind would live in namespaces.
     pub namespaced: bool,
@@ -35,44 +35,24 @@ macro_rules! absent_kinds {
     };
 }
 
-const REPLICAS: &str = "use a Deployment";
 const ADDRESSES: &str = "leave it out; `bosun server --service-cidr` sets the range for Services";
-const SCALING: &str = "set spec.replicas, for example with kubectl scale";
-const EXTENSION: &str = "leave it out, because kinds cannot be added";
 const OWN: &str = "leave it out, because it is about the servers of Kubernetes";
-const TEMPLATE: &str = "put the template into a Deployment or a Job";
-const ADMISSION: &str =
-    "leave it out; roles and the Pod Security labels of namespaces restrict what is created";
 const LOGINS: &str = "use `bosun invite` for people and programs";
-const RUNTIME: &str = "leave it out; the classes bosun-image and bosun-host are built in";
 const DEVICES: &str = "choose nodes with the device by a nodeSelector";
 const STORAGE: &str = "use local volumes or NFS";
 
 absent_kinds! {
-    ReplicationController "" "v1" "replicationcontrollers" "rc" namespaced REPLICAS;
-    HorizontalPodAutoscaler "autoscaling" "v2" "horizontalpodautoscalers" "hpa" namespaced SCALING;
-    // kubectl lists them before it applies a document such as a RoleList.
-    CustomResourceDefinition "apiextensions.k8s.io" "v1" "customresourcedefinitions" "crd" cluster EXTENSION;
     ComponentStatus "" "v1" "componentstatuses" "cs" cluster OWN;
-    PodTemplate "" "v1" "podtemplates" "" namespaced TEMPLATE;
-    MutatingWebhookConfiguration "admissionregistration.k8s.io" "v1" "mutatingwebhookconfigurations" "" cluster ADMISSION;
-    ValidatingWebhookConfiguration "admissionregistration.k8s.io" "v1" "validatingwebhookconfigurations" "" cluster ADMISSION;
-    ValidatingAdmissionPolicy "admissionregistration.k8s.io" "v1" "validatingadmissionpolicies" "" cluster ADMISSION;
-    ValidatingAdmissionPolicyBinding "admissionregistration.k8s.io" "v1" "validatingadmissionpolicybindings" "" cluster ADMISSION;
-    APIService "apiregistration.k8s.io" "v1" "apiservices" "" cluster EXTENSION;
     CertificateSigningRequest "certificates.k8s.io" "v1" "certificatesigningrequests" "csr" cluster LOGINS;
     FlowSchema "flowcontrol.apiserver.k8s.io" "v1" "flowschemas" "" cluster OWN;
     PriorityLevelConfiguration "flowcontrol.apiserver.k8s.io" "v1" "prioritylevelconfigurations" "" cluster OWN;
     IPAddress "networking.k8s.io" "v1" "ipaddresses" "ip" cluster ADDRESSES;
     ServiceCIDR "networking.k8s.io" "v1" "servicecidrs" "" cluster ADDRESSES;
-    RuntimeClass "node.k8s.io" "v1" "runtimeclasses" "" cluster RUNTIME;
     DeviceClass "resource.k8s.io" "v1" "deviceclasses" "" cluster DEVICES;
     ResourceClaim "resource.k8s.io" "v1" "resourceclaims" "" namespaced DEVICES;
     ResourceClaimTemplate "resource.k8s.io" "v1" "resourceclaimtemplates" "" namespaced DEVICES;
     ResourceSlice "resource.k8s.io" "v1" "resourceslices" "" cluster DEVICES;
-    CSIDriver "storage.k8s.io" "v1" "csidrivers" "" cluster STORAGE;
     CSINode "storage.k8s.io" "v1" "csinodes" "" cluster STORAGE;
-    CSIStorageCapacity "storage.k8s.io" "v1" "csistoragecapacities" "" namespaced STORAGE;
     VolumeAttachment "storage.k8s.io" "v1" "volumeattachments" "" cluster STORAGE;
     VolumeAttributesClass "storage.k8s.io" "v1" "volumeattributesclasses" "vac" cluster STORAGE;
 }
@@ -123,11 +103,11 @@ mod tests {
     #[test]
     fn words_mean_absent_kinds() {
         for (word, kind) in [
-            ("rc", Some("ReplicationController")),
+            ("cs", Some("ComponentStatus")),
             ("IPAddress", Some("IPAddress")),
             ("ipaddresses.networking.k8s.io", Some("IPAddress")),
             ("ipaddresses.v1.networking.k8s.io", Some("IPAddress")),
-            ("crd", Some("CustomResourceDefinition")),
+            ("csr", Some("CertificateSigningRequest")),
             ("ipaddresses.batch", None),
             ("pods", None),
             ("", None),

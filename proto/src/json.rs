@@ -113,7 +113,7 @@ pub trait Message: Default {
 }
 
 /// Reads one element of an object or list and puts its place in front of all paths that come out of it.
-fn read_at<T>(
+pub(crate) fn read_at<T>(
     segment: impl FnOnce() -> String,
     unknown: &mut Vec<String>,
     read: impl FnOnce(&mut Vec<String>) -> Result<T, SchemaError>,
@@ -348,6 +348,15 @@ pub(crate) fn write_entry<M: SerializeMap, T: Absent + Serialize>(
     } else {
         map.serialize_entry(field, value)
     }
+}
+
+/// Writes bytes, as base64, unless there are none.
+pub(crate) fn write_bytes<M: SerializeMap>(
+    map: &mut M,
+    field: &'static str,
+    value: &[u8],
+) -> Result<(), M::Error> {
+    write_entry(map, field, &BASE64.encode(value))
 }
 
 /// Writes a map of bytes, as base64, unless it is empty.

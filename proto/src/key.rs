@@ -13,7 +13,7 @@ pub struct Key {
     pub kind: Kind,
     /// The namespace; empty for kinds that live in none.
     pub namespace: Name,
-    /// The name.
+    /// The name. That of a custom object is `KIND.GROUP/NAME`, so that each custom kind is a range within a namespace.
     pub name: Name,
 }
 
@@ -31,20 +31,65 @@ impl Key {
             name: name.as_ref().into(),
         }
     }
+
+    /// The key of a custom object. The namespace has to be empty if the definition has the scope Cluster.
+    pub fn custom(group: &str, kind: &str, namespace: &str, name: &str) -> Self {
+        Self::new(
+            Kind::CustomObject,
+            namespace,
+            [kind, ".", group, "/", name].concat(),
+        )
+    }
+
+    /// The object's `metadata.name`.
+    pub fn object_name(&self) -> &str {
+        self.custom_parts()
+            .map_or(self.name.as_str(), |(_, _, name)| name)
+    }
+
+    /// The kind as manifests name it, also for a custom object.
+    pub fn kind_name(&self) -> &str {
+        self.custom_parts()
+            .map_or(self.kind.info().kind, |(kind, _, _)| kind)
+    }
+
+    /// The API group, also for a custom object.
+    pub fn group(&self) -> &str {
+        self.custom_parts()
+            .map_or(self.kind.info().group, |(_, group, _)| group)
+    }
+
+    /// Whether the object lives in a namespace. A custom object does if its key has one.
+    pub fn is_namespaced(&self) -> bool {
+        match self.kind {
+            Kind::CustomObject => !self.namespace.is_empty(),
+            kind => kind.info().namespaced,
+        }
+    }
+
+    /// Kind, group and name of a custom object.
+    fn custom_parts(&self) -> Option<(&str, &str, &str)> {
+        if self.kind != Kind::CustomObject {
+            return None;
+        }
+        let (qualified, name) = self.name.split_once('/')?;
+        let (kind, group) = qualified.split_once('.')?;
+        Some((kind, group, name))
+    }
 }
 
 impl fmt::Display for Key {
-    /// `Job default/hello`, `Node n1`.
+    /// `Job default/hello`, `Node n1`, `Widget.example.com default/a`.
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self {
-            kind,
-            namespace,
-            name,
-        } = self;
+        let (namespace, name) = (&self.namespace, self.object_name());
+        match self.custom_parts() {
+            Some((kind, group, _)) => write!(formatter, "{kind}.{group}")?,
+            None => write!(formatter, "{}", self.kind)?,
+        }
         if namespace.is_empty() {
-            write!(formatter, "{kind} {name}")
+            write!(formatter, " {name}")
         } else {
-            write!(formatter, "{kind} {namespace}/{name}")
+            write!(formatter, " {namespace}/{name}")
         }
     }
 }
@@ -57,6 +102,10 @@ mod tests {
     fn shown_and_ordered() {
         assert_eq!(Key::new(Kind::Job, "default", "x").to_string(), "Job default/x");
         assert_eq!(Key::new(Kind::Node, "default", "n1").to_string(), "Node n1");
+        let custom = Key::custom("example.com", "Widget", "", "a.b");
+        assert_eq!(custom.to_string(), "Widget.example.com a.b");
+        assert_eq!((custom.kind_name(), custom.group()), ("Widget", "example.com"));
+        assert!(!custom.is_namespaced());
         assert!(Key::new(Kind::Pod, "z", "z") < Key::new(Kind::Job, "a", "a"));
         assert!(Key::new(Kind::Pod, "a", "z") < Key::new(Kind::Pod, "b", "a"));
     }

@@ -43,8 +43,8 @@ macro_rules! define_kinds {
         }
 
         impl Kind {
-            /// Every kind, in order.
-            pub const ALL: &'static [Self] = &[$(Self::$kind),*];
+            /// Every row of the table, in order: [`Kind::ALL`] and [`Kind::CustomObject`]. For code that visits the whole state.
+            pub const STORED: &'static [Self] = &[$(Self::$kind),*];
 
             /// What the kind is called and where it lives.
             pub const fn info(self) -> &'static KindInfo {
@@ -52,7 +52,7 @@ macro_rules! define_kinds {
                     $(Self::$kind => &KindInfo {
                         group: $group,
                         version: stringify!($version),
-                        kind: stringify!($kind),
+                        kind: crate::kinds::kind_name!($kind),
                         plural: $plural,
                         singular: $singular,
                         short_names: &[$($short),*],
@@ -108,6 +108,9 @@ macro_rules! has_status {
     (spec_and_status) => {
         true
     };
+    (custom) => {
+        true
+    };
     (plain) => {
         false
     };
@@ -130,6 +133,18 @@ crate::for_each_kind!(define_kinds);
 pub struct UnknownKind;
 
 impl Kind {
+    /// Every built-in kind, in order. Each can be listed by itself, so [`Kind::CustomObject`] is not among them.
+    pub const ALL: &'static [Self] = &{
+        let mut all = [Self::Namespace; Self::STORED.len() - 1];
+        let mut position = 0;
+        while position < all.len() {
+            let is_behind = Self::STORED[position] as u32 >= Self::CustomObject as u32;
+            all[position] = Self::STORED[if is_behind { position + 1 } else { position }];
+            position += 1;
+        }
+        all
+    };
+
     /// The kind that a word on the command line or in a path means, in any case: a kind, plural, singular or short name, if
     /// need be with its group (`cronjobs.batch`) or version and group (`cronjobs.v1.batch`).
     pub fn parse_word(word: &str) -> Option<Self> {
@@ -197,7 +212,9 @@ mod tests {
             ("pods.core", None),
             ("", None),
             ("deploy", Some(Kind::Deployment)),
-            ("hpa", None),
+            ("hpa", Some(Kind::HorizontalPodAutoscaler)),
+            ("csr", None),
+            ("customobjects", None),
         ];
         for (word, kind) in cases {
             assert_eq!(Kind::parse_word(word), kind, "{word:?}");
@@ -215,7 +232,9 @@ mod tests {
                 Kind::Deployment,
                 Kind::StatefulSet,
                 Kind::DaemonSet,
-                Kind::Service
+                Kind::Service,
+                Kind::HorizontalPodAutoscaler,
+                Kind::ReplicationController
             ]
         );
     }
@@ -244,7 +263,8 @@ mod tests {
     #[test]
     fn kinds_keep_their_numbers() {
         assert!(Kind::ALL.is_sorted_by_key(|kind| *kind as i32));
-        for kind in Kind::ALL {
+        for kind in Kind::STORED {
+            assert_eq!(Kind::ALL.contains(kind), *kind != Kind::CustomObject);
             assert_eq!(api::Kind::from(*kind) as i32, *kind as i32);
             assert_eq!(Kind::try_from(api::Kind::from(*kind)), Ok(*kind));
         }

@@ -9,6 +9,8 @@
 /// its message, as in `proto/proto/k8s/io/api/`; `spec_and_status`, or `plain` for kinds without a status; and in brackets what
 /// [`crate::KindInfo`] holds: group, plural, singular, short names, scope, categories, and the first format of log entries with the kind.
 ///
+/// The one `custom` row stands for all kinds that definitions add. Their names and scope are in the objects, not in its brackets.
+///
 /// The numbers are in the raft log and in snapshots: never change one, and never use one again. A new kind gets the next one.
 #[macro_export]
 macro_rules! for_each_kind {
@@ -53,6 +55,37 @@ macro_rules! for_each_kind {
             36 LimitRange limit_range core::v1 plain ["" "limitranges" "limitrange" ["limits"] namespaced [] 6];
             37 LoadedImage loaded_image images::v1 spec_and_status ["bosun.dev" "loadedimages" "loadedimage" [] namespaced [] 7];
             38 ImagePrefetch image_prefetch images::v1 spec_and_status ["bosun.dev" "imageprefetches" "imageprefetch" [] namespaced [] 7];
+            39 CustomObject custom_object custom::v1 custom ["bosun.dev" "customobjects" "customobject" [] namespaced [] 7];
+            40 CustomResourceDefinition custom_resource_definition apiextensions::v1 spec_and_status ["apiextensions.k8s.io" "customresourcedefinitions" "customresourcedefinition" ["crd" "crds"] cluster ["api-extensions"] 7];
+            41 MutatingWebhookConfiguration mutating_webhook_configuration admissionregistration::v1 plain ["admissionregistration.k8s.io" "mutatingwebhookconfigurations" "mutatingwebhookconfiguration" [] cluster ["api-extensions"] 7];
+            42 ValidatingWebhookConfiguration validating_webhook_configuration admissionregistration::v1 plain ["admissionregistration.k8s.io" "validatingwebhookconfigurations" "validatingwebhookconfiguration" [] cluster ["api-extensions"] 7];
+            43 ValidatingAdmissionPolicy validating_admission_policy admissionregistration::v1 spec_and_status ["admissionregistration.k8s.io" "validatingadmissionpolicies" "validatingadmissionpolicy" [] cluster ["api-extensions"] 7];
+            44 ValidatingAdmissionPolicyBinding validating_admission_policy_binding admissionregistration::v1 plain ["admissionregistration.k8s.io" "validatingadmissionpolicybindings" "validatingadmissionpolicybinding" [] cluster ["api-extensions"] 7];
+            45 HorizontalPodAutoscaler horizontal_pod_autoscaler autoscaling::v2 spec_and_status ["autoscaling" "horizontalpodautoscalers" "horizontalpodautoscaler" ["hpa"] namespaced ["all"] 7];
+            46 ReplicationController replication_controller core::v1 spec_and_status ["" "replicationcontrollers" "replicationcontroller" ["rc"] namespaced ["all"] 7];
+            47 PodTemplate pod_template core::v1 plain ["" "podtemplates" "podtemplate" [] namespaced [] 7];
+            48 RuntimeClass runtime_class node::v1 plain ["node.k8s.io" "runtimeclasses" "runtimeclass" [] cluster [] 7];
+            49 ApiService api_service apiregistration::v1 spec_and_status ["apiregistration.k8s.io" "apiservices" "apiservice" [] cluster ["api-extensions"] 7];
+            50 CsiDriver csi_driver storage::v1 plain ["storage.k8s.io" "csidrivers" "csidriver" [] cluster [] 7];
+            51 CsiStorageCapacity csi_storage_capacity storage::v1 plain ["storage.k8s.io" "csistoragecapacities" "csistoragecapacity" [] namespaced [] 7];
         }
     };
 }
+
+/// The name of a kind in manifests and .proto files. It differs from that in Rust where it has an abbreviation.
+macro_rules! kind_name {
+    (ApiService) => {
+        "APIService"
+    };
+    (CsiDriver) => {
+        "CSIDriver"
+    };
+    (CsiStorageCapacity) => {
+        "CSIStorageCapacity"
+    };
+    ($kind:ident) => {
+        stringify!($kind)
+    };
+}
+
+pub(crate) use kind_name;

@@ -8,6 +8,7 @@ mod backoff;
 #[cfg(feature = "grpc")]
 mod codec;
 mod command;
+pub mod custom;
 pub mod images;
 pub mod json;
 pub mod key;
@@ -91,17 +92,23 @@ mod generated_schema {
 pub use generated::k8s::io::api as k8s;
 
 pub use k8s::access::v1 as access_v1;
+pub use k8s::admissionregistration::v1 as admissionregistration_v1;
+pub use k8s::apiextensions::v1 as apiextensions_v1;
+pub use k8s::apiregistration::v1 as apiregistration_v1;
 pub use k8s::apps::v1 as apps_v1;
 pub use k8s::authentication::v1 as authentication_v1;
 pub use k8s::authorization::v1 as authorization_v1;
 pub use k8s::autoscaling::v1 as autoscaling_v1;
+pub use k8s::autoscaling::v2 as autoscaling_v2;
 pub use k8s::batch::v1 as batch_v1;
 pub use k8s::coordination::v1 as coordination_v1;
 pub use k8s::core::v1 as core_v1;
+pub use k8s::custom::v1 as custom_v1;
 pub use k8s::discovery::v1 as discovery_v1;
 pub use k8s::events::v1 as events_v1;
 pub use k8s::images::v1 as images_v1;
 pub use k8s::networking::v1 as networking_v1;
+pub use k8s::node::v1 as node_v1;
 pub use k8s::notifications::v1 as notifications_v1;
 pub use k8s::policy::v1 as policy_v1;
 pub use k8s::rbac::v1 as rbac_v1;

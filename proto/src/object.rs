@@ -9,6 +9,8 @@ use prost::Message as _;
 use serde::ser::{Serialize, SerializeMap, Serializer};
 use serde_json::Value;
 
+use crate::custom::{is_custom_group, split_api_version};
+use crate::custom_v1::CustomObject;
 use crate::json::{Message, ReadJson, SchemaError};
 use crate::key::Key;
 use crate::kind::Kind;
@@ -55,9 +57,15 @@ trait SpecAndStatus: Sized {
 
 macro_rules! implement_spec_and_status {
     ($message:ty, spec_and_status) => {
+        implement_spec_and_status!($message, spec, status);
+    };
+    ($message:ty, custom) => {
+        implement_spec_and_status!($message, content, status);
+    };
+    ($message:ty, $spec:ident, status) => {
         impl SpecAndStatus for $message {
             fn copy_spec_from(&mut self, other: &Self) {
-                self.spec.clone_from(&other.spec);
+                self.$spec.clone_from(&other.$spec);
             }
 
             fn copy_status_from(&mut self, other: &Self) {
@@ -65,7 +73,7 @@ macro_rules! implement_spec_and_status {
             }
 
             fn spec_equal(&self, other: &Self) -> bool {
-                self.spec == other.spec
+                self.$spec == other.$spec
             }
 
             fn status_equal(&self, other: &Self) -> bool {
@@ -145,6 +153,21 @@ macro_rules! match_kind {
     };
 }
 
+macro_rules! implement_key {
+    (custom) => {
+        fn key(&self) -> Key {
+            let metadata = self.metadata();
+            Key::custom(
+                self.group(),
+                &self.kind,
+                &metadata.namespace,
+                &metadata.name,
+            )
+        }
+    };
+    ($parts:ident) => {};
+}
+
 macro_rules! define_objects {
     ($($number:literal $kind:ident $field:ident $group:ident::$version:ident $parts:ident $info:tt;)*) => {
         /// An object of any kind. A clone shares the message.
@@ -159,6 +182,8 @@ macro_rules! define_objects {
         $(
             impl Resource for k8s::$group::$version::$kind {
                 const KIND: Kind = Kind::$kind;
+
+                implement_key!($parts);
 
                 fn metadata(&self) -> &ObjectMeta {
                     self.metadata.as_ref().unwrap_or(&NO_METADATA)
@@ -257,11 +282,15 @@ impl Object {
     /// The bare message of a kind, as the Kubernetes API has it in the binary form; times that were never set are
     /// absent afterwards.
     pub fn from_kubernetes_bytes(kind: Kind, bytes: &[u8]) -> Result<Self, prost::DecodeError> {
-        with_message_type!(kind, Message => {
+        let mut object: Self = with_message_type!(kind, Message => {
             let mut message = Message::decode(bytes)?;
             message.drop_zero_times();
-            Ok(message.into())
-        })
+            message.into()
+        });
+        if let Self::CustomResourceDefinition(definition) = &mut object {
+            crate::scalars::read_binary_schemas(Arc::make_mut(definition), bytes)?;
+        }
+        Ok(object)
     }
 
     /// The metadata; empty when the object has none.
@@ -283,7 +312,31 @@ impl Object {
 
     /// The object's key.
     pub fn key(&self) -> Key {
-        Key::new(self.kind(), &self.metadata().namespace, &self.metadata().name)
+        match self {
+            Self::CustomObject(custom) => custom.key(),
+            _ => Key::new(self.kind(), &self.metadata().namespace, &self.metadata().name),
+        }
+    }
+
+    /// The `apiVersion` of its manifest, also for a custom object.
+    pub fn api_version(&self) -> &str {
+        CustomObject::from_object(self)
+            .map_or(self.kind().api_version(), |custom| custom.api_version.as_str())
+    }
+
+    /// The `kind` of its manifest, also for a custom object.
+    pub fn kind_name(&self) -> &str {
+        CustomObject::from_object(self).map_or(self.kind().info().kind, |custom| custom.kind.as_str())
+    }
+
+    /// The API group, also for a custom object.
+    pub fn group(&self) -> &str {
+        split_api_version(self.api_version()).0
+    }
+
+    /// The name of its kind in paths and roles. That of a custom object is empty until the object is admitted.
+    pub fn plural(&self) -> &str {
+        CustomObject::from_object(self).map_or(self.kind().info().plural, |custom| custom.plural.as_str())
     }
 
     /// The message of bosun.api.v1 that shares this object.
@@ -313,10 +366,33 @@ impl Object {
 
     /// Kubernetes JSON, with apiVersion and kind.
     pub fn to_json(&self) -> Value {
-        serde_json::to_value(self).expect("messages have string keys and no failing parts")
+        match self {
+            Self::CustomObject(custom) => custom.to_json(),
+            _ => serde_json::to_value(self).expect("messages have string keys and no failing parts"),
+        }
     }
 
-    /// Reads Kubernetes JSON. Also gives the paths of the fields that the kind does not have, which were left out.
+    /// Like [`Object::from_json`], but reads a custom object if a definition could have the manifest's group.
+    pub fn from_any_json(value: Value) -> Result<(Self, Vec<String>), SchemaError> {
+        let api_version = value["apiVersion"].as_str().unwrap_or_default();
+        if is_custom_group(split_api_version(api_version).0) {
+            Self::from_json_of(Kind::CustomObject, value)
+        } else {
+            Self::from_json(value)
+        }
+    }
+
+    /// Like [`Object::from_json`], but reads a custom object if that kind is expected.
+    pub fn from_json_of(kind: Kind, value: Value) -> Result<(Self, Vec<String>), SchemaError> {
+        match kind {
+            Kind::CustomObject => {
+                CustomObject::from_json(value).map(|(custom, unknown)| (custom.into(), unknown))
+            }
+            _ => Self::from_json(value),
+        }
+    }
+
+    /// Reads Kubernetes JSON of a built-in kind. Also gives the paths of the fields that the kind does not have, which were left out.
     pub fn from_json(value: Value) -> Result<(Self, Vec<String>), SchemaError> {
         let Value::Object(mut fields) = value else {
             return Err(SchemaError::mismatch(
@@ -396,8 +472,8 @@ fn other_changes(api_version: &str, kind: Kind) -> &'static str {
 impl Serialize for Object {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut map = serializer.serialize_map(None)?;
-        map.serialize_entry("apiVersion", self.kind().api_version())?;
-        map.serialize_entry("kind", self.kind().info().kind)?;
+        map.serialize_entry("apiVersion", self.api_version())?;
+        map.serialize_entry("kind", self.kind_name())?;
         with_message!(self, message => message.write_fields(&mut map))?;
         map.end()
     }

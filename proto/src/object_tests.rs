@@ -144,7 +144,7 @@ fn unknown_fields_are_listed_with_their_paths() {
 #[test]
 fn unsupported_kinds_say_what_is_supported() {
     for (api_version, kind, said) in [
-        ("v1", "PodTemplate", "supported are Namespace (v1)"),
+        ("v1", "ComponentStatus", "supported are Namespace (v1)"),
         ("batch/v1beta1", "CronJob", "write \"batch/v1\""),
         (
             "extensions/v1beta1",
@@ -157,7 +157,7 @@ fn unsupported_kinds_say_what_is_supported() {
             "write \"policy/v1\", and remove spec.selector if",
         ),
         ("", "Job", "apiVersion: missing; write \"batch/v1\""),
-        ("", "PodTemplate", "apiVersion: missing; supported kinds are"),
+        ("", "ComponentStatus", "apiVersion: missing; supported kinds are"),
     ] {
         let error = Object::from_json(json!({"apiVersion": api_version, "kind": kind}))
             .unwrap_err()

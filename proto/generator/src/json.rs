@@ -14,6 +14,8 @@ use super::{HEADER, TIMES};
 pub(crate) const PREFIX: &str = "k8s.io.";
 /// The only one of them whose messages have no fields in JSON: they wrap objects in the binary form, or are scalars.
 const BINARY_ONLY: &str = "k8s.io.apimachinery.pkg.runtime";
+/// Its JSON is written by hand in `proto/src/custom.rs`.
+const CUSTOM_OBJECT: &str = "k8s.io.api.custom.v1.CustomObject";
 
 /// The implementations of `crate::json::Message` and `crate::times::Times`, which bosun-proto includes.
 /// `scalars` are left to hand-written code.
@@ -38,6 +40,9 @@ pub(crate) fn messages(pool: &DescriptorPool, scalars: &[&str]) -> Vec<MessageDe
 }
 
 fn json_code(code: &mut String, message: &MessageDescriptor) -> std::fmt::Result {
+    if message.full_name() == CUSTOM_OBJECT {
+        return Ok(());
+    }
     let name = rust_type(message);
     let inline = message.fields().find(|field| is_set(field, "inline"));
     writeln!(code, "impl crate::json::Message for {name} {{")?;
@@ -81,16 +86,10 @@ fn json_code(code: &mut String, message: &MessageDescriptor) -> std::fmt::Result
                 code,
                 "if let Some(inline) = &self.{rust} {{ inline.write_fields(map)?; }}"
             )?;
-        } else if is_set(&field, "objects") {
+        } else if let Some(write) = special_writer(&field) {
             writeln!(
                 code,
-                "crate::json::write_objects(map, {:?}, &self.{rust})?;",
-                field.name()
-            )?;
-        } else if is_map_of_bytes(&field) {
-            writeln!(
-                code,
-                "crate::json::write_base64(map, {:?}, &self.{rust})?;",
+                "crate::json::{write}(map, {:?}, &self.{rust})?;",
                 field.name()
             )?;
         } else if is_set(&field, "always") || is_set(&field, "printed") {
@@ -136,8 +135,18 @@ fn times_code(code: &mut String, message: &MessageDescriptor, timed: &BTreeSet<S
     )
 }
 
-/// Whether the field is a map of bytes, such as the data of a Secret. Its values are base64 in JSON. Apart from
-/// scalars, no other field holds bytes.
+/// The function of `crate::json` for a field that serde would write in another form than Kubernetes.
+fn special_writer(field: &FieldDescriptor) -> Option<&'static str> {
+    if is_set(field, "objects") {
+        Some("write_objects")
+    } else if is_map_of_bytes(field) {
+        Some("write_base64")
+    } else {
+        (field.kind() == Kind::Bytes).then_some("write_bytes")
+    }
+}
+
+/// Whether the field is a map of bytes, such as the data of a Secret. Its values are base64 in JSON.
 fn is_map_of_bytes(field: &FieldDescriptor) -> bool {
     match field.kind() {
         Kind::Message(entry) if field.is_map() => entry.map_entry_value_field().kind() == Kind::Bytes,

@@ -54,9 +54,10 @@ const TIMES: [&str; 2] = [
 ];
 
 /// The messages whose JSON is written by hand in `proto/src/scalars/`.
-const SCALARS: [&str; 6] = [
+const SCALARS: [&str; 7] = [
     TIMES[0],
     TIMES[1],
+    "k8s.io.api.apiextensions.v1.JSONSchemaProps",
     "k8s.io.apimachinery.pkg.apis.meta.v1.FieldsV1",
     "k8s.io.apimachinery.pkg.api.resource.Quantity",
     "k8s.io.apimachinery.pkg.runtime.RawExtension",

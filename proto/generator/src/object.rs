@@ -16,7 +16,7 @@ macro_rules! rows {
     ($($number:literal $kind:ident $field:ident $group:ident::$version:ident $parts:ident $info:tt;)*) => {
         [$(Row {
             number: $number,
-            kind: stringify!($kind),
+            kind: crate::kinds::kind_name!($kind),
             field: stringify!($field),
             group: stringify!($group),
             version: stringify!($version),

@@ -97,6 +97,7 @@ fn value_code(kind: &Kind, numbers: &BTreeMap<&str, usize>) -> String {
         Kind::Bytes => "Value::Bytes".into(),
         Kind::Message(inner) => match numbers.get(inner.full_name()) {
             Some(number) => format!("Value::Message(&M{number})"),
+            None if inner.name() == "JSONSchemaProps" => "Value::RawExtension".into(),
             // A scalar written by hand, under its own name.
             None => format!("Value::{}", inner.name()),
         },
@@ -151,4 +152,13 @@ fn comment(message: &MessageDescriptor, path: &[i32]) -> String {
 fn upstream_name(message: &MessageDescriptor) -> String {
     let name = message.full_name();
     format!("io.k8s.{}", name.strip_prefix(json::PREFIX).unwrap_or(name))
+        // Upstream keeps these two groups with their servers.
+        .replace(
+            ".api.apiextensions.",
+            ".apiextensions-apiserver.pkg.apis.apiextensions.",
+        )
+        .replace(
+            ".api.apiregistration.",
+            ".kube-aggregator.pkg.apis.apiregistration.",
+        )
 }

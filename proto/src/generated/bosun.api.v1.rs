@@ -1374,6 +1374,353 @@ pub mod cluster_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListCustomKindsRequest {
+    /// The name of one definition, such as widgets.example.com, to get it with its schemas. Empty for all, without schemas.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+impl ::prost::Name for ListCustomKindsRequest {
+    const NAME: &'static str = "ListCustomKindsRequest";
+    const PACKAGE: &'static str = "bosun.api.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.api.v1.ListCustomKindsRequest".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.api.v1.ListCustomKindsRequest".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListCustomKindsResponse {
+    /// Each has only its name, group, accepted names, scope and served versions. The preferred version is the first.
+    #[prost(message, repeated, tag = "1")]
+    pub definitions: ::prost::alloc::vec::Vec<
+        super::super::super::k8s::io::api::apiextensions::v1::CustomResourceDefinition,
+    >,
+}
+impl ::prost::Name for ListCustomKindsResponse {
+    const NAME: &'static str = "ListCustomKindsResponse";
+    const PACKAGE: &'static str = "bosun.api.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "bosun.api.v1.ListCustomKindsResponse".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/bosun.api.v1.ListCustomKindsResponse".into()
+    }
+}
+/// Generated client implementations.
+#[cfg(feature = "grpc")]
+pub mod custom_kinds_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// The kinds that CustomResourceDefinitions add. Like discovery and OpenAPI, the service needs no right to read definitions.
+    ///
+    /// The service Objects has their objects, under the kind CUSTOM_OBJECT. The name in a request is `Widget.example.com/NAME` for the
+    /// preferred version, or `Widget.example.com/v1/NAME`. A list, watch or deletion of many names the kind in its field selector:
+    /// `apiVersion=example.com/v1,kind=Widget`.
+    #[derive(Debug, Clone)]
+    pub struct CustomKindsClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl CustomKindsClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> CustomKindsClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> CustomKindsClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            CustomKindsClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// The kinds that are served.
+        pub async fn list(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListCustomKindsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListCustomKindsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::codec::SmallBufferCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/bosun.api.v1.CustomKinds/List",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("bosun.api.v1.CustomKinds", "List"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+#[cfg(feature = "grpc")]
+pub mod custom_kinds_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with CustomKindsServer.
+    #[async_trait]
+    pub trait CustomKinds: std::marker::Send + std::marker::Sync + 'static {
+        /// The kinds that are served.
+        async fn list(
+            &self,
+            request: tonic::Request<super::ListCustomKindsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListCustomKindsResponse>,
+            tonic::Status,
+        >;
+    }
+    /// The kinds that CustomResourceDefinitions add. Like discovery and OpenAPI, the service needs no right to read definitions.
+    ///
+    /// The service Objects has their objects, under the kind CUSTOM_OBJECT. The name in a request is `Widget.example.com/NAME` for the
+    /// preferred version, or `Widget.example.com/v1/NAME`. A list, watch or deletion of many names the kind in its field selector:
+    /// `apiVersion=example.com/v1,kind=Widget`.
+    #[derive(Debug)]
+    pub struct CustomKindsServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> CustomKindsServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for CustomKindsServer<T>
+    where
+        T: CustomKinds,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/bosun.api.v1.CustomKinds/List" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListSvc<T: CustomKinds>(pub Arc<T>);
+                    impl<
+                        T: CustomKinds,
+                    > tonic::server::UnaryService<super::ListCustomKindsRequest>
+                    for ListSvc<T> {
+                        type Response = super::ListCustomKindsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListCustomKindsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as CustomKinds>::list(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListSvc(inner);
+                        let codec = crate::codec::SmallBufferCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for CustomKindsServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "bosun.api.v1.CustomKinds";
+    impl<T> tonic::server::NamedService for CustomKindsServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
 /// What a client says.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DialogueInput {
@@ -3877,7 +4224,7 @@ pub mod jobs_server {
 pub struct Object {
     #[prost(
         oneof = "object::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51"
     )]
     pub kind: ::core::option::Option<object::Kind>,
 }
@@ -4113,6 +4460,84 @@ pub mod object {
                 super::super::super::super::k8s::io::api::images::v1::ImagePrefetch,
             >,
         ),
+        #[prost(message, tag = "39")]
+        CustomObject(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::custom::v1::CustomObject,
+            >,
+        ),
+        #[prost(message, tag = "40")]
+        CustomResourceDefinition(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::apiextensions::v1::CustomResourceDefinition,
+            >,
+        ),
+        #[prost(message, tag = "41")]
+        MutatingWebhookConfiguration(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::admissionregistration::v1::MutatingWebhookConfiguration,
+            >,
+        ),
+        #[prost(message, tag = "42")]
+        ValidatingWebhookConfiguration(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::admissionregistration::v1::ValidatingWebhookConfiguration,
+            >,
+        ),
+        #[prost(message, tag = "43")]
+        ValidatingAdmissionPolicy(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::admissionregistration::v1::ValidatingAdmissionPolicy,
+            >,
+        ),
+        #[prost(message, tag = "44")]
+        ValidatingAdmissionPolicyBinding(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::admissionregistration::v1::ValidatingAdmissionPolicyBinding,
+            >,
+        ),
+        #[prost(message, tag = "45")]
+        HorizontalPodAutoscaler(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::autoscaling::v2::HorizontalPodAutoscaler,
+            >,
+        ),
+        #[prost(message, tag = "46")]
+        ReplicationController(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::core::v1::ReplicationController,
+            >,
+        ),
+        #[prost(message, tag = "47")]
+        PodTemplate(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::core::v1::PodTemplate,
+            >,
+        ),
+        #[prost(message, tag = "48")]
+        RuntimeClass(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::node::v1::RuntimeClass,
+            >,
+        ),
+        #[prost(message, tag = "49")]
+        ApiService(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::apiregistration::v1::ApiService,
+            >,
+        ),
+        #[prost(message, tag = "50")]
+        CsiDriver(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::storage::v1::CsiDriver,
+            >,
+        ),
+        #[prost(message, tag = "51")]
+        CsiStorageCapacity(
+            crate::shared::Shared<
+                super::super::super::super::k8s::io::api::storage::v1::CsiStorageCapacity,
+            >,
+        ),
     }
 }
 impl ::prost::Name for Object {
@@ -4168,6 +4593,19 @@ pub enum Kind {
     LimitRange = 36,
     LoadedImage = 37,
     ImagePrefetch = 38,
+    CustomObject = 39,
+    CustomResourceDefinition = 40,
+    MutatingWebhookConfiguration = 41,
+    ValidatingWebhookConfiguration = 42,
+    ValidatingAdmissionPolicy = 43,
+    ValidatingAdmissionPolicyBinding = 44,
+    HorizontalPodAutoscaler = 45,
+    ReplicationController = 46,
+    PodTemplate = 47,
+    RuntimeClass = 48,
+    ApiService = 49,
+    CsiDriver = 50,
+    CsiStorageCapacity = 51,
 }
 impl Kind {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -4215,6 +4653,21 @@ impl Kind {
             Self::LimitRange => "LIMIT_RANGE",
             Self::LoadedImage => "LOADED_IMAGE",
             Self::ImagePrefetch => "IMAGE_PREFETCH",
+            Self::CustomObject => "CUSTOM_OBJECT",
+            Self::CustomResourceDefinition => "CUSTOM_RESOURCE_DEFINITION",
+            Self::MutatingWebhookConfiguration => "MUTATING_WEBHOOK_CONFIGURATION",
+            Self::ValidatingWebhookConfiguration => "VALIDATING_WEBHOOK_CONFIGURATION",
+            Self::ValidatingAdmissionPolicy => "VALIDATING_ADMISSION_POLICY",
+            Self::ValidatingAdmissionPolicyBinding => {
+                "VALIDATING_ADMISSION_POLICY_BINDING"
+            }
+            Self::HorizontalPodAutoscaler => "HORIZONTAL_POD_AUTOSCALER",
+            Self::ReplicationController => "REPLICATION_CONTROLLER",
+            Self::PodTemplate => "POD_TEMPLATE",
+            Self::RuntimeClass => "RUNTIME_CLASS",
+            Self::ApiService => "API_SERVICE",
+            Self::CsiDriver => "CSI_DRIVER",
+            Self::CsiStorageCapacity => "CSI_STORAGE_CAPACITY",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -4259,6 +4712,23 @@ impl Kind {
             "LIMIT_RANGE" => Some(Self::LimitRange),
             "LOADED_IMAGE" => Some(Self::LoadedImage),
             "IMAGE_PREFETCH" => Some(Self::ImagePrefetch),
+            "CUSTOM_OBJECT" => Some(Self::CustomObject),
+            "CUSTOM_RESOURCE_DEFINITION" => Some(Self::CustomResourceDefinition),
+            "MUTATING_WEBHOOK_CONFIGURATION" => Some(Self::MutatingWebhookConfiguration),
+            "VALIDATING_WEBHOOK_CONFIGURATION" => {
+                Some(Self::ValidatingWebhookConfiguration)
+            }
+            "VALIDATING_ADMISSION_POLICY" => Some(Self::ValidatingAdmissionPolicy),
+            "VALIDATING_ADMISSION_POLICY_BINDING" => {
+                Some(Self::ValidatingAdmissionPolicyBinding)
+            }
+            "HORIZONTAL_POD_AUTOSCALER" => Some(Self::HorizontalPodAutoscaler),
+            "REPLICATION_CONTROLLER" => Some(Self::ReplicationController),
+            "POD_TEMPLATE" => Some(Self::PodTemplate),
+            "RUNTIME_CLASS" => Some(Self::RuntimeClass),
+            "API_SERVICE" => Some(Self::ApiService),
+            "CSI_DRIVER" => Some(Self::CsiDriver),
+            "CSI_STORAGE_CAPACITY" => Some(Self::CsiStorageCapacity),
             _ => None,
         }
     }

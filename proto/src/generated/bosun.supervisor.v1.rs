@@ -58,7 +58,7 @@ pub struct Welcome {
     /// How much it understands: 1 for all fields of StartContainer, 2 for what is said to commands, too, 3 for credentials of images,
     /// 4 for UsageQuery and free_images, 5 for Rights and HealthQuery, 6 for commands and variables that are not valid UTF-8,
     /// 7 for requested_cpu_milli, 8 for uses_api and mounts_volumes, 9 for pauses, 10 for host_aliases, propagation, DiskQuery,
-    /// pod_cidr and the groups of host processes, 11 for ImageRoot and ImageSupportQuery.
+    /// pod_cidr and the groups of host processes, 11 for ImageRoot and ImageSupportQuery, 12 for sysctls and target.
     #[prost(uint32, tag = "4")]
     pub abilities: u32,
     /// Name and version of what runs the containers, such as docker://20.10.24. Empty for processes of the node.
@@ -259,6 +259,9 @@ pub struct StartContainer {
     /// abilities, and would start a host process.
     #[prost(message, optional, tag = "28")]
     pub root: ::core::option::Option<ImageRoot>,
+    /// The container whose processes it sees. Supervisors from before this field say less than 12 as their abilities.
+    #[prost(message, optional, tag = "29")]
+    pub target: ::core::option::Option<ContainerId>,
 }
 impl ::prost::Name for StartContainer {
     const NAME: &'static str = "StartContainer";
@@ -1115,6 +1118,12 @@ pub struct PrepareQuery {
     pub pod_cidr: ::prost::alloc::string::String,
     #[prost(uint32, tag = "16")]
     pub mtu: u32,
+    /// For the pod's own namespaces, by names with dots. Supervisors from before this field say less than 12 as their abilities.
+    #[prost(btree_map = "string, string", tag = "17")]
+    pub sysctls: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
 }
 impl ::prost::Name for PrepareQuery {
     const NAME: &'static str = "PrepareQuery";
@@ -1210,6 +1219,9 @@ pub struct Prepared {
     /// How long the pull took, in nanoseconds, if there was one.
     #[prost(uint64, optional, tag = "4")]
     pub pulled_in: ::core::option::Option<u64>,
+    /// The sysctls that the pod runs without, each with the reason.
+    #[prost(string, repeated, tag = "5")]
+    pub ignored_sysctls: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 impl ::prost::Name for Prepared {
     const NAME: &'static str = "Prepared";

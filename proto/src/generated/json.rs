@@ -314,6 +314,377 @@ Ok(())
 }
 }
 crate::json::implement_serde!(crate::generated::k8s::io::apimachinery::pkg::apis::meta::v1::StatusDetails);
+impl crate::json::Message for crate::generated::k8s::io::api::apiextensions::v1::CustomResourceDefinition {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"spec" => self.spec = ReadJson::read(value, unknown)?,
+"status" => self.status = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+crate::json::write_entry(map, "spec", &self.spec)?;
+crate::json::write_entry(map, "status", &self.status)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::apiextensions::v1::CustomResourceDefinition);
+impl crate::times::Times for crate::generated::k8s::io::api::apiextensions::v1::CustomResourceDefinition {
+fn drop_zero_times(&mut self) {
+self.metadata.drop_zero_times();
+self.status.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.metadata.has_finer_times()
+|| self.status.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.metadata.cut_times();
+self.status.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::apiextensions::v1::CustomResourceDefinitionList {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"items" => self.items = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+map.serialize_entry("items", &self.items)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::apiextensions::v1::CustomResourceDefinitionList);
+impl crate::times::Times for crate::generated::k8s::io::api::apiextensions::v1::CustomResourceDefinitionList {
+fn drop_zero_times(&mut self) {
+self.items.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.items.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.items.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::apiextensions::v1::CustomResourceDefinitionSpec {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"group" => self.group = ReadJson::read(value, unknown)?,
+"names" => self.names = ReadJson::read(value, unknown)?,
+"scope" => self.scope = ReadJson::read(value, unknown)?,
+"versions" => self.versions = ReadJson::read(value, unknown)?,
+"conversion" => self.conversion = ReadJson::read(value, unknown)?,
+"preserveUnknownFields" => self.preserve_unknown_fields = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("group", &self.group)?;
+crate::json::write_entry(map, "names", &self.names)?;
+map.serialize_entry("scope", &self.scope)?;
+map.serialize_entry("versions", &self.versions)?;
+crate::json::write_entry(map, "conversion", &self.conversion)?;
+crate::json::write_entry(map, "preserveUnknownFields", &self.preserve_unknown_fields)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::apiextensions::v1::CustomResourceDefinitionSpec);
+impl crate::json::Message for crate::generated::k8s::io::api::apiextensions::v1::CustomResourceDefinitionNames {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"plural" => self.plural = ReadJson::read(value, unknown)?,
+"singular" => self.singular = ReadJson::read(value, unknown)?,
+"shortNames" => self.short_names = ReadJson::read(value, unknown)?,
+"kind" => self.kind = ReadJson::read(value, unknown)?,
+"listKind" => self.list_kind = ReadJson::read(value, unknown)?,
+"categories" => self.categories = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("plural", &self.plural)?;
+crate::json::write_entry(map, "singular", &self.singular)?;
+crate::json::write_entry(map, "shortNames", &self.short_names)?;
+map.serialize_entry("kind", &self.kind)?;
+crate::json::write_entry(map, "listKind", &self.list_kind)?;
+crate::json::write_entry(map, "categories", &self.categories)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::apiextensions::v1::CustomResourceDefinitionNames);
+impl crate::json::Message for crate::generated::k8s::io::api::apiextensions::v1::CustomResourceDefinitionVersion {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"name" => self.name = ReadJson::read(value, unknown)?,
+"served" => self.served = ReadJson::read(value, unknown)?,
+"storage" => self.storage = ReadJson::read(value, unknown)?,
+"schema" => self.schema = ReadJson::read(value, unknown)?,
+"subresources" => self.subresources = ReadJson::read(value, unknown)?,
+"additionalPrinterColumns" => self.additional_printer_columns = ReadJson::read(value, unknown)?,
+"deprecated" => self.deprecated = ReadJson::read(value, unknown)?,
+"deprecationWarning" => self.deprecation_warning = ReadJson::read(value, unknown)?,
+"selectableFields" => self.selectable_fields = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("name", &self.name)?;
+map.serialize_entry("served", &self.served)?;
+map.serialize_entry("storage", &self.storage)?;
+crate::json::write_entry(map, "schema", &self.schema)?;
+crate::json::write_entry(map, "subresources", &self.subresources)?;
+crate::json::write_entry(map, "additionalPrinterColumns", &self.additional_printer_columns)?;
+crate::json::write_entry(map, "deprecated", &self.deprecated)?;
+crate::json::write_entry(map, "deprecationWarning", &self.deprecation_warning)?;
+crate::json::write_entry(map, "selectableFields", &self.selectable_fields)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::apiextensions::v1::CustomResourceDefinitionVersion);
+impl crate::json::Message for crate::generated::k8s::io::api::apiextensions::v1::CustomResourceValidation {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"openAPIV3Schema" => self.open_apiv3_schema = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "openAPIV3Schema", &self.open_apiv3_schema)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::apiextensions::v1::CustomResourceValidation);
+impl crate::json::Message for crate::generated::k8s::io::api::apiextensions::v1::CustomResourceSubresources {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"status" => self.status = ReadJson::read(value, unknown)?,
+"scale" => self.scale = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "status", &self.status)?;
+crate::json::write_entry(map, "scale", &self.scale)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::apiextensions::v1::CustomResourceSubresources);
+impl crate::json::Message for crate::generated::k8s::io::api::apiextensions::v1::CustomResourceSubresourceStatus {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::apiextensions::v1::CustomResourceSubresourceStatus);
+impl crate::json::Message for crate::generated::k8s::io::api::apiextensions::v1::CustomResourceSubresourceScale {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"specReplicasPath" => self.spec_replicas_path = ReadJson::read(value, unknown)?,
+"statusReplicasPath" => self.status_replicas_path = ReadJson::read(value, unknown)?,
+"labelSelectorPath" => self.label_selector_path = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("specReplicasPath", &self.spec_replicas_path)?;
+map.serialize_entry("statusReplicasPath", &self.status_replicas_path)?;
+crate::json::write_entry(map, "labelSelectorPath", &self.label_selector_path)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::apiextensions::v1::CustomResourceSubresourceScale);
+impl crate::json::Message for crate::generated::k8s::io::api::apiextensions::v1::CustomResourceColumnDefinition {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"name" => self.name = ReadJson::read(value, unknown)?,
+"type" => self.r#type = ReadJson::read(value, unknown)?,
+"format" => self.format = ReadJson::read(value, unknown)?,
+"description" => self.description = ReadJson::read(value, unknown)?,
+"priority" => self.priority = ReadJson::read(value, unknown)?,
+"jsonPath" => self.json_path = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("name", &self.name)?;
+map.serialize_entry("type", &self.r#type)?;
+crate::json::write_entry(map, "format", &self.format)?;
+crate::json::write_entry(map, "description", &self.description)?;
+crate::json::write_entry(map, "priority", &self.priority)?;
+map.serialize_entry("jsonPath", &self.json_path)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::apiextensions::v1::CustomResourceColumnDefinition);
+impl crate::json::Message for crate::generated::k8s::io::api::apiextensions::v1::SelectableField {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"jsonPath" => self.json_path = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("jsonPath", &self.json_path)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::apiextensions::v1::SelectableField);
+impl crate::json::Message for crate::generated::k8s::io::api::apiextensions::v1::CustomResourceConversion {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"strategy" => self.strategy = ReadJson::read(value, unknown)?,
+"webhook" => self.webhook = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("strategy", &self.strategy)?;
+crate::json::write_entry(map, "webhook", &self.webhook)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::apiextensions::v1::CustomResourceConversion);
+impl crate::json::Message for crate::generated::k8s::io::api::apiextensions::v1::WebhookConversion {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"clientConfig" => self.client_config = ReadJson::read(value, unknown)?,
+"conversionReviewVersions" => self.conversion_review_versions = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "clientConfig", &self.client_config)?;
+map.serialize_entry("conversionReviewVersions", &self.conversion_review_versions)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::apiextensions::v1::WebhookConversion);
+impl crate::json::Message for crate::generated::k8s::io::api::apiextensions::v1::WebhookClientConfig {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"service" => self.service = ReadJson::read(value, unknown)?,
+"caBundle" => self.ca_bundle = ReadJson::read(value, unknown)?,
+"url" => self.url = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "service", &self.service)?;
+crate::json::write_bytes(map, "caBundle", &self.ca_bundle)?;
+crate::json::write_entry(map, "url", &self.url)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::apiextensions::v1::WebhookClientConfig);
+impl crate::json::Message for crate::generated::k8s::io::api::apiextensions::v1::ServiceReference {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"namespace" => self.namespace = ReadJson::read(value, unknown)?,
+"name" => self.name = ReadJson::read(value, unknown)?,
+"path" => self.path = ReadJson::read(value, unknown)?,
+"port" => self.port = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("namespace", &self.namespace)?;
+map.serialize_entry("name", &self.name)?;
+crate::json::write_entry(map, "path", &self.path)?;
+crate::json::write_entry(map, "port", &self.port)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::apiextensions::v1::ServiceReference);
+impl crate::json::Message for crate::generated::k8s::io::api::apiextensions::v1::CustomResourceDefinitionStatus {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"conditions" => self.conditions = ReadJson::read(value, unknown)?,
+"acceptedNames" => self.accepted_names = ReadJson::read(value, unknown)?,
+"storedVersions" => self.stored_versions = ReadJson::read(value, unknown)?,
+"observedGeneration" => self.observed_generation = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "conditions", &self.conditions)?;
+crate::json::write_entry(map, "acceptedNames", &self.accepted_names)?;
+crate::json::write_entry(map, "storedVersions", &self.stored_versions)?;
+crate::json::write_entry(map, "observedGeneration", &self.observed_generation)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::apiextensions::v1::CustomResourceDefinitionStatus);
+impl crate::times::Times for crate::generated::k8s::io::api::apiextensions::v1::CustomResourceDefinitionStatus {
+fn drop_zero_times(&mut self) {
+self.conditions.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.conditions.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.conditions.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::apiextensions::v1::CustomResourceDefinitionCondition {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"type" => self.r#type = ReadJson::read(value, unknown)?,
+"status" => self.status = ReadJson::read(value, unknown)?,
+"lastTransitionTime" => self.last_transition_time = ReadJson::read(value, unknown)?,
+"reason" => self.reason = ReadJson::read(value, unknown)?,
+"message" => self.message = ReadJson::read(value, unknown)?,
+"observedGeneration" => self.observed_generation = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("type", &self.r#type)?;
+map.serialize_entry("status", &self.status)?;
+crate::json::write_entry(map, "lastTransitionTime", &self.last_transition_time)?;
+crate::json::write_entry(map, "reason", &self.reason)?;
+crate::json::write_entry(map, "message", &self.message)?;
+crate::json::write_entry(map, "observedGeneration", &self.observed_generation)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::apiextensions::v1::CustomResourceDefinitionCondition);
+impl crate::times::Times for crate::generated::k8s::io::api::apiextensions::v1::CustomResourceDefinitionCondition {
+fn drop_zero_times(&mut self) {
+crate::times::drop_zero_time(&mut self.last_transition_time);
+}
+fn has_finer_times(&self) -> bool {
+false || crate::times::is_finer(self.last_transition_time)
+}
+fn cut_times(&mut self) {
+crate::times::cut(&mut self.last_transition_time);
+}
+}
 impl crate::json::Message for crate::generated::k8s::io::api::images::v1::LoadedImage {
 fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
 match field {
@@ -4227,6 +4598,63 @@ Ok(())
 }
 }
 crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::NodeLossPolicy);
+impl crate::json::Message for crate::generated::k8s::io::api::core::v1::PodTemplate {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"template" => self.template = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+crate::json::write_entry(map, "template", &self.template)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::PodTemplate);
+impl crate::times::Times for crate::generated::k8s::io::api::core::v1::PodTemplate {
+fn drop_zero_times(&mut self) {
+self.metadata.drop_zero_times();
+self.template.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.metadata.has_finer_times()
+|| self.template.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.metadata.cut_times();
+self.template.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::core::v1::PodTemplateList {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"items" => self.items = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+map.serialize_entry("items", &self.items)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::PodTemplateList);
+impl crate::times::Times for crate::generated::k8s::io::api::core::v1::PodTemplateList {
+fn drop_zero_times(&mut self) {
+self.items.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.items.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.items.cut_times();
+}
+}
 impl crate::json::Message for crate::generated::k8s::io::api::core::v1::PodTemplateSpec {
 fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
 match field {
@@ -4481,6 +4909,167 @@ Ok(())
 }
 }
 crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::RbdVolumeSource);
+impl crate::json::Message for crate::generated::k8s::io::api::core::v1::ReplicationController {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"spec" => self.spec = ReadJson::read(value, unknown)?,
+"status" => self.status = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+crate::json::write_entry(map, "spec", &self.spec)?;
+crate::json::write_entry(map, "status", &self.status)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::ReplicationController);
+impl crate::times::Times for crate::generated::k8s::io::api::core::v1::ReplicationController {
+fn drop_zero_times(&mut self) {
+self.metadata.drop_zero_times();
+self.spec.drop_zero_times();
+self.status.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.metadata.has_finer_times()
+|| self.spec.has_finer_times()
+|| self.status.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.metadata.cut_times();
+self.spec.cut_times();
+self.status.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::core::v1::ReplicationControllerCondition {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"type" => self.r#type = ReadJson::read(value, unknown)?,
+"status" => self.status = ReadJson::read(value, unknown)?,
+"lastTransitionTime" => self.last_transition_time = ReadJson::read(value, unknown)?,
+"reason" => self.reason = ReadJson::read(value, unknown)?,
+"message" => self.message = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "type", &self.r#type)?;
+crate::json::write_entry(map, "status", &self.status)?;
+crate::json::write_entry(map, "lastTransitionTime", &self.last_transition_time)?;
+crate::json::write_entry(map, "reason", &self.reason)?;
+crate::json::write_entry(map, "message", &self.message)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::ReplicationControllerCondition);
+impl crate::times::Times for crate::generated::k8s::io::api::core::v1::ReplicationControllerCondition {
+fn drop_zero_times(&mut self) {
+crate::times::drop_zero_time(&mut self.last_transition_time);
+}
+fn has_finer_times(&self) -> bool {
+false || crate::times::is_finer(self.last_transition_time)
+}
+fn cut_times(&mut self) {
+crate::times::cut(&mut self.last_transition_time);
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::core::v1::ReplicationControllerList {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"items" => self.items = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+map.serialize_entry("items", &self.items)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::ReplicationControllerList);
+impl crate::times::Times for crate::generated::k8s::io::api::core::v1::ReplicationControllerList {
+fn drop_zero_times(&mut self) {
+self.items.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.items.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.items.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::core::v1::ReplicationControllerSpec {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"replicas" => self.replicas = ReadJson::read(value, unknown)?,
+"selector" => self.selector = ReadJson::read(value, unknown)?,
+"template" => self.template = ReadJson::read(value, unknown)?,
+"minReadySeconds" => self.min_ready_seconds = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "replicas", &self.replicas)?;
+crate::json::write_entry(map, "selector", &self.selector)?;
+crate::json::write_entry(map, "template", &self.template)?;
+crate::json::write_entry(map, "minReadySeconds", &self.min_ready_seconds)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::ReplicationControllerSpec);
+impl crate::times::Times for crate::generated::k8s::io::api::core::v1::ReplicationControllerSpec {
+fn drop_zero_times(&mut self) {
+self.template.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.template.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.template.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::core::v1::ReplicationControllerStatus {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"replicas" => self.replicas = ReadJson::read(value, unknown)?,
+"fullyLabeledReplicas" => self.fully_labeled_replicas = ReadJson::read(value, unknown)?,
+"observedGeneration" => self.observed_generation = ReadJson::read(value, unknown)?,
+"readyReplicas" => self.ready_replicas = ReadJson::read(value, unknown)?,
+"availableReplicas" => self.available_replicas = ReadJson::read(value, unknown)?,
+"conditions" => self.conditions = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("replicas", &self.replicas)?;
+crate::json::write_entry(map, "fullyLabeledReplicas", &self.fully_labeled_replicas)?;
+crate::json::write_entry(map, "observedGeneration", &self.observed_generation)?;
+crate::json::write_entry(map, "readyReplicas", &self.ready_replicas)?;
+crate::json::write_entry(map, "availableReplicas", &self.available_replicas)?;
+crate::json::write_entry(map, "conditions", &self.conditions)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::core::v1::ReplicationControllerStatus);
+impl crate::times::Times for crate::generated::k8s::io::api::core::v1::ReplicationControllerStatus {
+fn drop_zero_times(&mut self) {
+self.conditions.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.conditions.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.conditions.cut_times();
+}
+}
 impl crate::json::Message for crate::generated::k8s::io::api::core::v1::ResourceClaim {
 fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
 match field {
@@ -6624,6 +7213,777 @@ fn cut_times(&mut self) {
 self.items.cut_times();
 }
 }
+impl crate::json::Message for crate::generated::k8s::io::api::admissionregistration::v1::MutatingWebhookConfiguration {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"webhooks" => self.webhooks = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+crate::json::write_entry(map, "webhooks", &self.webhooks)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::admissionregistration::v1::MutatingWebhookConfiguration);
+impl crate::times::Times for crate::generated::k8s::io::api::admissionregistration::v1::MutatingWebhookConfiguration {
+fn drop_zero_times(&mut self) {
+self.metadata.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.metadata.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.metadata.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::admissionregistration::v1::MutatingWebhookConfigurationList {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"items" => self.items = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+map.serialize_entry("items", &self.items)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::admissionregistration::v1::MutatingWebhookConfigurationList);
+impl crate::times::Times for crate::generated::k8s::io::api::admissionregistration::v1::MutatingWebhookConfigurationList {
+fn drop_zero_times(&mut self) {
+self.items.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.items.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.items.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::admissionregistration::v1::MutatingWebhook {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"name" => self.name = ReadJson::read(value, unknown)?,
+"clientConfig" => self.client_config = ReadJson::read(value, unknown)?,
+"rules" => self.rules = ReadJson::read(value, unknown)?,
+"failurePolicy" => self.failure_policy = ReadJson::read(value, unknown)?,
+"namespaceSelector" => self.namespace_selector = ReadJson::read(value, unknown)?,
+"sideEffects" => self.side_effects = ReadJson::read(value, unknown)?,
+"timeoutSeconds" => self.timeout_seconds = ReadJson::read(value, unknown)?,
+"admissionReviewVersions" => self.admission_review_versions = ReadJson::read(value, unknown)?,
+"matchPolicy" => self.match_policy = ReadJson::read(value, unknown)?,
+"reinvocationPolicy" => self.reinvocation_policy = ReadJson::read(value, unknown)?,
+"objectSelector" => self.object_selector = ReadJson::read(value, unknown)?,
+"matchConditions" => self.match_conditions = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("name", &self.name)?;
+map.serialize_entry("clientConfig", &self.client_config)?;
+crate::json::write_entry(map, "rules", &self.rules)?;
+crate::json::write_entry(map, "failurePolicy", &self.failure_policy)?;
+crate::json::write_entry(map, "namespaceSelector", &self.namespace_selector)?;
+crate::json::write_entry(map, "sideEffects", &self.side_effects)?;
+crate::json::write_entry(map, "timeoutSeconds", &self.timeout_seconds)?;
+map.serialize_entry("admissionReviewVersions", &self.admission_review_versions)?;
+crate::json::write_entry(map, "matchPolicy", &self.match_policy)?;
+crate::json::write_entry(map, "reinvocationPolicy", &self.reinvocation_policy)?;
+crate::json::write_entry(map, "objectSelector", &self.object_selector)?;
+crate::json::write_entry(map, "matchConditions", &self.match_conditions)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::admissionregistration::v1::MutatingWebhook);
+impl crate::json::Message for crate::generated::k8s::io::api::admissionregistration::v1::ValidatingWebhookConfiguration {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"webhooks" => self.webhooks = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+crate::json::write_entry(map, "webhooks", &self.webhooks)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::admissionregistration::v1::ValidatingWebhookConfiguration);
+impl crate::times::Times for crate::generated::k8s::io::api::admissionregistration::v1::ValidatingWebhookConfiguration {
+fn drop_zero_times(&mut self) {
+self.metadata.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.metadata.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.metadata.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::admissionregistration::v1::ValidatingWebhookConfigurationList {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"items" => self.items = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+map.serialize_entry("items", &self.items)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::admissionregistration::v1::ValidatingWebhookConfigurationList);
+impl crate::times::Times for crate::generated::k8s::io::api::admissionregistration::v1::ValidatingWebhookConfigurationList {
+fn drop_zero_times(&mut self) {
+self.items.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.items.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.items.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::admissionregistration::v1::ValidatingWebhook {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"name" => self.name = ReadJson::read(value, unknown)?,
+"clientConfig" => self.client_config = ReadJson::read(value, unknown)?,
+"rules" => self.rules = ReadJson::read(value, unknown)?,
+"failurePolicy" => self.failure_policy = ReadJson::read(value, unknown)?,
+"namespaceSelector" => self.namespace_selector = ReadJson::read(value, unknown)?,
+"sideEffects" => self.side_effects = ReadJson::read(value, unknown)?,
+"timeoutSeconds" => self.timeout_seconds = ReadJson::read(value, unknown)?,
+"admissionReviewVersions" => self.admission_review_versions = ReadJson::read(value, unknown)?,
+"matchPolicy" => self.match_policy = ReadJson::read(value, unknown)?,
+"objectSelector" => self.object_selector = ReadJson::read(value, unknown)?,
+"matchConditions" => self.match_conditions = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("name", &self.name)?;
+map.serialize_entry("clientConfig", &self.client_config)?;
+crate::json::write_entry(map, "rules", &self.rules)?;
+crate::json::write_entry(map, "failurePolicy", &self.failure_policy)?;
+crate::json::write_entry(map, "namespaceSelector", &self.namespace_selector)?;
+crate::json::write_entry(map, "sideEffects", &self.side_effects)?;
+crate::json::write_entry(map, "timeoutSeconds", &self.timeout_seconds)?;
+map.serialize_entry("admissionReviewVersions", &self.admission_review_versions)?;
+crate::json::write_entry(map, "matchPolicy", &self.match_policy)?;
+crate::json::write_entry(map, "objectSelector", &self.object_selector)?;
+crate::json::write_entry(map, "matchConditions", &self.match_conditions)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::admissionregistration::v1::ValidatingWebhook);
+impl crate::json::Message for crate::generated::k8s::io::api::admissionregistration::v1::WebhookClientConfig {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"service" => self.service = ReadJson::read(value, unknown)?,
+"caBundle" => self.ca_bundle = ReadJson::read(value, unknown)?,
+"url" => self.url = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "service", &self.service)?;
+crate::json::write_bytes(map, "caBundle", &self.ca_bundle)?;
+crate::json::write_entry(map, "url", &self.url)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::admissionregistration::v1::WebhookClientConfig);
+impl crate::json::Message for crate::generated::k8s::io::api::admissionregistration::v1::ServiceReference {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"namespace" => self.namespace = ReadJson::read(value, unknown)?,
+"name" => self.name = ReadJson::read(value, unknown)?,
+"path" => self.path = ReadJson::read(value, unknown)?,
+"port" => self.port = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("namespace", &self.namespace)?;
+map.serialize_entry("name", &self.name)?;
+crate::json::write_entry(map, "path", &self.path)?;
+crate::json::write_entry(map, "port", &self.port)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::admissionregistration::v1::ServiceReference);
+impl crate::json::Message for crate::generated::k8s::io::api::admissionregistration::v1::Rule {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"apiGroups" => self.api_groups = ReadJson::read(value, unknown)?,
+"apiVersions" => self.api_versions = ReadJson::read(value, unknown)?,
+"resources" => self.resources = ReadJson::read(value, unknown)?,
+"scope" => self.scope = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "apiGroups", &self.api_groups)?;
+crate::json::write_entry(map, "apiVersions", &self.api_versions)?;
+crate::json::write_entry(map, "resources", &self.resources)?;
+crate::json::write_entry(map, "scope", &self.scope)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::admissionregistration::v1::Rule);
+impl crate::json::Message for crate::generated::k8s::io::api::admissionregistration::v1::RuleWithOperations {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"operations" => self.operations = ReadJson::read(value, unknown)?,
+_ => return crate::json::read_inline(&mut self.rule, field, value, unknown),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "operations", &self.operations)?;
+if let Some(inline) = &self.rule { inline.write_fields(map)?; }
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::admissionregistration::v1::RuleWithOperations);
+impl crate::json::Message for crate::generated::k8s::io::api::admissionregistration::v1::NamedRuleWithOperations {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"resourceNames" => self.resource_names = ReadJson::read(value, unknown)?,
+_ => return crate::json::read_inline(&mut self.rule_with_operations, field, value, unknown),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "resourceNames", &self.resource_names)?;
+if let Some(inline) = &self.rule_with_operations { inline.write_fields(map)?; }
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::admissionregistration::v1::NamedRuleWithOperations);
+impl crate::json::Message for crate::generated::k8s::io::api::admissionregistration::v1::MatchCondition {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"name" => self.name = ReadJson::read(value, unknown)?,
+"expression" => self.expression = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("name", &self.name)?;
+map.serialize_entry("expression", &self.expression)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::admissionregistration::v1::MatchCondition);
+impl crate::json::Message for crate::generated::k8s::io::api::admissionregistration::v1::ValidatingAdmissionPolicy {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"spec" => self.spec = ReadJson::read(value, unknown)?,
+"status" => self.status = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+crate::json::write_entry(map, "spec", &self.spec)?;
+crate::json::write_entry(map, "status", &self.status)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::admissionregistration::v1::ValidatingAdmissionPolicy);
+impl crate::times::Times for crate::generated::k8s::io::api::admissionregistration::v1::ValidatingAdmissionPolicy {
+fn drop_zero_times(&mut self) {
+self.metadata.drop_zero_times();
+self.status.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.metadata.has_finer_times()
+|| self.status.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.metadata.cut_times();
+self.status.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::admissionregistration::v1::ValidatingAdmissionPolicyList {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"items" => self.items = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+map.serialize_entry("items", &self.items)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::admissionregistration::v1::ValidatingAdmissionPolicyList);
+impl crate::times::Times for crate::generated::k8s::io::api::admissionregistration::v1::ValidatingAdmissionPolicyList {
+fn drop_zero_times(&mut self) {
+self.items.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.items.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.items.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::admissionregistration::v1::ValidatingAdmissionPolicySpec {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"paramKind" => self.param_kind = ReadJson::read(value, unknown)?,
+"matchConstraints" => self.match_constraints = ReadJson::read(value, unknown)?,
+"validations" => self.validations = ReadJson::read(value, unknown)?,
+"failurePolicy" => self.failure_policy = ReadJson::read(value, unknown)?,
+"auditAnnotations" => self.audit_annotations = ReadJson::read(value, unknown)?,
+"matchConditions" => self.match_conditions = ReadJson::read(value, unknown)?,
+"variables" => self.variables = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "paramKind", &self.param_kind)?;
+crate::json::write_entry(map, "matchConstraints", &self.match_constraints)?;
+crate::json::write_entry(map, "validations", &self.validations)?;
+crate::json::write_entry(map, "failurePolicy", &self.failure_policy)?;
+crate::json::write_entry(map, "auditAnnotations", &self.audit_annotations)?;
+crate::json::write_entry(map, "matchConditions", &self.match_conditions)?;
+crate::json::write_entry(map, "variables", &self.variables)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::admissionregistration::v1::ValidatingAdmissionPolicySpec);
+impl crate::json::Message for crate::generated::k8s::io::api::admissionregistration::v1::ValidatingAdmissionPolicyStatus {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"observedGeneration" => self.observed_generation = ReadJson::read(value, unknown)?,
+"typeChecking" => self.type_checking = ReadJson::read(value, unknown)?,
+"conditions" => self.conditions = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "observedGeneration", &self.observed_generation)?;
+crate::json::write_entry(map, "typeChecking", &self.type_checking)?;
+crate::json::write_entry(map, "conditions", &self.conditions)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::admissionregistration::v1::ValidatingAdmissionPolicyStatus);
+impl crate::times::Times for crate::generated::k8s::io::api::admissionregistration::v1::ValidatingAdmissionPolicyStatus {
+fn drop_zero_times(&mut self) {
+self.conditions.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.conditions.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.conditions.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::admissionregistration::v1::TypeChecking {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"expressionWarnings" => self.expression_warnings = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "expressionWarnings", &self.expression_warnings)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::admissionregistration::v1::TypeChecking);
+impl crate::json::Message for crate::generated::k8s::io::api::admissionregistration::v1::ExpressionWarning {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"fieldRef" => self.field_ref = ReadJson::read(value, unknown)?,
+"warning" => self.warning = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("fieldRef", &self.field_ref)?;
+map.serialize_entry("warning", &self.warning)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::admissionregistration::v1::ExpressionWarning);
+impl crate::json::Message for crate::generated::k8s::io::api::admissionregistration::v1::ParamKind {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"apiVersion" => self.api_version = ReadJson::read(value, unknown)?,
+"kind" => self.kind = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "apiVersion", &self.api_version)?;
+crate::json::write_entry(map, "kind", &self.kind)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::admissionregistration::v1::ParamKind);
+impl crate::json::Message for crate::generated::k8s::io::api::admissionregistration::v1::MatchResources {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"namespaceSelector" => self.namespace_selector = ReadJson::read(value, unknown)?,
+"objectSelector" => self.object_selector = ReadJson::read(value, unknown)?,
+"resourceRules" => self.resource_rules = ReadJson::read(value, unknown)?,
+"excludeResourceRules" => self.exclude_resource_rules = ReadJson::read(value, unknown)?,
+"matchPolicy" => self.match_policy = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "namespaceSelector", &self.namespace_selector)?;
+crate::json::write_entry(map, "objectSelector", &self.object_selector)?;
+crate::json::write_entry(map, "resourceRules", &self.resource_rules)?;
+crate::json::write_entry(map, "excludeResourceRules", &self.exclude_resource_rules)?;
+crate::json::write_entry(map, "matchPolicy", &self.match_policy)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::admissionregistration::v1::MatchResources);
+impl crate::json::Message for crate::generated::k8s::io::api::admissionregistration::v1::Validation {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"expression" => self.expression = ReadJson::read(value, unknown)?,
+"message" => self.message = ReadJson::read(value, unknown)?,
+"reason" => self.reason = ReadJson::read(value, unknown)?,
+"messageExpression" => self.message_expression = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("expression", &self.expression)?;
+crate::json::write_entry(map, "message", &self.message)?;
+crate::json::write_entry(map, "reason", &self.reason)?;
+crate::json::write_entry(map, "messageExpression", &self.message_expression)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::admissionregistration::v1::Validation);
+impl crate::json::Message for crate::generated::k8s::io::api::admissionregistration::v1::AuditAnnotation {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"key" => self.key = ReadJson::read(value, unknown)?,
+"valueExpression" => self.value_expression = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("key", &self.key)?;
+map.serialize_entry("valueExpression", &self.value_expression)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::admissionregistration::v1::AuditAnnotation);
+impl crate::json::Message for crate::generated::k8s::io::api::admissionregistration::v1::Variable {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"name" => self.name = ReadJson::read(value, unknown)?,
+"expression" => self.expression = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("name", &self.name)?;
+map.serialize_entry("expression", &self.expression)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::admissionregistration::v1::Variable);
+impl crate::json::Message for crate::generated::k8s::io::api::admissionregistration::v1::ValidatingAdmissionPolicyBinding {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"spec" => self.spec = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+crate::json::write_entry(map, "spec", &self.spec)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::admissionregistration::v1::ValidatingAdmissionPolicyBinding);
+impl crate::times::Times for crate::generated::k8s::io::api::admissionregistration::v1::ValidatingAdmissionPolicyBinding {
+fn drop_zero_times(&mut self) {
+self.metadata.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.metadata.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.metadata.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::admissionregistration::v1::ValidatingAdmissionPolicyBindingList {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"items" => self.items = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+map.serialize_entry("items", &self.items)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::admissionregistration::v1::ValidatingAdmissionPolicyBindingList);
+impl crate::times::Times for crate::generated::k8s::io::api::admissionregistration::v1::ValidatingAdmissionPolicyBindingList {
+fn drop_zero_times(&mut self) {
+self.items.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.items.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.items.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::admissionregistration::v1::ValidatingAdmissionPolicyBindingSpec {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"policyName" => self.policy_name = ReadJson::read(value, unknown)?,
+"paramRef" => self.param_ref = ReadJson::read(value, unknown)?,
+"matchResources" => self.match_resources = ReadJson::read(value, unknown)?,
+"validationActions" => self.validation_actions = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "policyName", &self.policy_name)?;
+crate::json::write_entry(map, "paramRef", &self.param_ref)?;
+crate::json::write_entry(map, "matchResources", &self.match_resources)?;
+crate::json::write_entry(map, "validationActions", &self.validation_actions)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::admissionregistration::v1::ValidatingAdmissionPolicyBindingSpec);
+impl crate::json::Message for crate::generated::k8s::io::api::admissionregistration::v1::ParamRef {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"name" => self.name = ReadJson::read(value, unknown)?,
+"namespace" => self.namespace = ReadJson::read(value, unknown)?,
+"selector" => self.selector = ReadJson::read(value, unknown)?,
+"parameterNotFoundAction" => self.parameter_not_found_action = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "name", &self.name)?;
+crate::json::write_entry(map, "namespace", &self.namespace)?;
+crate::json::write_entry(map, "selector", &self.selector)?;
+crate::json::write_entry(map, "parameterNotFoundAction", &self.parameter_not_found_action)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::admissionregistration::v1::ParamRef);
+impl crate::json::Message for crate::generated::k8s::io::api::apiregistration::v1::ApiService {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"spec" => self.spec = ReadJson::read(value, unknown)?,
+"status" => self.status = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+crate::json::write_entry(map, "spec", &self.spec)?;
+crate::json::write_entry(map, "status", &self.status)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::apiregistration::v1::ApiService);
+impl crate::times::Times for crate::generated::k8s::io::api::apiregistration::v1::ApiService {
+fn drop_zero_times(&mut self) {
+self.metadata.drop_zero_times();
+self.status.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.metadata.has_finer_times()
+|| self.status.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.metadata.cut_times();
+self.status.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::apiregistration::v1::ApiServiceCondition {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"type" => self.r#type = ReadJson::read(value, unknown)?,
+"status" => self.status = ReadJson::read(value, unknown)?,
+"lastTransitionTime" => self.last_transition_time = ReadJson::read(value, unknown)?,
+"reason" => self.reason = ReadJson::read(value, unknown)?,
+"message" => self.message = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "type", &self.r#type)?;
+crate::json::write_entry(map, "status", &self.status)?;
+crate::json::write_entry(map, "lastTransitionTime", &self.last_transition_time)?;
+crate::json::write_entry(map, "reason", &self.reason)?;
+crate::json::write_entry(map, "message", &self.message)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::apiregistration::v1::ApiServiceCondition);
+impl crate::times::Times for crate::generated::k8s::io::api::apiregistration::v1::ApiServiceCondition {
+fn drop_zero_times(&mut self) {
+crate::times::drop_zero_time(&mut self.last_transition_time);
+}
+fn has_finer_times(&self) -> bool {
+false || crate::times::is_finer(self.last_transition_time)
+}
+fn cut_times(&mut self) {
+crate::times::cut(&mut self.last_transition_time);
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::apiregistration::v1::ApiServiceList {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"items" => self.items = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+map.serialize_entry("items", &self.items)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::apiregistration::v1::ApiServiceList);
+impl crate::times::Times for crate::generated::k8s::io::api::apiregistration::v1::ApiServiceList {
+fn drop_zero_times(&mut self) {
+self.items.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.items.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.items.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::apiregistration::v1::ApiServiceSpec {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"service" => self.service = ReadJson::read(value, unknown)?,
+"group" => self.group = ReadJson::read(value, unknown)?,
+"version" => self.version = ReadJson::read(value, unknown)?,
+"insecureSkipTLSVerify" => self.insecure_skip_tls_verify = ReadJson::read(value, unknown)?,
+"caBundle" => self.ca_bundle = ReadJson::read(value, unknown)?,
+"groupPriorityMinimum" => self.group_priority_minimum = ReadJson::read(value, unknown)?,
+"versionPriority" => self.version_priority = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "service", &self.service)?;
+crate::json::write_entry(map, "group", &self.group)?;
+crate::json::write_entry(map, "version", &self.version)?;
+crate::json::write_entry(map, "insecureSkipTLSVerify", &self.insecure_skip_tls_verify)?;
+crate::json::write_bytes(map, "caBundle", &self.ca_bundle)?;
+map.serialize_entry("groupPriorityMinimum", &self.group_priority_minimum)?;
+map.serialize_entry("versionPriority", &self.version_priority)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::apiregistration::v1::ApiServiceSpec);
+impl crate::json::Message for crate::generated::k8s::io::api::apiregistration::v1::ApiServiceStatus {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"conditions" => self.conditions = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "conditions", &self.conditions)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::apiregistration::v1::ApiServiceStatus);
+impl crate::times::Times for crate::generated::k8s::io::api::apiregistration::v1::ApiServiceStatus {
+fn drop_zero_times(&mut self) {
+self.conditions.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.conditions.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.conditions.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::apiregistration::v1::ServiceReference {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"namespace" => self.namespace = ReadJson::read(value, unknown)?,
+"name" => self.name = ReadJson::read(value, unknown)?,
+"port" => self.port = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "namespace", &self.namespace)?;
+crate::json::write_entry(map, "name", &self.name)?;
+crate::json::write_entry(map, "port", &self.port)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::apiregistration::v1::ServiceReference);
 impl crate::json::Message for crate::generated::k8s::io::api::apps::v1::ControllerRevision {
 fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
 match field {
@@ -7506,6 +8866,539 @@ Ok(())
 }
 }
 crate::json::implement_serde!(crate::generated::k8s::io::api::apps::v1::StatefulSetUpdateStrategy);
+impl crate::json::Message for crate::generated::k8s::io::api::autoscaling::v2::ContainerResourceMetricSource {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"name" => self.name = ReadJson::read(value, unknown)?,
+"target" => self.target = ReadJson::read(value, unknown)?,
+"container" => self.container = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("name", &self.name)?;
+crate::json::write_entry(map, "target", &self.target)?;
+map.serialize_entry("container", &self.container)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::autoscaling::v2::ContainerResourceMetricSource);
+impl crate::json::Message for crate::generated::k8s::io::api::autoscaling::v2::ContainerResourceMetricStatus {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"name" => self.name = ReadJson::read(value, unknown)?,
+"current" => self.current = ReadJson::read(value, unknown)?,
+"container" => self.container = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("name", &self.name)?;
+crate::json::write_entry(map, "current", &self.current)?;
+map.serialize_entry("container", &self.container)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::autoscaling::v2::ContainerResourceMetricStatus);
+impl crate::json::Message for crate::generated::k8s::io::api::autoscaling::v2::CrossVersionObjectReference {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"kind" => self.kind = ReadJson::read(value, unknown)?,
+"name" => self.name = ReadJson::read(value, unknown)?,
+"apiVersion" => self.api_version = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("kind", &self.kind)?;
+map.serialize_entry("name", &self.name)?;
+crate::json::write_entry(map, "apiVersion", &self.api_version)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::autoscaling::v2::CrossVersionObjectReference);
+impl crate::json::Message for crate::generated::k8s::io::api::autoscaling::v2::ExternalMetricSource {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metric" => self.metric = ReadJson::read(value, unknown)?,
+"target" => self.target = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metric", &self.metric)?;
+crate::json::write_entry(map, "target", &self.target)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::autoscaling::v2::ExternalMetricSource);
+impl crate::json::Message for crate::generated::k8s::io::api::autoscaling::v2::ExternalMetricStatus {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metric" => self.metric = ReadJson::read(value, unknown)?,
+"current" => self.current = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metric", &self.metric)?;
+crate::json::write_entry(map, "current", &self.current)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::autoscaling::v2::ExternalMetricStatus);
+impl crate::json::Message for crate::generated::k8s::io::api::autoscaling::v2::HpaScalingPolicy {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"type" => self.r#type = ReadJson::read(value, unknown)?,
+"value" => self.value = ReadJson::read(value, unknown)?,
+"periodSeconds" => self.period_seconds = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("type", &self.r#type)?;
+map.serialize_entry("value", &self.value)?;
+map.serialize_entry("periodSeconds", &self.period_seconds)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::autoscaling::v2::HpaScalingPolicy);
+impl crate::json::Message for crate::generated::k8s::io::api::autoscaling::v2::HpaScalingRules {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"selectPolicy" => self.select_policy = ReadJson::read(value, unknown)?,
+"policies" => self.policies = ReadJson::read(value, unknown)?,
+"stabilizationWindowSeconds" => self.stabilization_window_seconds = ReadJson::read(value, unknown)?,
+"tolerance" => self.tolerance = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "selectPolicy", &self.select_policy)?;
+crate::json::write_entry(map, "policies", &self.policies)?;
+crate::json::write_entry(map, "stabilizationWindowSeconds", &self.stabilization_window_seconds)?;
+crate::json::write_entry(map, "tolerance", &self.tolerance)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::autoscaling::v2::HpaScalingRules);
+impl crate::json::Message for crate::generated::k8s::io::api::autoscaling::v2::HorizontalPodAutoscaler {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"spec" => self.spec = ReadJson::read(value, unknown)?,
+"status" => self.status = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+crate::json::write_entry(map, "spec", &self.spec)?;
+crate::json::write_entry(map, "status", &self.status)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::autoscaling::v2::HorizontalPodAutoscaler);
+impl crate::times::Times for crate::generated::k8s::io::api::autoscaling::v2::HorizontalPodAutoscaler {
+fn drop_zero_times(&mut self) {
+self.metadata.drop_zero_times();
+self.status.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.metadata.has_finer_times()
+|| self.status.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.metadata.cut_times();
+self.status.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::autoscaling::v2::HorizontalPodAutoscalerBehavior {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"scaleUp" => self.scale_up = ReadJson::read(value, unknown)?,
+"scaleDown" => self.scale_down = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "scaleUp", &self.scale_up)?;
+crate::json::write_entry(map, "scaleDown", &self.scale_down)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::autoscaling::v2::HorizontalPodAutoscalerBehavior);
+impl crate::json::Message for crate::generated::k8s::io::api::autoscaling::v2::HorizontalPodAutoscalerCondition {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"type" => self.r#type = ReadJson::read(value, unknown)?,
+"status" => self.status = ReadJson::read(value, unknown)?,
+"lastTransitionTime" => self.last_transition_time = ReadJson::read(value, unknown)?,
+"reason" => self.reason = ReadJson::read(value, unknown)?,
+"message" => self.message = ReadJson::read(value, unknown)?,
+"observedGeneration" => self.observed_generation = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "type", &self.r#type)?;
+crate::json::write_entry(map, "status", &self.status)?;
+crate::json::write_entry(map, "lastTransitionTime", &self.last_transition_time)?;
+crate::json::write_entry(map, "reason", &self.reason)?;
+crate::json::write_entry(map, "message", &self.message)?;
+crate::json::write_entry(map, "observedGeneration", &self.observed_generation)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::autoscaling::v2::HorizontalPodAutoscalerCondition);
+impl crate::times::Times for crate::generated::k8s::io::api::autoscaling::v2::HorizontalPodAutoscalerCondition {
+fn drop_zero_times(&mut self) {
+crate::times::drop_zero_time(&mut self.last_transition_time);
+}
+fn has_finer_times(&self) -> bool {
+false || crate::times::is_finer(self.last_transition_time)
+}
+fn cut_times(&mut self) {
+crate::times::cut(&mut self.last_transition_time);
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::autoscaling::v2::HorizontalPodAutoscalerList {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"items" => self.items = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+map.serialize_entry("items", &self.items)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::autoscaling::v2::HorizontalPodAutoscalerList);
+impl crate::times::Times for crate::generated::k8s::io::api::autoscaling::v2::HorizontalPodAutoscalerList {
+fn drop_zero_times(&mut self) {
+self.items.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.items.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.items.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::autoscaling::v2::HorizontalPodAutoscalerSpec {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"scaleTargetRef" => self.scale_target_ref = ReadJson::read(value, unknown)?,
+"minReplicas" => self.min_replicas = ReadJson::read(value, unknown)?,
+"maxReplicas" => self.max_replicas = ReadJson::read(value, unknown)?,
+"metrics" => self.metrics = ReadJson::read(value, unknown)?,
+"behavior" => self.behavior = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "scaleTargetRef", &self.scale_target_ref)?;
+crate::json::write_entry(map, "minReplicas", &self.min_replicas)?;
+map.serialize_entry("maxReplicas", &self.max_replicas)?;
+crate::json::write_entry(map, "metrics", &self.metrics)?;
+crate::json::write_entry(map, "behavior", &self.behavior)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::autoscaling::v2::HorizontalPodAutoscalerSpec);
+impl crate::json::Message for crate::generated::k8s::io::api::autoscaling::v2::HorizontalPodAutoscalerStatus {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"observedGeneration" => self.observed_generation = ReadJson::read(value, unknown)?,
+"lastScaleTime" => self.last_scale_time = ReadJson::read(value, unknown)?,
+"currentReplicas" => self.current_replicas = ReadJson::read(value, unknown)?,
+"desiredReplicas" => self.desired_replicas = ReadJson::read(value, unknown)?,
+"currentMetrics" => self.current_metrics = ReadJson::read(value, unknown)?,
+"conditions" => self.conditions = ReadJson::read(value, unknown)?,
+"recommendations" => self.recommendations = ReadJson::read(value, unknown)?,
+"changes" => self.changes = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "observedGeneration", &self.observed_generation)?;
+crate::json::write_entry(map, "lastScaleTime", &self.last_scale_time)?;
+crate::json::write_entry(map, "currentReplicas", &self.current_replicas)?;
+map.serialize_entry("desiredReplicas", &self.desired_replicas)?;
+crate::json::write_entry(map, "currentMetrics", &self.current_metrics)?;
+crate::json::write_entry(map, "conditions", &self.conditions)?;
+crate::json::write_entry(map, "recommendations", &self.recommendations)?;
+crate::json::write_entry(map, "changes", &self.changes)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::autoscaling::v2::HorizontalPodAutoscalerStatus);
+impl crate::times::Times for crate::generated::k8s::io::api::autoscaling::v2::HorizontalPodAutoscalerStatus {
+fn drop_zero_times(&mut self) {
+crate::times::drop_zero_time(&mut self.last_scale_time);
+self.conditions.drop_zero_times();
+self.recommendations.drop_zero_times();
+self.changes.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || crate::times::is_finer(self.last_scale_time)
+|| self.conditions.has_finer_times()
+|| self.recommendations.has_finer_times()
+|| self.changes.has_finer_times()
+}
+fn cut_times(&mut self) {
+crate::times::cut(&mut self.last_scale_time);
+self.conditions.cut_times();
+self.recommendations.cut_times();
+self.changes.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::autoscaling::v2::MetricIdentifier {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"name" => self.name = ReadJson::read(value, unknown)?,
+"selector" => self.selector = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("name", &self.name)?;
+crate::json::write_entry(map, "selector", &self.selector)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::autoscaling::v2::MetricIdentifier);
+impl crate::json::Message for crate::generated::k8s::io::api::autoscaling::v2::MetricSpec {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"type" => self.r#type = ReadJson::read(value, unknown)?,
+"object" => self.object = ReadJson::read(value, unknown)?,
+"pods" => self.pods = ReadJson::read(value, unknown)?,
+"resource" => self.resource = ReadJson::read(value, unknown)?,
+"external" => self.external = ReadJson::read(value, unknown)?,
+"containerResource" => self.container_resource = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("type", &self.r#type)?;
+crate::json::write_entry(map, "object", &self.object)?;
+crate::json::write_entry(map, "pods", &self.pods)?;
+crate::json::write_entry(map, "resource", &self.resource)?;
+crate::json::write_entry(map, "external", &self.external)?;
+crate::json::write_entry(map, "containerResource", &self.container_resource)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::autoscaling::v2::MetricSpec);
+impl crate::json::Message for crate::generated::k8s::io::api::autoscaling::v2::MetricStatus {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"type" => self.r#type = ReadJson::read(value, unknown)?,
+"object" => self.object = ReadJson::read(value, unknown)?,
+"pods" => self.pods = ReadJson::read(value, unknown)?,
+"resource" => self.resource = ReadJson::read(value, unknown)?,
+"external" => self.external = ReadJson::read(value, unknown)?,
+"containerResource" => self.container_resource = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("type", &self.r#type)?;
+crate::json::write_entry(map, "object", &self.object)?;
+crate::json::write_entry(map, "pods", &self.pods)?;
+crate::json::write_entry(map, "resource", &self.resource)?;
+crate::json::write_entry(map, "external", &self.external)?;
+crate::json::write_entry(map, "containerResource", &self.container_resource)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::autoscaling::v2::MetricStatus);
+impl crate::json::Message for crate::generated::k8s::io::api::autoscaling::v2::MetricTarget {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"type" => self.r#type = ReadJson::read(value, unknown)?,
+"value" => self.value = ReadJson::read(value, unknown)?,
+"averageValue" => self.average_value = ReadJson::read(value, unknown)?,
+"averageUtilization" => self.average_utilization = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("type", &self.r#type)?;
+crate::json::write_entry(map, "value", &self.value)?;
+crate::json::write_entry(map, "averageValue", &self.average_value)?;
+crate::json::write_entry(map, "averageUtilization", &self.average_utilization)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::autoscaling::v2::MetricTarget);
+impl crate::json::Message for crate::generated::k8s::io::api::autoscaling::v2::MetricValueStatus {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"value" => self.value = ReadJson::read(value, unknown)?,
+"averageValue" => self.average_value = ReadJson::read(value, unknown)?,
+"averageUtilization" => self.average_utilization = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "value", &self.value)?;
+crate::json::write_entry(map, "averageValue", &self.average_value)?;
+crate::json::write_entry(map, "averageUtilization", &self.average_utilization)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::autoscaling::v2::MetricValueStatus);
+impl crate::json::Message for crate::generated::k8s::io::api::autoscaling::v2::ObjectMetricSource {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"describedObject" => self.described_object = ReadJson::read(value, unknown)?,
+"target" => self.target = ReadJson::read(value, unknown)?,
+"metric" => self.metric = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "describedObject", &self.described_object)?;
+crate::json::write_entry(map, "target", &self.target)?;
+crate::json::write_entry(map, "metric", &self.metric)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::autoscaling::v2::ObjectMetricSource);
+impl crate::json::Message for crate::generated::k8s::io::api::autoscaling::v2::ObjectMetricStatus {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metric" => self.metric = ReadJson::read(value, unknown)?,
+"current" => self.current = ReadJson::read(value, unknown)?,
+"describedObject" => self.described_object = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metric", &self.metric)?;
+crate::json::write_entry(map, "current", &self.current)?;
+crate::json::write_entry(map, "describedObject", &self.described_object)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::autoscaling::v2::ObjectMetricStatus);
+impl crate::json::Message for crate::generated::k8s::io::api::autoscaling::v2::PodsMetricSource {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metric" => self.metric = ReadJson::read(value, unknown)?,
+"target" => self.target = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metric", &self.metric)?;
+crate::json::write_entry(map, "target", &self.target)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::autoscaling::v2::PodsMetricSource);
+impl crate::json::Message for crate::generated::k8s::io::api::autoscaling::v2::PodsMetricStatus {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metric" => self.metric = ReadJson::read(value, unknown)?,
+"current" => self.current = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metric", &self.metric)?;
+crate::json::write_entry(map, "current", &self.current)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::autoscaling::v2::PodsMetricStatus);
+impl crate::json::Message for crate::generated::k8s::io::api::autoscaling::v2::ResourceMetricSource {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"name" => self.name = ReadJson::read(value, unknown)?,
+"target" => self.target = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("name", &self.name)?;
+crate::json::write_entry(map, "target", &self.target)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::autoscaling::v2::ResourceMetricSource);
+impl crate::json::Message for crate::generated::k8s::io::api::autoscaling::v2::ResourceMetricStatus {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"name" => self.name = ReadJson::read(value, unknown)?,
+"current" => self.current = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("name", &self.name)?;
+crate::json::write_entry(map, "current", &self.current)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::autoscaling::v2::ResourceMetricStatus);
+impl crate::json::Message for crate::generated::k8s::io::api::autoscaling::v2::TimedReplicas {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"time" => self.time = ReadJson::read(value, unknown)?,
+"replicas" => self.replicas = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "time", &self.time)?;
+map.serialize_entry("replicas", &self.replicas)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::autoscaling::v2::TimedReplicas);
+impl crate::times::Times for crate::generated::k8s::io::api::autoscaling::v2::TimedReplicas {
+fn drop_zero_times(&mut self) {
+crate::times::drop_zero_time(&mut self.time);
+}
+fn has_finer_times(&self) -> bool {
+false || crate::times::is_finer(self.time)
+}
+fn cut_times(&mut self) {
+crate::times::cut(&mut self.time);
+}
+}
 impl crate::json::Message for crate::generated::k8s::io::api::coordination::v1::Lease {
 fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
 match field {
@@ -7601,6 +9494,17 @@ false || crate::times::is_finer(self.acquire_time)
 fn cut_times(&mut self) {
 crate::times::cut(&mut self.acquire_time);
 crate::times::cut(&mut self.renew_time);
+}
+}
+impl crate::times::Times for crate::generated::k8s::io::api::custom::v1::CustomObject {
+fn drop_zero_times(&mut self) {
+self.metadata.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.metadata.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.metadata.cut_times();
 }
 }
 impl crate::json::Message for crate::generated::k8s::io::api::discovery::v1::Endpoint {
@@ -8286,6 +10190,94 @@ Ok(())
 }
 }
 crate::json::implement_serde!(crate::generated::k8s::io::api::networking::v1::ServiceBackendPort);
+impl crate::json::Message for crate::generated::k8s::io::api::node::v1::Overhead {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"podFixed" => self.pod_fixed = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "podFixed", &self.pod_fixed)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::node::v1::Overhead);
+impl crate::json::Message for crate::generated::k8s::io::api::node::v1::RuntimeClass {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"handler" => self.handler = ReadJson::read(value, unknown)?,
+"overhead" => self.overhead = ReadJson::read(value, unknown)?,
+"scheduling" => self.scheduling = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+map.serialize_entry("handler", &self.handler)?;
+crate::json::write_entry(map, "overhead", &self.overhead)?;
+crate::json::write_entry(map, "scheduling", &self.scheduling)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::node::v1::RuntimeClass);
+impl crate::times::Times for crate::generated::k8s::io::api::node::v1::RuntimeClass {
+fn drop_zero_times(&mut self) {
+self.metadata.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.metadata.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.metadata.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::node::v1::RuntimeClassList {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"items" => self.items = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+map.serialize_entry("items", &self.items)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::node::v1::RuntimeClassList);
+impl crate::times::Times for crate::generated::k8s::io::api::node::v1::RuntimeClassList {
+fn drop_zero_times(&mut self) {
+self.items.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.items.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.items.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::node::v1::Scheduling {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"nodeSelector" => self.node_selector = ReadJson::read(value, unknown)?,
+"tolerations" => self.tolerations = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "nodeSelector", &self.node_selector)?;
+crate::json::write_entry(map, "tolerations", &self.tolerations)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::node::v1::Scheduling);
 impl crate::json::Message for crate::generated::k8s::io::api::notifications::v1::Notification {
 fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
 match field {
@@ -8966,6 +10958,154 @@ fn cut_times(&mut self) {
 self.items.cut_times();
 }
 }
+impl crate::json::Message for crate::generated::k8s::io::api::storage::v1::CsiDriver {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"spec" => self.spec = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+crate::json::write_entry(map, "spec", &self.spec)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::storage::v1::CsiDriver);
+impl crate::times::Times for crate::generated::k8s::io::api::storage::v1::CsiDriver {
+fn drop_zero_times(&mut self) {
+self.metadata.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.metadata.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.metadata.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::storage::v1::CsiDriverList {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"items" => self.items = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+map.serialize_entry("items", &self.items)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::storage::v1::CsiDriverList);
+impl crate::times::Times for crate::generated::k8s::io::api::storage::v1::CsiDriverList {
+fn drop_zero_times(&mut self) {
+self.items.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.items.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.items.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::storage::v1::CsiDriverSpec {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"attachRequired" => self.attach_required = ReadJson::read(value, unknown)?,
+"podInfoOnMount" => self.pod_info_on_mount = ReadJson::read(value, unknown)?,
+"volumeLifecycleModes" => self.volume_lifecycle_modes = ReadJson::read(value, unknown)?,
+"storageCapacity" => self.storage_capacity = ReadJson::read(value, unknown)?,
+"fsGroupPolicy" => self.fs_group_policy = ReadJson::read(value, unknown)?,
+"tokenRequests" => self.token_requests = ReadJson::read(value, unknown)?,
+"requiresRepublish" => self.requires_republish = ReadJson::read(value, unknown)?,
+"seLinuxMount" => self.se_linux_mount = ReadJson::read(value, unknown)?,
+"nodeAllocatableUpdatePeriodSeconds" => self.node_allocatable_update_period_seconds = ReadJson::read(value, unknown)?,
+"serviceAccountTokenInSecrets" => self.service_account_token_in_secrets = ReadJson::read(value, unknown)?,
+"preventPodSchedulingIfMissing" => self.prevent_pod_scheduling_if_missing = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "attachRequired", &self.attach_required)?;
+crate::json::write_entry(map, "podInfoOnMount", &self.pod_info_on_mount)?;
+crate::json::write_entry(map, "volumeLifecycleModes", &self.volume_lifecycle_modes)?;
+crate::json::write_entry(map, "storageCapacity", &self.storage_capacity)?;
+crate::json::write_entry(map, "fsGroupPolicy", &self.fs_group_policy)?;
+crate::json::write_entry(map, "tokenRequests", &self.token_requests)?;
+crate::json::write_entry(map, "requiresRepublish", &self.requires_republish)?;
+crate::json::write_entry(map, "seLinuxMount", &self.se_linux_mount)?;
+crate::json::write_entry(map, "nodeAllocatableUpdatePeriodSeconds", &self.node_allocatable_update_period_seconds)?;
+crate::json::write_entry(map, "serviceAccountTokenInSecrets", &self.service_account_token_in_secrets)?;
+crate::json::write_entry(map, "preventPodSchedulingIfMissing", &self.prevent_pod_scheduling_if_missing)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::storage::v1::CsiDriverSpec);
+impl crate::json::Message for crate::generated::k8s::io::api::storage::v1::CsiStorageCapacity {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"nodeTopology" => self.node_topology = ReadJson::read(value, unknown)?,
+"storageClassName" => self.storage_class_name = ReadJson::read(value, unknown)?,
+"capacity" => self.capacity = ReadJson::read(value, unknown)?,
+"maximumVolumeSize" => self.maximum_volume_size = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+crate::json::write_entry(map, "nodeTopology", &self.node_topology)?;
+map.serialize_entry("storageClassName", &self.storage_class_name)?;
+crate::json::write_entry(map, "capacity", &self.capacity)?;
+crate::json::write_entry(map, "maximumVolumeSize", &self.maximum_volume_size)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::storage::v1::CsiStorageCapacity);
+impl crate::times::Times for crate::generated::k8s::io::api::storage::v1::CsiStorageCapacity {
+fn drop_zero_times(&mut self) {
+self.metadata.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.metadata.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.metadata.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::storage::v1::CsiStorageCapacityList {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"items" => self.items = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+map.serialize_entry("items", &self.items)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::storage::v1::CsiStorageCapacityList);
+impl crate::times::Times for crate::generated::k8s::io::api::storage::v1::CsiStorageCapacityList {
+fn drop_zero_times(&mut self) {
+self.items.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.items.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.items.cut_times();
+}
+}
 impl crate::json::Message for crate::generated::k8s::io::api::storage::v1::StorageClass {
 fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
 match field {
@@ -9032,6 +11172,22 @@ fn cut_times(&mut self) {
 self.items.cut_times();
 }
 }
+impl crate::json::Message for crate::generated::k8s::io::api::storage::v1::TokenRequest {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"audience" => self.audience = ReadJson::read(value, unknown)?,
+"expirationSeconds" => self.expiration_seconds = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("audience", &self.audience)?;
+crate::json::write_entry(map, "expirationSeconds", &self.expiration_seconds)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::storage::v1::TokenRequest);
 impl crate::json::Message for crate::generated::k8s::io::api::authentication::v1::TokenRequest {
 fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
 match field {
@@ -9384,6 +11540,136 @@ Ok(())
 }
 }
 crate::json::implement_serde!(crate::generated::k8s::io::api::authorization::v1::NonResourceRule);
+impl crate::json::Message for crate::generated::k8s::io::api::autoscaling::v1::CrossVersionObjectReference {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"kind" => self.kind = ReadJson::read(value, unknown)?,
+"name" => self.name = ReadJson::read(value, unknown)?,
+"apiVersion" => self.api_version = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+map.serialize_entry("kind", &self.kind)?;
+map.serialize_entry("name", &self.name)?;
+crate::json::write_entry(map, "apiVersion", &self.api_version)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::autoscaling::v1::CrossVersionObjectReference);
+impl crate::json::Message for crate::generated::k8s::io::api::autoscaling::v1::HorizontalPodAutoscaler {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"spec" => self.spec = ReadJson::read(value, unknown)?,
+"status" => self.status = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+crate::json::write_entry(map, "spec", &self.spec)?;
+crate::json::write_entry(map, "status", &self.status)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::autoscaling::v1::HorizontalPodAutoscaler);
+impl crate::times::Times for crate::generated::k8s::io::api::autoscaling::v1::HorizontalPodAutoscaler {
+fn drop_zero_times(&mut self) {
+self.metadata.drop_zero_times();
+self.status.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.metadata.has_finer_times()
+|| self.status.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.metadata.cut_times();
+self.status.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::autoscaling::v1::HorizontalPodAutoscalerList {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"metadata" => self.metadata = ReadJson::read(value, unknown)?,
+"items" => self.items = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "metadata", &self.metadata)?;
+map.serialize_entry("items", &self.items)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::autoscaling::v1::HorizontalPodAutoscalerList);
+impl crate::times::Times for crate::generated::k8s::io::api::autoscaling::v1::HorizontalPodAutoscalerList {
+fn drop_zero_times(&mut self) {
+self.items.drop_zero_times();
+}
+fn has_finer_times(&self) -> bool {
+false || self.items.has_finer_times()
+}
+fn cut_times(&mut self) {
+self.items.cut_times();
+}
+}
+impl crate::json::Message for crate::generated::k8s::io::api::autoscaling::v1::HorizontalPodAutoscalerSpec {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"scaleTargetRef" => self.scale_target_ref = ReadJson::read(value, unknown)?,
+"minReplicas" => self.min_replicas = ReadJson::read(value, unknown)?,
+"maxReplicas" => self.max_replicas = ReadJson::read(value, unknown)?,
+"targetCPUUtilizationPercentage" => self.target_cpu_utilization_percentage = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "scaleTargetRef", &self.scale_target_ref)?;
+crate::json::write_entry(map, "minReplicas", &self.min_replicas)?;
+map.serialize_entry("maxReplicas", &self.max_replicas)?;
+crate::json::write_entry(map, "targetCPUUtilizationPercentage", &self.target_cpu_utilization_percentage)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::autoscaling::v1::HorizontalPodAutoscalerSpec);
+impl crate::json::Message for crate::generated::k8s::io::api::autoscaling::v1::HorizontalPodAutoscalerStatus {
+fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
+match field {
+"observedGeneration" => self.observed_generation = ReadJson::read(value, unknown)?,
+"lastScaleTime" => self.last_scale_time = ReadJson::read(value, unknown)?,
+"currentReplicas" => self.current_replicas = ReadJson::read(value, unknown)?,
+"desiredReplicas" => self.desired_replicas = ReadJson::read(value, unknown)?,
+"currentCPUUtilizationPercentage" => self.current_cpu_utilization_percentage = ReadJson::read(value, unknown)?,
+_ => return Ok(Some(value)),
+}
+Ok(None)
+}
+fn write_fields<M: SerializeMap>(&self, map: &mut M) -> Result<(), M::Error> {
+crate::json::write_entry(map, "observedGeneration", &self.observed_generation)?;
+crate::json::write_entry(map, "lastScaleTime", &self.last_scale_time)?;
+map.serialize_entry("currentReplicas", &self.current_replicas)?;
+map.serialize_entry("desiredReplicas", &self.desired_replicas)?;
+crate::json::write_entry(map, "currentCPUUtilizationPercentage", &self.current_cpu_utilization_percentage)?;
+Ok(())
+}
+}
+crate::json::implement_serde!(crate::generated::k8s::io::api::autoscaling::v1::HorizontalPodAutoscalerStatus);
+impl crate::times::Times for crate::generated::k8s::io::api::autoscaling::v1::HorizontalPodAutoscalerStatus {
+fn drop_zero_times(&mut self) {
+crate::times::drop_zero_time(&mut self.last_scale_time);
+}
+fn has_finer_times(&self) -> bool {
+false || crate::times::is_finer(self.last_scale_time)
+}
+fn cut_times(&mut self) {
+crate::times::cut(&mut self.last_scale_time);
+}
+}
 impl crate::json::Message for crate::generated::k8s::io::api::autoscaling::v1::Scale {
 fn read_field(&mut self, field: &str, value: Value, unknown: &mut Vec<String>) -> Read {
 match field {

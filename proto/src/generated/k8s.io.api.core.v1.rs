@@ -1211,6 +1211,7 @@ impl ::prost::Name for EnvVarSource {
 pub struct EphemeralContainer {
     #[prost(message, optional, tag = "1")]
     pub ephemeral_container_common: ::core::option::Option<EphemeralContainerCommon>,
+    /// The container whose processes it sees.
     #[prost(string, tag = "2")]
     pub target_container_name: ::prost::alloc::string::String,
 }
@@ -3898,6 +3899,46 @@ impl ::prost::Name for NodeLossPolicy {
         "/k8s.io.api.core.v1.NodeLossPolicy".into()
     }
 }
+/// A template of pods for other programs to read. Bosun creates no pods from it.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PodTemplate {
+    #[prost(message, optional, tag = "1")]
+    pub metadata: ::core::option::Option<
+        super::super::super::apimachinery::pkg::apis::meta::v1::ObjectMeta,
+    >,
+    /// The labels and the spec of the pods.
+    #[prost(message, optional, tag = "2")]
+    pub template: ::core::option::Option<PodTemplateSpec>,
+}
+impl ::prost::Name for PodTemplate {
+    const NAME: &'static str = "PodTemplate";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.PodTemplate".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.PodTemplate".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PodTemplateList {
+    #[prost(message, optional, tag = "1")]
+    pub metadata: ::core::option::Option<
+        super::super::super::apimachinery::pkg::apis::meta::v1::ListMeta,
+    >,
+    #[prost(message, repeated, tag = "2")]
+    pub items: ::prost::alloc::vec::Vec<PodTemplate>,
+}
+impl ::prost::Name for PodTemplateList {
+    const NAME: &'static str = "PodTemplateList";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.PodTemplateList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.PodTemplateList".into()
+    }
+}
 /// The pods that are made from it.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PodTemplateSpec {
@@ -4159,6 +4200,135 @@ impl ::prost::Name for RbdVolumeSource {
     }
     fn type_url() -> ::prost::alloc::string::String {
         "/k8s.io.api.core.v1.RBDVolumeSource".into()
+    }
+}
+/// Keeps a number of equal pods running. The older form of a ReplicaSet.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReplicationController {
+    #[prost(message, optional, tag = "1")]
+    pub metadata: ::core::option::Option<
+        super::super::super::apimachinery::pkg::apis::meta::v1::ObjectMeta,
+    >,
+    /// Which pods, and how many.
+    #[prost(message, optional, tag = "2")]
+    pub spec: ::core::option::Option<ReplicationControllerSpec>,
+    /// How many there are.
+    #[prost(message, optional, tag = "3")]
+    pub status: ::core::option::Option<ReplicationControllerStatus>,
+}
+impl ::prost::Name for ReplicationController {
+    const NAME: &'static str = "ReplicationController";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ReplicationController".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ReplicationController".into()
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReplicationControllerCondition {
+    #[prost(string, tag = "1")]
+    pub r#type: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub status: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "3")]
+    pub last_transition_time: ::core::option::Option<
+        super::super::super::apimachinery::pkg::apis::meta::v1::Time,
+    >,
+    #[prost(string, tag = "4")]
+    pub reason: ::prost::alloc::string::String,
+    #[prost(string, tag = "5")]
+    pub message: ::prost::alloc::string::String,
+}
+impl ::prost::Name for ReplicationControllerCondition {
+    const NAME: &'static str = "ReplicationControllerCondition";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ReplicationControllerCondition".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ReplicationControllerCondition".into()
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReplicationControllerList {
+    #[prost(message, optional, tag = "1")]
+    pub metadata: ::core::option::Option<
+        super::super::super::apimachinery::pkg::apis::meta::v1::ListMeta,
+    >,
+    #[prost(message, repeated, tag = "2")]
+    pub items: ::prost::alloc::vec::Vec<ReplicationController>,
+}
+impl ::prost::Name for ReplicationControllerList {
+    const NAME: &'static str = "ReplicationControllerList";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ReplicationControllerList".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ReplicationControllerList".into()
+    }
+}
+/// Which pods a ReplicationController keeps, and how many.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReplicationControllerSpec {
+    /// How many pods are wanted; 1 when left out.
+    #[prost(int32, optional, tag = "1")]
+    pub replicas: ::core::option::Option<i32>,
+    /// The labels of the pods that are counted; those of the template when left out.
+    #[prost(btree_map = "string, string", tag = "2")]
+    pub selector: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// The pods to make. Those that exist keep what they were made from.
+    #[prost(message, optional, tag = "3")]
+    pub template: ::core::option::Option<PodTemplateSpec>,
+    /// For how long a pod must be ready before it counts as available.
+    #[prost(int32, tag = "4")]
+    pub min_ready_seconds: i32,
+}
+impl ::prost::Name for ReplicationControllerSpec {
+    const NAME: &'static str = "ReplicationControllerSpec";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ReplicationControllerSpec".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ReplicationControllerSpec".into()
+    }
+}
+/// How many pods a ReplicationController has.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReplicationControllerStatus {
+    /// How many pods there are.
+    #[prost(int32, tag = "1")]
+    pub replicas: i32,
+    /// How many of them have all labels of the template.
+    #[prost(int32, tag = "2")]
+    pub fully_labeled_replicas: i32,
+    /// The generation of the spec that these numbers are about.
+    #[prost(int64, tag = "3")]
+    pub observed_generation: i64,
+    /// How many are ready.
+    #[prost(int32, tag = "4")]
+    pub ready_replicas: i32,
+    /// How many have been ready for minReadySeconds.
+    #[prost(int32, tag = "5")]
+    pub available_replicas: i32,
+    /// What keeps it from having the pods it wants.
+    #[prost(message, repeated, tag = "6")]
+    pub conditions: ::prost::alloc::vec::Vec<ReplicationControllerCondition>,
+}
+impl ::prost::Name for ReplicationControllerStatus {
+    const NAME: &'static str = "ReplicationControllerStatus";
+    const PACKAGE: &'static str = "k8s.io.api.core.v1";
+    fn full_name() -> ::prost::alloc::string::String {
+        "k8s.io.api.core.v1.ReplicationControllerStatus".into()
+    }
+    fn type_url() -> ::prost::alloc::string::String {
+        "/k8s.io.api.core.v1.ReplicationControllerStatus".into()
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -227,7 +227,7 @@ pub struct ObjectMeta {
     /// Counts the changes of the spec.
     #[prost(int64, tag = "7")]
     pub generation: i64,
-    /// When the server made the object.
+    /// CreationTimestamp is a timestamp in UTC: when the server made the object.
     #[prost(message, optional, tag = "8")]
     pub creation_timestamp: ::core::option::Option<Time>,
     /// Set by the server once the deletion has begun. The object goes when it has ended and has no finalizers left.

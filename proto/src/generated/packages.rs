@@ -48,6 +48,21 @@ pub mod k8s {
                     include!("k8s.io.api.access.v1.rs");
                 }
             }
+            pub mod admissionregistration {
+                pub mod v1 {
+                    include!("k8s.io.api.admissionregistration.v1.rs");
+                }
+            }
+            pub mod apiextensions {
+                pub mod v1 {
+                    include!("k8s.io.api.apiextensions.v1.rs");
+                }
+            }
+            pub mod apiregistration {
+                pub mod v1 {
+                    include!("k8s.io.api.apiregistration.v1.rs");
+                }
+            }
             pub mod apps {
                 pub mod v1 {
                     include!("k8s.io.api.apps.v1.rs");
@@ -67,6 +82,9 @@ pub mod k8s {
                 pub mod v1 {
                     include!("k8s.io.api.autoscaling.v1.rs");
                 }
+                pub mod v2 {
+                    include!("k8s.io.api.autoscaling.v2.rs");
+                }
             }
             pub mod batch {
                 pub mod v1 {
@@ -81,6 +99,11 @@ pub mod k8s {
             pub mod core {
                 pub mod v1 {
                     include!("k8s.io.api.core.v1.rs");
+                }
+            }
+            pub mod custom {
+                pub mod v1 {
+                    include!("k8s.io.api.custom.v1.rs");
                 }
             }
             pub mod discovery {
@@ -101,6 +124,11 @@ pub mod k8s {
             pub mod networking {
                 pub mod v1 {
                     include!("k8s.io.api.networking.v1.rs");
+                }
+            }
+            pub mod node {
+                pub mod v1 {
+                    include!("k8s.io.api.node.v1.rs");
                 }
             }
             pub mod notifications {

@@ -201,7 +201,7 @@ impl ::prost::Name for PortMapping {
         "/runtime.v1.PortMapping".into()
     }
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct LinuxPodSandboxConfig {
     /// The parent of the containers' control groups: a path or, with the systemd driver, a slice.
     #[prost(string, tag = "1")]
@@ -209,6 +209,11 @@ pub struct LinuxPodSandboxConfig {
     #[prost(message, optional, boxed, tag = "2")]
     pub security_context: ::core::option::Option<
         ::prost::alloc::boxed::Box<LinuxSandboxSecurityContext>,
+    >,
+    #[prost(btree_map = "string, string", tag = "3")]
+    pub sysctls: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
     >,
 }
 impl ::prost::Name for LinuxPodSandboxConfig {
@@ -221,7 +226,7 @@ impl ::prost::Name for LinuxPodSandboxConfig {
         "/runtime.v1.LinuxPodSandboxConfig".into()
     }
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LinuxSandboxSecurityContext {
     #[prost(message, optional, tag = "1")]
     pub namespace_options: ::core::option::Option<NamespaceOption>,
@@ -239,7 +244,7 @@ impl ::prost::Name for LinuxSandboxSecurityContext {
         "/runtime.v1.LinuxSandboxSecurityContext".into()
     }
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NamespaceOption {
     #[prost(enumeration = "NamespaceMode", tag = "1")]
     pub network: i32,
@@ -247,6 +252,9 @@ pub struct NamespaceOption {
     pub pid: i32,
     #[prost(enumeration = "NamespaceMode", tag = "3")]
     pub ipc: i32,
+    /// The container for the mode TARGET.
+    #[prost(string, tag = "4")]
+    pub target_id: ::prost::alloc::string::String,
 }
 impl ::prost::Name for NamespaceOption {
     const NAME: &'static str = "NamespaceOption";
@@ -1446,6 +1454,7 @@ pub enum NamespaceMode {
     Pod = 0,
     Container = 1,
     Node = 2,
+    Target = 3,
 }
 impl NamespaceMode {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -1457,6 +1466,7 @@ impl NamespaceMode {
             Self::Pod => "POD",
             Self::Container => "CONTAINER",
             Self::Node => "NODE",
+            Self::Target => "TARGET",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -1465,6 +1475,7 @@ impl NamespaceMode {
             "POD" => Some(Self::Pod),
             "CONTAINER" => Some(Self::Container),
             "NODE" => Some(Self::Node),
+            "TARGET" => Some(Self::Target),
             _ => None,
         }
     }

@@ -3,9 +3,11 @@
 
 use bosun_proto::apps_v1::ReplicaSet;
 use bosun_proto::batch_v1::{CronJob, Job};
-use bosun_proto::core_v1::{Pod, PodSpec, ServiceAccount};
+use bosun_proto::core_v1::{Namespace, Pod, PodSpec, ServiceAccount};
+use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::{Object, Resource, Time};
 
+use super::default_account;
 use crate::kinds::{pod, template};
 use crate::state::Snapshot;
 
@@ -13,21 +15,24 @@ use crate::state::Snapshot;
 const FOLLOWS_WITHIN_SECONDS: i64 = 5;
 
 /// Whether somebody may be about to create the missing ServiceAccount of a pod. Only then is it worth waiting for: CronJobs and
-/// ReplicaSets from before there were ServiceAccounts may name one that never comes, and their pods would all start late. The same
-/// holds for `default`, which many manifests name because Kubernetes creates it.
+/// ReplicaSets from before there were ServiceAccounts may name one that never comes, and their pods would all start late. The leader
+/// creates `default` just after its namespace.
 pub fn account_may_follow(snapshot: &Snapshot, pod: &Pod, now: Time) -> bool {
-    if pod::service_account_name(pod::spec(pod)) == "default" {
-        return false;
-    }
+    let is_recent = |written: &ObjectMeta| {
+        let created = written.creation_timestamp;
+        created.is_none_or(|created| created.plus_seconds(FOLLOWS_WITHIN_SECONDS) >= now)
+    };
     let metadata = pod.metadata();
+    if pod::service_account_name(pod::spec(pod)) == default_account::NAME {
+        let namespace = snapshot.find::<Namespace>("", &metadata.namespace);
+        return namespace.is_some_and(|namespace| is_recent(namespace.metadata()));
+    }
     let job = snapshot.controller::<Job>(metadata).map(|job| job.metadata());
     let cron_job = job.and_then(|job| snapshot.controller::<CronJob>(job));
     let cron_job = cron_job.map(|cron_job| cron_job.metadata());
     let replica_set = snapshot.controller::<ReplicaSet>(metadata);
     let replica_set = replica_set.map(|replica_set| replica_set.metadata());
-    let written = cron_job.or(job).or(replica_set).unwrap_or(metadata);
-    let created = written.creation_timestamp;
-    created.is_none_or(|created| created.plus_seconds(FOLLOWS_WITHIN_SECONDS) >= now)
+    is_recent(cron_job.or(job).or(replica_set).unwrap_or(metadata))
 }
 
 /// The warning for a pod, or for another object with a pod template.
@@ -36,6 +41,10 @@ pub fn warning(snapshot: &Snapshot, object: &Object) -> Option<String> {
         Object::Pod(pod) => pod::spec(pod),
         _ => template(object)?.spec.as_deref()?,
     };
+    // The namespace may be new, and about to get this account.
+    if pod::service_account_name(spec) == default_account::NAME {
+        return None;
+    }
     let missing = message(snapshot, &object.metadata().namespace, spec)?;
     Some(format!("serviceAccountToken: {missing}"))
 }

@@ -1,10 +1,12 @@
 //! Creates the default roles and the first StorageClass once the cluster can store them. During an upgrade, that is when the last
-//! server reads their kinds; the leader may have been elected long before. Also gives each namespace the certificate of the servers.
+//! server reads their kinds; the leader may have been elected long before. Also gives each namespace its ServiceAccount and the
+//! certificate of the servers.
 
 use std::future;
 use std::time::Duration;
 
 use bosun_core::access::rbac;
+use bosun_core::admission::default_account;
 use bosun_core::plan::Plan;
 use bosun_core::state::{Outcome, Snapshot, Write};
 use bosun_core::{root_ca, volumes};
@@ -22,16 +24,15 @@ const NAMESPACES_PAUSE: Duration = Duration::from_millis(200);
 /// Runs until the caller drops it. A server without a keyring has no `authority_certificate`.
 pub(super) async fn run(replica: &Replica, host: &Host, authority_certificate: Option<&str>) {
     tokio::join!(create_once(replica, host), async {
-        let Some(certificate) = authority_certificate else {
-            return;
-        };
         let mut snapshots = replica.subscribe();
         loop {
             snapshots.mark_unchanged();
-            let are_stored =
-                are_stored(replica, host, |snapshot| root_ca::writes(snapshot, certificate)).await;
+            let mut is_done = are_stored(replica, host, default_account::writes).await;
+            if let Some(certificate) = authority_certificate {
+                is_done &= are_stored(replica, host, |snapshot| root_ca::writes(snapshot, certificate)).await;
+            }
             tokio::time::sleep(NAMESPACES_PAUSE).await;
-            if are_stored && snapshots.changed().await.is_err() {
+            if is_done && snapshots.changed().await.is_err() {
                 return;
             }
         }

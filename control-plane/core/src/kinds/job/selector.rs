@@ -52,7 +52,7 @@ pub(super) fn generate(job: &mut Job) {
     selector.match_labels.entry(label.to_owned()).or_insert(uid);
 }
 
-/// Without `manualSelector`, the selector must be the generated one; otherwise it must match the template.
+/// Without `manualSelector`, the selector must match the generated labels; otherwise it must match the template.
 pub(super) fn check(check: &mut Check, job: &Job) {
     let spec = spec(job);
     let Some(given) = &spec.selector else {
@@ -89,10 +89,11 @@ pub(super) fn check(check: &mut Check, job: &Job) {
             );
         }
     }
-    let only = generated
+    let names_job = generated
         .iter()
         .any(|(key, value)| given.match_labels.get(*key) == Some(value));
-    if !only || given.match_labels.len() != 1 || !given.match_expressions.is_empty() {
+    let generated = BTreeMap::from(generated.map(|(key, value)| (key.to_owned(), value)));
+    if !names_job || !matches(given, &generated) {
         check.invalid("selector", way_out);
     } else if spec.template.is_some() && !matches(given, labels) {
         let message = "must keep the labels that the server has set: the Job finds its pods by them";

@@ -174,6 +174,10 @@ fn selectors() {
         spec.template.metadata.labels = {"job-name":"other"} => spec.template.metadata.labels[job-name]: must be "j"
         spec.template.metadata.labels = {"controller-uid":"other"} => spec.template.metadata.labels[controller-uid]: set by the server
         spec.template.metadata.labels = {"job-name":"j"} => fine
+        spec.selector.matchLabels = {"job-name":"j"}; spec.template.metadata.labels = {"job-name":"j"} => fine
+        spec.selector.matchExpressions = [{"key":"job-name","operator":"Exists"}] => fine
+        spec.selector.matchLabels = {"job-name":"other"} => spec.selector: manualSelector
+        spec.selector.matchLabels = {"a":"b"}; spec.template.metadata.labels = {"a":"b"} => spec.selector: manualSelector
         spec.manualSelector = true => spec.selector: which pods
         spec.manualSelector = true; spec.selector.matchLabels = {"a":"b"} => spec.template.metadata.labels: must match
         spec.manualSelector = true; spec.selector = {} => spec.selector: every pod

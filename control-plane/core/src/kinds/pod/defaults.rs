@@ -25,6 +25,7 @@ const TOKEN_SECONDS: i64 = 3_600;
 /// Fills in the defaults that only pods have, not templates.
 pub(super) fn fill_pod(spec: &mut PodSpec) {
     fill_template(spec);
+    fill_host_ports(spec);
     for container in spec.init_containers.iter_mut().chain(&mut spec.containers) {
         let resources = container.resources.get_or_insert_default();
         for (name, limit) in &resources.limits {
@@ -51,6 +52,18 @@ pub(super) fn fill_pod(spec: &mut PodSpec) {
         .get_or_insert_with(|| DEFAULT_PREEMPTION.into());
     for taint in ABSENCE_TAINTS {
         tolerate_absence(&mut spec.tolerations, taint);
+    }
+}
+
+/// On the node's network, each port of a container is a port of the node.
+pub(crate) fn fill_host_ports(spec: &mut PodSpec) {
+    if !spec.host_network {
+        return;
+    }
+    for container in spec.init_containers.iter_mut().chain(&mut spec.containers) {
+        for port in &mut container.ports {
+            or_number(&mut port.host_port, port.container_port);
+        }
     }
 }
 
@@ -90,25 +103,21 @@ pub(in crate::kinds) fn fill_template(spec: &mut PodSpec) {
         spec.service_account.clone_from(&account);
         spec.service_account_name = account;
     }
-    let host_network = spec.host_network;
     for container in spec.init_containers.iter_mut().chain(&mut spec.containers) {
-        fill_container(container, host_network);
+        fill_container(container);
     }
     for volume in &mut spec.volumes {
         fill_volume(volume);
     }
 }
 
-fn fill_container(container: &mut Container, host_network: bool) {
+fn fill_container(container: &mut Container) {
     or_text(&mut container.image_pull_policy, pull_policy(&container.image));
     or_text(&mut container.termination_message_path, "/dev/termination-log");
     or_text(&mut container.termination_message_policy, "File");
     container.resources.get_or_insert_default();
     for port in &mut container.ports {
         or_text(&mut port.protocol, "TCP");
-        if host_network && port.host_port == 0 {
-            port.host_port = port.container_port;
-        }
     }
     for variable in &mut container.env {
         fill_environment(variable);

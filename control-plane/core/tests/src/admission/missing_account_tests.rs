@@ -46,6 +46,16 @@ fn runs_of_an_older_cron_job_do_not_wait_for_an_account() {
     assert_eq!(found, [false, true, false]);
 }
 
+/// Kubernetes refuses such a pod (kubernetes/kubernetes#66689).
+#[test]
+fn a_pod_in_a_new_namespace_waits_for_the_default_account() {
+    let mut fixture = Fixture::default();
+    fixture.apply("{apiVersion: v1, kind: Pod, metadata: {name: p}, spec: {serviceAccountName: default, containers: [{name: c, image: i}]}}");
+    let (snapshot, pod) = (fixture.snapshot(), fixture.pods().remove(0));
+    let may_follow = bosun_core::admission::account_may_follow(&snapshot, &pod, fixture.now());
+    assert!(may_follow);
+}
+
 fn check(fields: &str, needs_account: bool) {
     let spec = format!(
         "{{restartPolicy: Never, serviceAccountName: robot, containers: [{{name: c, image: i}}], {fields}}}"

@@ -25,6 +25,7 @@ use tower::{Service, ServiceExt};
 use crate::api::authentication::{Authenticator, UNKNOWN_STREAMS_MAX, UnknownClient};
 use crate::api::standard_errors::StandardErrors;
 use crate::caller::CallerRequest;
+use crate::drained_body::with_drained_body;
 use crate::limited_connection::LimitedConnection;
 
 /// The pause after accepting a connection has failed, for example because there are no free file descriptors.
@@ -199,7 +200,7 @@ async fn serve_connection<S>(
     S::Future: Send,
 {
     let peer = connection.peer().address;
-    let service = service.map_request(|request: Request<hyper::body::Incoming>| request.map(Body::new));
+    let service = service.map_request(with_drained_body);
     let http = protocols(client);
     let connection = TokioIo::new(LimitedConnection::new(HEADERS_TIMEOUT, unknown, connection));
     let mut connection =

@@ -107,6 +107,25 @@ async fn content_that_nobody_reads_is_no_request() {
     server.stop().await;
 }
 
+/// Many clients read only after they have sent everything. The body is larger than the buffers of a socket.
+#[tokio::test]
+async fn a_refusal_reaches_a_client_that_is_still_sending() {
+    let server = TestServer::start().await;
+    let content = "x".repeat(16 << 20);
+    for (path, header, code) in [
+        ("/apis/resource.k8s.io/v1/deviceclasses", "x-a: b", "405"),
+        ("/apis/a.example/v1/widgets", "x-a: b", "404"),
+        (MAPS, "x-a: b", "413"),
+        (MAPS, "impersonate-user: alice", "403"),
+        (MAPS, "sec-fetch-site: cross-site", "403"),
+    ] {
+        let head = post(&format!("content-length: {}\r\n{header}", content.len()), "").replace(MAPS, path);
+        let told = answers(server.http(), &format!("{head}{content}{LAST}")).await;
+        assert_eq!(codes(&told), [code, "200"], "{path} {header}: {told}");
+    }
+    server.stop().await;
+}
+
 /// It costs nothing while it is not read, and is told at its end that it has missed something.
 #[tokio::test]
 async fn a_watch_that_is_read_too_slowly_ends_with_the_reason() {

@@ -42,6 +42,25 @@ fn the_queue_shows_who_waits_and_leads_to_the_job() {
 }
 
 #[test]
+fn a_custom_object_is_shown_with_the_columns_of_its_definition() {
+    let browser = browser();
+    let cluster = Cluster::up();
+    cluster.apply(json!({
+        "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition", "metadata": {"name": "widgets.a.example"},
+        "spec": {"group": "a.example", "scope": "Cluster", "names": {"plural": "widgets", "kind": "Widget"}, "versions": [{
+            "name": "v1", "served": true, "storage": true,
+            "schema": {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": true}},
+            "additionalPrinterColumns": [{"name": "Color", "type": "string", "jsonPath": ".color"}],
+        }]},
+    }));
+    cluster.apply("{apiVersion: a.example/v1, kind: Widget, metadata: {name: first}, color: crimson, status: {phase: Dry}}");
+    let mut tab = overview(browser, &cluster);
+    tab.shows(&["Custom"]).click("Custom").shows(&["a.example/v1"]);
+    tab.click("Widget").shows(&["crimson"]);
+    tab.click("first").shows(&["phase: Dry", "Manifest"]);
+}
+
+#[test]
 fn the_page_opens_in_the_namespace_of_the_command() {
     let browser = browser();
     let cluster = Cluster::up();

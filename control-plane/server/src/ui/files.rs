@@ -22,7 +22,7 @@ macro_rules! files {
 }
 
 const FILES: &[File] = files!(
-    "actions.js" "api.js" "attention.js" "changes.js" "claims.js" "cron.js" "cronjob.js" "deployments.js" "dom.js" "drain.js"
+    "actions.js" "api.js" "attention.js" "changes.js" "claims.js" "cron.js" "cronjob.js" "custom.js" "deployments.js" "dom.js" "drain.js"
     "events.js" "exec.js" "format.js" "history.js" "icon.svg" "index.html" "jobs.js" "keys.js" "live.js" "load.js" "log.js" "main.js"
     "manifest.js" "namespace.js" "nodes.js" "one.js" "overview.js" "parts.js" "pipeline.js" "pods.js" "problems.js" "queue.js"
     "replicasets.js" "resources.js" "retry.js"

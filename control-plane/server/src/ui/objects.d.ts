@@ -23,6 +23,20 @@ interface ApiObject {
   metadata: Metadata;
 }
 
+/** The kind of a CustomResourceDefinition, which has this name. */
+interface CustomKind {
+  name: string;
+  plural: string;
+  kind: string;
+  apiVersion: string;
+  scope: 'Namespaced'|'Cluster';
+}
+
+interface TableRow {
+  cells: unknown[];
+  object: ApiObject;
+}
+
 /** What the server says is wrong with an object. */
 interface Problem {
   namespace: string;

@@ -37,7 +37,7 @@ export const forgetSession = () => localStorage.removeItem(SESSION);
 
 export const hasSession = () => token() !== null;
 
-export const get = (path) => send('GET', path).then(JSON.parse);
+export const get = (path, type = 'application/json') => send('GET', path, undefined, type).then(JSON.parse);
 export const getText = (path) => send('GET', path);
 export const post = (path, body) => send('POST', path, body).then(JSON.parse);
 export const patch = (path, body) => send('PATCH', path, body, 'application/merge-patch+json');
@@ -45,7 +45,7 @@ export const patch = (path, body) => send('PATCH', path, body, 'application/merg
 export const operate = (path, operations) => send('PATCH', path, operations, 'application/json-patch+json');
 export const remove = (path) => send('DELETE', path, {propagationPolicy: 'Background'});
 
-/** The text of the answer, however long it takes while bytes arrive. */
+/** The text of the answer, however long it takes while bytes arrive. `type` is the body's, or else the answer's. */
 async function send(method, path, body, type = 'application/json') {
   const request = new AbortController();
   const giveUp = () => request.abort(new DOMException('the server has not answered in time', 'TimeoutError'));
@@ -55,7 +55,7 @@ async function send(method, path, body, type = 'application/json') {
     timer = setTimeout(giveUp, ANSWER_TIMEOUT);
   };
   try {
-    const headers = body && {'content-type': type};
+    const headers = body ? {'content-type': type} : {accept: type};
     const response = await answer(path, {method, signal: request.signal, headers, body: body && JSON.stringify(body)});
     if (!response.body) return '';
     restartTimer();

@@ -36,8 +36,8 @@ export function live(path, query = {}) {
 }
 
 /** The answer to a request that the page repeats every `seconds` seconds. */
-export function polled(path, seconds) {
-  return source(path, () => new PolledAnswer(path, seconds * 1000));
+export function polled(path, seconds, type = 'application/json') {
+  return source(path, () => new PolledAnswer(path, seconds * 1000, type));
 }
 
 function source(name, make) {
@@ -116,17 +116,18 @@ class Source {
 class PolledAnswer extends Source {
   value = undefined;
 
-  constructor(path, interval) {
+  constructor(path, interval, type) {
     super();
     this.path = path;
     this.interval = interval;
+    this.type = type;
   }
 
   run() {
     return this.repeat(async () => {
       // Nobody looks at a hidden tab.
       if (document.hidden && this.isLoaded) return;
-      this.value = await get(this.path);
+      this.value = await get(this.path, this.type);
       this.isLoaded = true;
       this.error = undefined;
     }, this.interval);

@@ -3,6 +3,7 @@
 import {forgetSession, hasSession, post, signIn, signOut} from './api.js';
 import {claimPage, claimsPage} from './claims.js';
 import {cronJobPage, cronJobsPage} from './cronjob.js';
+import {customKinds, customKindsPage, customPage} from './custom.js';
 import {deploymentPage, deploymentsPage} from './deployments.js';
 import {h, render} from './dom.js';
 import {jobPage, jobsPage} from './jobs.js';
@@ -32,6 +33,7 @@ const PAGES = {
   pods: {text: 'Pods', list: podsPage, one: podPage},
   services: {text: 'Services', list: servicesPage, one: servicePage},
   persistentvolumeclaims: {text: 'Claims', list: claimsPage, one: claimPage},
+  custom: {text: 'Custom', list: customKindsPage, one: customPage},
   nodes: {text: 'Nodes', list: nodesPage, one: nodePage},
 };
 /** The end of the address in a single-use link. */
@@ -132,6 +134,7 @@ function header(current) {
 
 /** Whether the person's roles allow the list on a page. The queue is a summary of pods. */
 function maySee(path) {
+  if (path === 'custom') return customKinds().items.length > 0;
   const kind = Object.keys(KINDS).find((known) => KINDS[known].path === path) ?? 'pod';
   return !path || may('list', kind, kind === 'node' ? '' : selectedNamespace());
 }

@@ -14,14 +14,21 @@ const LAST_APPLIED = 'kubectl.kubernetes.io/last-applied-configuration';
  * @param {ApiObject & {spec?: object}} object
  * @returns {View}
  */
-export function manifestOf(kind, {metadata, spec}) {
-  const {name, namespace, labels} = metadata;
-  const annotations = Object.entries(metadata.annotations ?? {}).filter(([key]) => key !== LAST_APPLIED);
+export const manifestOf = (kind, {metadata, spec}) =>
+  foldedManifest(kind, {apiVersion: KINDS[kind].api.replace(/^\/apis?\//, ''), kind: KINDS[kind].word, metadata, spec});
+
+/**
+ * The manifest of an object of any kind.
+ * @param {string} kind As `bosun get` names it.
+ * @param {ApiObject & Record<string, unknown>} object Without its status.
+ * @returns {View}
+ */
+export function foldedManifest(kind, object) {
+  const {name, namespace, labels} = object.metadata;
+  const annotations = Object.entries(object.metadata.annotations ?? {}).filter(([key]) => key !== LAST_APPLIED);
   const manifest = {
-    apiVersion: KINDS[kind].api.replace(/^\/apis?\//, ''),
-    kind: KINDS[kind].word,
+    ...object,
     metadata: {name, namespace, labels, annotations: annotations.length ? Object.fromEntries(annotations) : undefined},
-    spec,
   };
   return h(
     'details',

@@ -21,6 +21,7 @@ use tonic::transport::Channel;
 use tonic::{Status, Streaming};
 
 use crate::http::Http;
+use crate::rest_custom;
 use crate::server::{idle_pod, namespace, object, send_heartbeat, soon, stream_request};
 
 /// Far longer than an election takes on a loaded machine.
@@ -281,5 +282,22 @@ async fn a_client_cannot_pass_for_a_server() {
         .send(Method::POST, "/api/v1/namespaces", &headers, content)
         .await;
     assert_eq!(answer.code, StatusCode::CREATED, "{answer:?}");
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_server_serves_a_custom_kind_as_soon_as_it_is_defined() {
+    let cluster = Cluster::start().await;
+    let servers: Vec<Http> = cluster
+        .members
+        .values()
+        .map(|member| Http(member.server.address()))
+        .collect();
+    rest_custom::define(servers[0], "Namespaced", json!(null)).await;
+    let script = r#"GET V1 => 200
+        POST V2 {IS_V2, "metadata": {"generateName": "a"}} => 201"#;
+    for server in servers.into_iter().rev() {
+        rest_custom::check(server, script).await;
+    }
     cluster.stop().await;
 }

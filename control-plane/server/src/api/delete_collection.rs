@@ -41,7 +41,13 @@ impl Operations {
             Freshness::NotOlderThan(start.version)
         });
         let snapshot = freshness.snapshot(self.replica()).await?;
-        let page = list::page(&snapshot, selection, DELETED_AT_ONCE_MAX, start);
+        // A dead conversion webhook must not block a deletion that can do without it.
+        let page = if selection.reads_content() {
+            self.page(&snapshot, selection, DELETED_AT_ONCE_MAX, start)
+                .await?
+        } else {
+            list::page(&snapshot, selection, DELETED_AT_ONCE_MAX, start)
+        };
         let deletions = page.items.into_iter().map(|object| async {
             let request = request_for(&object, options);
             // A repeated request finds the remaining objects, so it needs no id.

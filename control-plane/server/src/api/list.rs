@@ -7,6 +7,10 @@ use bosun_core::state::Snapshot;
 use bosun_proto::selector::{FieldSelector, LabelSelector};
 use bosun_proto::{Key, Kind, Object};
 
+use super::custom_versions::CustomVersion;
+use super::operations::Operations;
+use crate::shared_value::SharedValue;
+
 /// Which objects a request selects.
 #[derive(Clone, Debug)]
 pub(crate) struct Selection {
@@ -16,36 +20,68 @@ pub(crate) struct Selection {
     pub(crate) namespace: Option<String>,
     labels: LabelSelector,
     fields: FieldSelector,
+    /// Of this custom kind.
+    custom: Option<CustomVersion>,
+    /// The terms about the content of custom objects. They hold for the version of the request, with its defaults.
+    content_fields: FieldSelector,
 }
 
 impl Selection {
     /// Parses the selectors of a request; empty texts select everything.
     pub(crate) fn parse(kind: Kind, namespace: &str, labels: &str, fields: &str) -> Result<Self, Refusal> {
+        Self::parse_for(kind, None, namespace, labels, fields)
+    }
+
+    /// Parses the selectors of a request that may be about a custom kind.
+    pub(crate) fn parse_for(
+        kind: Kind,
+        custom: Option<&CustomVersion>,
+        namespace: &str,
+        labels: &str,
+        fields: &str,
+    ) -> Result<Self, Refusal> {
         let labels: LabelSelector = labels
             .parse()
             .map_err(|error| Refusal::BadRequest(format!("label selector \"{labels}\": {error}")))?;
-        let fields: FieldSelector = fields
+        let mut fields: FieldSelector = fields
             .parse()
             .map_err(|error| Refusal::BadRequest(format!("field selector \"{fields}\": {error}")))?;
-        let known = kinds::selectable_fields(kind);
+        let (known, plural, namespaced): (Vec<&str>, &str, bool) = match custom {
+            None => (
+                kinds::selectable_fields(kind).to_vec(),
+                kind.info().plural,
+                kind.info().namespaced,
+            ),
+            Some(custom) => (
+                custom.version().selectable_fields().collect(),
+                custom.definition().names().plural.as_str(),
+                custom.definition().is_namespaced(),
+            ),
+        };
         for path in fields.terms.iter().map(|term| term.path.as_str()) {
             if !known.contains(&path) && path != "metadata.name" && path != "metadata.namespace" {
                 let mut names = vec!["metadata.name", "metadata.namespace"];
                 names.extend(known);
                 let message = format!(
-                    "field selector: \"{path}\" cannot be selected on for {}; use one of: {}",
-                    kind.info().plural,
+                    "field selector: \"{path}\" cannot be selected on for {plural}; use one of: {}",
                     names.join(", ")
                 );
                 return Err(Refusal::BadRequest(message));
             }
         }
-        let namespace = (!namespace.is_empty() && kind.info().namespaced).then(|| namespace.to_owned());
+        let namespace = (!namespace.is_empty() && namespaced).then(|| namespace.to_owned());
+        let of_content =
+            (fields.terms).extract_if(.., |term| custom.is_some() && known.contains(&term.path.as_str()));
+        let content_fields = FieldSelector {
+            terms: of_content.collect(),
+        };
         Ok(Self {
             kind,
             namespace,
             labels,
             fields,
+            custom: custom.cloned(),
+            content_fields,
         })
     }
 
@@ -60,7 +96,48 @@ impl Selection {
         AccessRequest::on_kind(verb, self.kind, namespace, name)
     }
 
-    /// Whether it selects this object.
+    /// The stored objects that it selects, in the order of their keys.
+    pub(super) fn stored<'a>(
+        &'a self,
+        snapshot: &'a Snapshot,
+        after: Option<&'a Key>,
+    ) -> impl Iterator<Item = &'a Object> {
+        let namespace = self.namespace.as_deref();
+        let objects: Box<dyn Iterator<Item = &Object>> = match (after, &self.custom) {
+            (Some(after), _) => Box::new(snapshot.list_after(after)),
+            (None, None) => Box::new(snapshot.list(self.kind, namespace)),
+            (None, Some(custom)) => {
+                Box::new(snapshot.custom_objects(custom.definition().group(), custom.kind(), namespace))
+            }
+        };
+        objects.filter(|object| self.matches(object))
+    }
+
+    /// Whether a key has the selected kind and namespace.
+    pub(super) fn covers(&self, key: &Key) -> bool {
+        let is_of = |custom: &CustomVersion| {
+            (key.group(), key.kind_name()) == (custom.definition().group(), custom.kind())
+        };
+        key.kind == self.kind
+            && self
+                .namespace
+                .as_deref()
+                .is_none_or(|namespace| key.namespace == namespace)
+            && self.custom.as_ref().is_none_or(is_of)
+    }
+
+    /// Whether [`Self::matches_content`] has anything to check.
+    pub(super) fn reads_content(&self) -> bool {
+        !self.content_fields.is_empty()
+    }
+
+    /// Whether it selects the content of a custom object, which must be in the version of the request.
+    pub(super) fn matches_content(&self, shown: &Object) -> bool {
+        self.content_fields
+            .matches(|path| kinds::selectable_field(shown, path))
+    }
+
+    /// Whether it selects this stored object, apart from the content of a custom object.
     pub(crate) fn matches(&self, object: &Object) -> bool {
         let metadata = object.metadata();
         object.kind() == self.kind
@@ -68,6 +145,7 @@ impl Selection {
                 .namespace
                 .as_ref()
                 .is_none_or(|namespace| *namespace == metadata.namespace)
+            && self.custom.as_ref().is_none_or(|custom| custom.includes(object))
             && self.labels.matches(&metadata.labels)
             && self.fields.matches(|path| kinds::selectable_field(object, path))
     }
@@ -90,7 +168,7 @@ pub(crate) struct Page {
     pub(crate) version: u64,
     /// Requests the next page; empty when there is none.
     pub(crate) continue_token: String,
-    /// How many selected objects come after this page.
+    /// How many selected objects come after this page. For custom objects, it is an estimate, and 0 if their content is selected.
     pub(crate) remaining: usize,
 }
 
@@ -100,6 +178,9 @@ pub(crate) struct PageStart {
     /// The version of the first page.
     pub(crate) version: u64,
     after: Key,
+    /// How many objects were left after the previous page, so that no later page counts them again. Only for custom objects,
+    /// because released servers cannot read a token with this number.
+    remaining: Option<usize>,
 }
 
 impl PageStart {
@@ -111,9 +192,14 @@ impl PageStart {
         }
         let start = token.split_once(':').and_then(|(version, key)| {
             let (namespace, name) = key.split_once('/')?;
+            let (version, remaining) = match version.split_once('-') {
+                Some((version, remaining)) => (version, Some(remaining.parse().ok()?)),
+                None => (version, None),
+            };
             Some(Self {
                 version: version.parse().ok()?,
                 after: Key::new(kind, namespace, name),
+                remaining,
             })
         });
         start.map(Some).ok_or_else(|| {
@@ -123,32 +209,60 @@ impl PageStart {
         })
     }
 
-    fn token(version: u64, last: &Object) -> String {
+    fn token(version: u64, last: &Object, remaining: usize) -> String {
         let key = last.key();
-        format!("{version}:{}/{}", key.namespace, key.name)
+        match key.kind {
+            Kind::CustomObject => format!("{version}-{remaining}:{}/{}", key.namespace, key.name),
+            _ => format!("{version}:{}/{}", key.namespace, key.name),
+        }
     }
 }
 
-/// The page from `start` (`None`: the first) with at most `limit` objects (0: all).
-pub(crate) fn page(
+impl Operations {
+    /// The page from `start` (`None`: the first) with at most `limit` objects (0: all), in the version of the request.
+    pub(crate) async fn page(
+        &self,
+        snapshot: &SharedValue<Snapshot>,
+        selection: &Selection,
+        limit: usize,
+        start: Option<&PageStart>,
+    ) -> Result<Page, Refusal> {
+        let mut found = page(snapshot, selection, limit, start);
+        loop {
+            found.items = self.all_shown(found.items).await?;
+            if selection.reads_content() {
+                found.items.retain(|object| selection.matches_content(object));
+                found.remaining = 0;
+            }
+            // Some clients take an empty page for the end.
+            if !found.items.is_empty() || found.continue_token.is_empty() {
+                return Ok(found);
+            }
+            let next = PageStart::parse(selection.kind, &found.continue_token)?;
+            found = page(snapshot, selection, limit, next.as_ref());
+        }
+    }
+}
+
+/// A page of objects as they are stored. It does not select by the content of custom objects.
+pub(super) fn page(
     snapshot: &Snapshot,
     selection: &Selection,
     limit: usize,
     start: Option<&PageStart>,
 ) -> Page {
-    let (version, objects): (u64, Box<dyn Iterator<Item = &Object>>) = match start {
-        None => (
-            snapshot.version(),
-            Box::new(snapshot.list(selection.kind, selection.namespace.as_deref())),
-        ),
-        Some(start) => (start.version, Box::new(snapshot.list_after(&start.after))),
-    };
-    let mut matching = objects.filter(|object| selection.matches(object));
+    let version = start.map_or(snapshot.version(), |start| start.version);
+    let mut matching = selection.stored(snapshot, start.map(|start| &start.after));
     let limit = if limit == 0 { usize::MAX } else { limit };
     let items: Vec<Object> = matching.by_ref().take(limit).cloned().collect();
-    let remaining = matching.count();
+    let remaining = match start.and_then(|start| start.remaining) {
+        None => matching.count(),
+        Some(before) => matching
+            .next()
+            .map_or(0, |_| before.saturating_sub(items.len()).max(1)),
+    };
     let continue_token = match items.last() {
-        Some(last) if remaining > 0 => PageStart::token(version, last),
+        Some(last) if remaining > 0 => PageStart::token(version, last, remaining),
         _ => String::new(),
     };
     Page {

@@ -6,13 +6,14 @@
 use std::time::Duration;
 
 use bosun_core::refusal::Refusal;
-use bosun_core::state::{Change, Snapshot, TooOld};
+use bosun_core::state::{Snapshot, TooOld};
 use bosun_proto::Object;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::authorization::Revocation;
 use super::list::Selection;
+use super::operations::Operations;
 use crate::replica::{Freshness, Replica};
 use crate::shared_value::SharedValue;
 
@@ -50,6 +51,17 @@ pub(crate) struct Watch {
     reached: u64,
     started: bool,
     revocation: Revocation,
+    /// Converts the objects of a custom kind.
+    converter: Option<Operations>,
+    /// The definition of the custom kind has changed. The watch ends, and its client resumes with the new definition.
+    is_outdated: bool,
+}
+
+/// An object before and after a change, each only if it is selected.
+struct SelectedChange {
+    version: u64,
+    before: Option<Object>,
+    after: Option<Object>,
 }
 
 impl Watch {
@@ -67,7 +79,15 @@ impl Watch {
             reached: version.unwrap_or(0),
             started: version.is_some(),
             revocation,
+            converter: None,
+            is_outdated: false,
         }
+    }
+
+    /// The same watch, which shows custom objects in the version of a request.
+    pub(super) fn converted_by(mut self, operations: &Operations) -> Self {
+        self.converter = operations.custom().map(|_| operations.clone());
+        self
     }
 
     /// A watch on the changes after the version in `freshness`. Without a version, it begins with the current objects,
@@ -82,10 +102,9 @@ impl Watch {
             Freshness::NotOlderThan(version) | Freshness::Exactly(version) => {
                 let snapshot = replica.snapshot();
                 // Refused here rather than in the stream, after a successful status.
-                if let Err(too_old) =
-                    snapshot
-                        .history()
-                        .since_of(version, selection.kind, selection.namespace.as_deref())
+                if let Err(too_old) = snapshot
+                    .history()
+                    .since_where(version, |key| selection.covers(key))
                 {
                     return Err(Refusal::Expired(too_old.to_string()));
                 }
@@ -106,88 +125,150 @@ impl Watch {
     }
 
     /// Waits for events. After `idle_timeout`, if there is one, it returns an empty batch. `Ok(None)` when the server
-    /// stops.
+    /// stops, or the definition of a custom kind has changed.
     pub(crate) async fn next_within(
         &mut self,
         idle_timeout: Option<Duration>,
     ) -> Result<Option<Batch>, Refusal> {
+        if !self.started {
+            return self.present().await.map(Some);
+        }
         let until = idle_timeout.map(|idle_timeout| Instant::now() + idle_timeout);
         loop {
-            let next = match until {
-                None => self.next().await?,
-                // Cancelling the wait loses nothing: the watch has read nothing yet.
-                Some(until) => match tokio::time::timeout_at(until, self.next()).await {
-                    Ok(next) => next?,
+            let goes_on = match until {
+                None => self.wait_for_entry().await?,
+                Some(until) => match tokio::time::timeout_at(until, self.wait_for_entry()).await {
+                    Ok(goes_on) => goes_on?,
                     Err(_) => return Ok(Some(Batch::Changes(Vec::new()))),
                 },
             };
-            match next {
-                Some(Batch::Changes(events)) if events.is_empty() => {}
-                told => return Ok(told),
+            if !goes_on {
+                return Ok(None);
+            }
+            let events = self.changes().await?;
+            if !events.is_empty() {
+                return Ok(Some(Batch::Changes(events)));
             }
         }
     }
 
-    /// Waits for the next entry and returns its events, which may be none. `Ok(None)` when the server stops.
-    async fn next(&mut self) -> Result<Option<Batch>, Refusal> {
-        if self.started {
-            let (snapshots, reached) = (&mut self.snapshots, self.reached);
-            let server_stops = async {
-                let newer = snapshots.wait_for(|snapshot| snapshot.version() > reached);
-                newer.await.is_err()
-            };
-            tokio::select! {
-                biased;
-                refusal = self.revocation.ended() => return Err(refusal),
-                server_stops = server_stops => if server_stops {
-                    return Ok(None);
-                },
-            }
+    /// Waits for a version that the watch has not reached. False if the watch ends instead.
+    async fn wait_for_entry(&mut self) -> Result<bool, Refusal> {
+        if self.is_outdated {
+            return Ok(false);
         }
-        let snapshot = self.snapshots.borrow_and_update().clone();
-        let batch = if self.started {
-            let changes = changes_in(&snapshot, &self.selection, self.reached);
-            let (events, reached) = changes.map_err(|too_old| Refusal::Expired(too_old.to_string()))?;
-            self.reached = reached;
-            return Ok(Some(Batch::Changes(events)));
-        } else {
-            self.started = true;
-            let namespace = self.selection.namespace.as_deref();
-            let present = snapshot.list(self.selection.kind, namespace);
-            let present = present.filter(|object| self.selection.matches(object));
-            Batch::Present(present.cloned().map(Event::Added).collect())
+        let (snapshots, reached) = (&mut self.snapshots, self.reached);
+        let has_entry = async {
+            let newer = snapshots.wait_for(|snapshot| snapshot.version() > reached);
+            newer.await.is_ok()
         };
-        self.reached = snapshot.version();
-        Ok(Some(batch))
+        tokio::select! {
+            biased;
+            refusal = self.revocation.ended() => Err(refusal),
+            has_entry = has_entry => Ok(has_entry),
+        }
+    }
+
+    /// The current objects.
+    async fn present(&mut self) -> Result<Batch, Refusal> {
+        let snapshot = self.snapshots.borrow_and_update().clone();
+        let objects: Vec<Object> = match &self.converter {
+            Some(converter) => {
+                Box::pin(converter.page(&snapshot, &self.selection, 0, None))
+                    .await?
+                    .items
+            }
+            None => self.selection.stored(&snapshot, None).cloned().collect(),
+        };
+        self.started = true;
+        self.advance(&snapshot, snapshot.version());
+        Ok(Batch::Present(objects.into_iter().map(Event::Added).collect()))
+    }
+
+    /// The next events, which may be none.
+    async fn changes(&mut self) -> Result<Vec<Event>, Refusal> {
+        let snapshot = self.snapshots.borrow_and_update().clone();
+        let (mut changes, reached) = changes_in(&snapshot, &self.selection, self.reached)
+            .map_err(|too_old| Refusal::Expired(too_old.to_string()))?;
+        if let Some(converter) = self.converter.as_ref().filter(|_| !changes.is_empty()) {
+            convert(converter, &self.selection, &mut changes).await?;
+        }
+        self.advance(&snapshot, reached);
+        Ok(changes.into_iter().filter_map(event_of).collect())
+    }
+
+    fn advance(&mut self, snapshot: &Snapshot, reached: u64) {
+        self.reached = reached;
+        let custom = self.converter.as_ref().and_then(Operations::custom);
+        // Only after the last events: no watch can resume for the deletions that a deleted definition has caused.
+        self.is_outdated =
+            reached == snapshot.version() && custom.is_some_and(|custom| custom.is_outdated(snapshot));
     }
 }
 
-/// The next events after a version, and the version up to which they are complete.
-fn changes_in(snapshot: &Snapshot, selection: &Selection, after: u64) -> Result<(Vec<Event>, u64), TooOld> {
-    let mut events = Vec::new();
+/// The next changes after a version, and the version up to which they are complete.
+fn changes_in(
+    snapshot: &Snapshot,
+    selection: &Selection,
+    after: u64,
+) -> Result<(Vec<SelectedChange>, u64), TooOld> {
+    let mut changes = Vec::new();
     for change in snapshot
         .history()
-        .since_of(after, selection.kind, selection.namespace.as_deref())?
+        .since_where(after, |key| selection.covers(key))?
     {
-        events.extend(seen(change, selection));
-        if events.len() == CHANGES_AT_ONCE {
-            return Ok((events, change.version));
+        let [before, after] = [&change.old, &change.new].map(|object| {
+            object
+                .as_ref()
+                .filter(|object| selection.matches(object))
+                .cloned()
+        });
+        let version = change.version;
+        if before.is_some() || after.is_some() {
+            changes.push(SelectedChange {
+                version,
+                before,
+                after,
+            });
+        }
+        if changes.len() == CHANGES_AT_ONCE {
+            return Ok((changes, version));
         }
     }
-    Ok((events, snapshot.version()))
+    Ok((changes, snapshot.version()))
 }
 
-fn seen(change: &Change, selection: &Selection) -> Option<Event> {
-    let before = change.old.as_ref().filter(|object| selection.matches(object));
-    let after = change.new.as_ref().filter(|object| selection.matches(object));
-    match (before, after) {
+/// Converts the custom objects that decide the events, and drops those whose content is not selected.
+async fn convert(
+    converter: &Operations,
+    selection: &Selection,
+    changes: &mut [SelectedChange],
+) -> Result<(), Refusal> {
+    let mut places = Vec::new();
+    for change in changes {
+        if change.before.is_some() && (change.after.is_none() || selection.reads_content()) {
+            places.push(&mut change.before);
+        }
+        if change.after.is_some() {
+            places.push(&mut change.after);
+        }
+    }
+    let stored: Vec<Object> = places.iter_mut().filter_map(|place| place.take()).collect();
+    let shown = converter.all_shown(stored).await?;
+    for (place, object) in places.into_iter().zip(shown) {
+        *place = selection.matches_content(&object).then_some(object);
+    }
+    Ok(())
+}
+
+fn event_of(change: SelectedChange) -> Option<Event> {
+    match (change.before, change.after) {
         (None, None) => None,
-        (None, Some(after)) => Some(Event::Added(after.clone())),
-        (Some(_), Some(after)) => Some(Event::Modified(after.clone())),
-        (Some(before), None) => {
+        (None, Some(after)) => Some(Event::Added(after)),
+        (Some(_), Some(after)) => Some(Event::Modified(after)),
+        (Some(mut last), None) => {
             // The object as it was while it was selected. The watcher must not see what it has become. Source:
             // Kubernetes.
-            let mut last = before.clone();
             last.metadata_mut().resource_version = change.version.to_string();
             Some(Event::Deleted(last))
         }

@@ -46,13 +46,16 @@ pub(super) fn leader_call(method: &Method, path: &str) -> Option<LeaderCall> {
         Protocol::Grpc => grpc_call(path),
         // Resource usage is in the leader's memory.
         Protocol::Rest if rest::is_metrics_path(path.trim_end_matches('/')) => Some(LeaderCall::Idempotent),
-        Protocol::Rest => rest_call(method, &ResourcePath::parse(path.trim_end_matches('/'))?),
+        Protocol::Rest => rest_call(method, &rest::objects_at(path)?),
     }
 }
 
 fn rest_call(method: &Method, target: &ResourcePath) -> Option<LeaderCall> {
     // They open a gRPC stream, and that is forwarded.
-    if target.subresource.and_then(Subresource::stream_kind).is_some() {
+    if target
+        .subresource
+        .is_some_and(|part| part == Subresource::Proxy || part.stream_kind().is_some())
+    {
         return None;
     }
     match (method, target.subresource) {
@@ -144,10 +147,17 @@ mod tests {
         for (method, path, call) in [
             (Method::GET, pods, None),
             (Method::GET, pod, None),
+            (Method::POST, "/api/v1/namespaces/a/pods/b/proxy", None),
+            (Method::POST, "/api/v1/namespaces/a/pods/b/proxy/c", None),
             (Method::GET, log, Some(LeaderCall::Subscription)),
             (Method::POST, pods, Some(LeaderCall::Write)),
             (Method::PUT, pod, Some(LeaderCall::Write)),
             (Method::PATCH, pod, Some(LeaderCall::Write)),
+            (
+                Method::POST,
+                "/apis/example.com/v1/widgets",
+                Some(LeaderCall::Write),
+            ),
             (Method::DELETE, pod, Some(LeaderCall::Write)),
             (Method::DELETE, pods, Some(LeaderCall::Idempotent)),
             (

@@ -207,27 +207,28 @@ mod tests {
     #[test]
     fn paths_of_absent_kinds_are_told_from_others() {
         for (path, expected) in [
-            ("/api/v1/podtemplates", Some(("PodTemplate", ""))),
-            ("/api/v1/namespaces/a/podtemplates/b", Some(("PodTemplate", "b"))),
+            ("/api/v1/componentstatuses", Some(("ComponentStatus", ""))),
+            ("/api/v1/componentstatuses/b", Some(("ComponentStatus", "b"))),
             (
-                "/api/v1/namespaces/a/podtemplates/b/proxy/c",
-                Some(("PodTemplate", "b")),
+                "/apis/resource.k8s.io/v1/resourceclaims",
+                Some(("ResourceClaim", "")),
             ),
             (
                 "/apis/resource.k8s.io/v1/namespaces/a/resourceclaims",
                 Some(("ResourceClaim", "")),
             ),
             (
-                "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/b",
-                Some(("CustomResourceDefinition", "b")),
+                "/apis/resource.k8s.io/v1/namespaces/a/resourceclaims/b",
+                Some(("ResourceClaim", "b")),
             ),
-            ("/api/v1/podtemplates/b", None),
             (
-                "/apis/apiextensions.k8s.io/v1/namespaces/a/customresourcedefinitions",
-                None,
+                "/apis/resource.k8s.io/v1/namespaces/a/resourceclaims/b/proxy/c",
+                Some(("ResourceClaim", "b")),
             ),
-            ("/api/v1/namespaces/podtemplates", None),
-            ("/apis/apps/v1/podtemplates", None),
+            ("/apis/resource.k8s.io/v1/resourceclaims/b", None),
+            ("/api/v1/namespaces/a/componentstatuses", None),
+            ("/api/v1/namespaces/componentstatuses", None),
+            ("/apis/apps/v1/componentstatuses", None),
             ("/apis/apps/v1/replicasets", None),
             ("/api/v1", None),
         ] {

@@ -1,23 +1,25 @@
 //! Discovery: the groups, versions, kinds and verbs of this API. Clients read it first, in one of three forms: as one
 //! document (v2, or v2beta1 for kubectl up to 1.29), or one document for each group and version.
 
-use std::collections::BTreeMap;
-use std::sync::LazyLock;
-
 use axum::body::Body;
 use axum::response::Response;
 use bosun_core::job_records;
-use bosun_proto::KindInfo;
+use bosun_core::kinds::custom_resource_definition::version_order;
+use bosun_proto::Kind;
 use bosun_proto::absent_kinds::ABSENT_KINDS;
+use bosun_proto::custom::is_custom_group;
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, StatusCode, header};
 use serde_json::{Value, json};
 
 use super::access_reviews::REVIEWS;
+use super::custom_resources::custom_subresources;
+use super::representation::accepted;
 use super::resource_path::{Subresource, subresources};
 use super::responses::{RestError, json_response, response_of_type};
 use super::view::View;
 use super::{absent_kinds, metrics};
+use crate::api::custom_versions::CustomVersion;
 
 /// The verbs of every stored kind.
 const VERBS: [&str; 8] = [
@@ -31,113 +33,141 @@ const VERBS: [&str; 8] = [
     "watch",
 ];
 
+/// The label of the groups of CustomResourceDefinitions in the single document. The web page finds custom kinds by it, also for
+/// people who may not read definitions.
+const CUSTOM_GROUP_LABEL: &str = "bosun.dev/custom";
+
 /// A resource as discovery describes it. Some are not stored, such as reviews and metrics.
-struct ServedResource {
-    plural: &'static str,
+struct ServedResource<'a> {
+    group: &'a str,
+    version: &'a str,
+    plural: &'a str,
     singular: String,
-    kind: &'static str,
+    kind: &'a str,
     namespaced: bool,
-    verbs: Vec<&'static str>,
-    short_names: &'static [&'static str],
-    categories: &'static [&'static str],
+    verbs: Vec<&'a str>,
+    short_names: Vec<&'a str>,
+    categories: Vec<&'a str>,
     parts: Vec<Subresource>,
 }
 
-impl ServedResource {
-    fn of(view: View) -> Self {
-        let info: &KindInfo = view.kind().info();
+impl<'a> ServedResource<'a> {
+    /// A resource without short names, categories and subresources.
+    fn new([group, version, plural, kind]: [&'a str; 4], namespaced: bool, verbs: &[&'a str]) -> Self {
         Self {
-            plural: info.plural,
+            group,
+            version,
+            plural,
+            singular: kind.to_lowercase(),
+            kind,
+            namespaced,
+            verbs: verbs.to_vec(),
+            short_names: Vec::new(),
+            categories: Vec::new(),
+            parts: Vec::new(),
+        }
+    }
+
+    fn of_view(view: View) -> Self {
+        let (info, (group, version)) = (view.kind().info(), view.group_version());
+        let mut verbs = VERBS.to_vec();
+        verbs.retain(|verb| (*verb, view.kind()) != ("deletecollection", Kind::Namespace));
+        Self {
             singular: info.singular.to_owned(),
-            kind: info.kind,
-            namespaced: info.namespaced,
-            verbs: VERBS
-                .into_iter()
-                .filter(|verb| (*verb, view.kind()) != ("deletecollection", bosun_proto::Kind::Namespace))
-                .collect(),
-            short_names: info.short_names,
-            categories: info.categories,
+            short_names: info.short_names.to_vec(),
+            categories: info.categories.to_vec(),
             parts: subresources(view.kind()).collect(),
+            ..Self::new([group, version, info.plural, info.kind], info.namespaced, &verbs)
+        }
+    }
+
+    fn of_custom(custom: &'a CustomVersion) -> Self {
+        let (definition, names) = (custom.definition(), custom.definition().names());
+        let resource = [
+            definition.group(),
+            custom.version().name(),
+            names.plural.as_str(),
+            custom.kind(),
+        ];
+        Self {
+            singular: names.singular.clone(),
+            short_names: names.short_names.iter().map(String::as_str).collect(),
+            categories: names.categories.iter().map(String::as_str).collect(),
+            parts: custom_subresources(custom),
+            ..Self::new(resource, definition.is_namespaced(), &VERBS)
         }
     }
 }
 
-/// Everything this API serves, by group and version. The core group comes first.
-static GROUPS: LazyLock<BTreeMap<(&'static str, &'static str), Vec<ServedResource>>> = LazyLock::new(|| {
-    let mut groups: BTreeMap<_, Vec<ServedResource>> = BTreeMap::new();
-    for view in View::all() {
-        let group = groups.entry(view.group_version()).or_default();
-        group.push(ServedResource::of(view));
-    }
+/// Everything this API serves, by group, and then with the preferred version first. Custom groups come last, because kubectl gives
+/// an ambiguous name such as `jobs` to the first group that has it.
+fn served(custom: &[CustomVersion]) -> Vec<ServedResource<'_>> {
+    let mut served: Vec<_> = View::all().map(ServedResource::of_view).collect();
     for review in &REVIEWS {
-        let group = groups.entry((review.group, "v1")).or_default();
-        group.push(ServedResource {
-            plural: review.plural,
-            singular: review.kind.to_lowercase(),
-            kind: review.kind,
-            namespaced: review.namespaced,
-            verbs: vec!["create"],
-            short_names: &[],
-            categories: &[],
-            parts: Vec::new(),
-        });
+        let names = [review.group, "v1", review.plural, review.kind];
+        served.push(ServedResource::new(names, review.namespaced, &["create"]));
     }
     for (plural, kind, namespaced) in metrics::RESOURCES {
-        let group = groups.entry((metrics::GROUP, metrics::VERSION)).or_default();
-        group.push(ServedResource {
-            plural,
+        let names = [metrics::GROUP, metrics::VERSION, plural, kind];
+        served.push(ServedResource {
             singular: String::new(),
-            kind,
-            namespaced,
-            verbs: metrics::VERBS.to_vec(),
-            short_names: &[],
-            categories: &[],
-            parts: Vec::new(),
+            ..ServedResource::new(names, namespaced, &metrics::VERBS)
         });
     }
-    let ours = groups
-        .entry((job_records::GROUP, job_records::VERSION))
-        .or_default();
-    ours.push(ServedResource {
-        plural: job_records::RESOURCE,
-        singular: job_records::KIND.to_lowercase(),
-        kind: job_records::KIND,
-        namespaced: true,
-        verbs: super::job_records::VERBS.to_vec(),
-        short_names: &[],
-        categories: &[],
-        parts: Vec::new(),
-    });
+    let (names, namespaced) = (
+        [
+            job_records::GROUP,
+            job_records::VERSION,
+            job_records::RESOURCE,
+            job_records::KIND,
+        ],
+        true,
+    );
+    served.push(ServedResource::new(names, namespaced, &super::job_records::VERBS));
+    // Without categories, so that `kubectl get all` does not ask for kinds without objects.
     for absent in ABSENT_KINDS {
-        let group = groups.entry((absent.group, absent.version)).or_default();
-        group.push(ServedResource {
-            plural: absent.plural,
-            singular: absent.kind.to_lowercase(),
-            kind: absent.kind,
-            namespaced: absent.namespaced,
-            verbs: absent_kinds::VERBS.to_vec(),
-            short_names: if absent.short_name.is_empty() {
-                &[]
-            } else {
-                std::slice::from_ref(&absent.short_name)
-            },
-            // So that `kubectl get all` does not ask for kinds without objects.
-            categories: &[],
-            parts: Vec::new(),
+        let names = [absent.group, absent.version, absent.plural, absent.kind];
+        served.push(ServedResource {
+            short_names: absent.short_name.split_whitespace().collect(),
+            ..ServedResource::new(names, absent.namespaced, &absent_kinds::VERBS)
         });
     }
-    groups
-});
+    let built_in = served.len();
+    served.extend(custom.iter().map(ServedResource::of_custom));
+    let (built_in, custom) = served.split_at_mut(built_in);
+    for resources in [built_in, custom] {
+        resources.sort_by(|a, b| {
+            a.group
+                .cmp(b.group)
+                .then_with(|| version_order(a.version, b.version))
+        });
+    }
+    served
+}
+
+/// Splits resources into those of each group. No part is empty.
+fn by_group<'a>(served: &'a [ServedResource<'a>]) -> impl Iterator<Item = &'a [ServedResource<'a>]> {
+    served.chunk_by(|a, b| a.group == b.group)
+}
+
+/// Splits resources into those of each version of a group. No part is empty.
+fn by_version<'a>(served: &'a [ServedResource<'a>]) -> impl Iterator<Item = &'a [ServedResource<'a>]> {
+    served.chunk_by(|a, b| (a.group, a.version) == (b.group, b.version))
+}
 
 /// Group, version and kind of the messages that a subresource is read and written as.
-pub(super) fn part_kind(
+pub(super) fn part_kind<'a>(
     part: Subresource,
-    group: &'static str,
-    version: &'static str,
-    kind: &'static str,
-) -> [&'static str; 3] {
+    group: &'a str,
+    version: &'a str,
+    kind: &'a str,
+) -> [&'a str; 3] {
     match part {
-        Subresource::Status | Subresource::Log | Subresource::Finalize => [group, version, kind],
+        Subresource::Status | Subresource::Log | Subresource::Finalize | Subresource::EphemeralContainers => {
+            [group, version, kind]
+        }
+        Subresource::Proxy if kind == "Pod" => ["", "v1", "PodProxyOptions"],
+        Subresource::Proxy => ["", "v1", "ServiceProxyOptions"],
         Subresource::Scale => ["autoscaling", "v1", "Scale"],
         Subresource::Eviction => ["policy", "v1", "Eviction"],
         Subresource::Binding => ["", "v1", "Binding"],
@@ -169,12 +199,10 @@ const AGGREGATED: [(&str, &str); 2] = [
 ];
 
 /// Responds to `/api` (`core`) and `/apis`, in the first form that the client accepts.
-pub(super) fn groups(headers: &HeaderMap, core: bool) -> Response {
-    let accepted = headers.get_all(header::ACCEPT).iter();
-    let accepted = accepted
-        .filter_map(|line| line.to_str().ok())
-        .flat_map(|line| line.split(','));
-    for part in accepted {
+pub(super) fn groups(headers: &HeaderMap, core: bool, custom: &[CustomVersion]) -> Response {
+    let mut served = served(custom);
+    served.retain(|resource| resource.group.is_empty() == core);
+    for part in accepted(headers) {
         let is = |word: &str| part.split(';').any(|known| known.trim() == word);
         if !is("as=APIGroupDiscoveryList") {
             continue;
@@ -183,31 +211,29 @@ pub(super) fn groups(headers: &HeaderMap, core: bool) -> Response {
             .into_iter()
             .find(|(version, _)| is(&format!("v={version}")))
         {
-            return tagged(headers, media_type, &aggregated(core, version));
+            return tagged(headers, media_type, &aggregated(&served, version));
         }
     }
     let plain = if core {
         json!({"kind": "APIVersions", "versions": ["v1"], "serverAddressByClientCIDRs": []})
     } else {
-        let named = GROUPS.keys().filter(|(group, _)| !group.is_empty());
-        let groups: Vec<Value> = named
-            .map(|(group, version)| legacy_group(group, version))
-            .collect();
+        let groups: Vec<Value> = by_group(&served).map(legacy_group).collect();
         json!({"kind": "APIGroupList", "apiVersion": "v1", "groups": groups})
     };
     json_response(StatusCode::OK, &plain)
 }
 
 /// Responds to `/api/v1`, `/apis/batch` and `/apis/batch/v1`.
-pub(super) fn group_or_version(path: &str) -> Result<Response, RestError> {
+pub(super) fn group_or_version(path: &str, custom: &[CustomVersion]) -> Result<Response, RestError> {
+    let served = served(custom);
     let segments: Vec<&str> = path.split('/').filter(|segment| !segment.is_empty()).collect();
     let document = match segments.as_slice() {
-        ["api", version] => resources("", version),
-        ["apis", group, version] if !group.is_empty() => resources(group, version),
+        ["api", version] => resources(&served, "", version),
+        ["apis", group, version] if !group.is_empty() => resources(&served, group, version),
         ["apis", group] => {
-            let known = GROUPS.keys().find(|(known, _)| known == group);
-            known.map(|(group, version)| {
-                let mut document = legacy_group(group, version);
+            let known = by_group(&served).find(|known| known[0].group == *group);
+            known.map(|group| {
+                let mut document = legacy_group(group);
                 document["kind"] = "APIGroup".into();
                 document["apiVersion"] = "v1".into();
                 document
@@ -219,15 +245,18 @@ pub(super) fn group_or_version(path: &str) -> Result<Response, RestError> {
     Ok(json_response(StatusCode::OK, &document))
 }
 
-fn legacy_group(group: &str, version: &str) -> Value {
-    let version = json!({"groupVersion": dotted(group, version), "version": version});
-    json!({"name": group, "versions": [version], "preferredVersion": version})
+fn legacy_group(group: &[ServedResource<'_>]) -> Value {
+    let name = group[0].group;
+    let versions: Vec<Value> = by_version(group)
+        .map(|resources| resources[0].version)
+        .map(|version| json!({"groupVersion": dotted(name, version), "version": version}))
+        .collect();
+    json!({"name": name, "versions": versions, "preferredVersion": versions[0]})
 }
 
-fn resources(group: &str, version: &str) -> Option<Value> {
-    let (&(group, version), resources) = GROUPS
-        .iter()
-        .find(|((known, of), _)| (*known, *of) == (group, version))?;
+fn resources(served: &[ServedResource<'_>], group: &str, version: &str) -> Option<Value> {
+    let resources =
+        by_version(served).find(|known| (known[0].group, known[0].version) == (group, version))?;
     let mut listed = Vec::new();
     for resource in resources {
         let mut entry = json!({
@@ -235,8 +264,8 @@ fn resources(group: &str, version: &str) -> Option<Value> {
             "kind": resource.kind, "verbs": resource.verbs,
         });
         for (name, words) in [
-            ("shortNames", resource.short_names),
-            ("categories", resource.categories),
+            ("shortNames", &resource.short_names),
+            ("categories", &resource.categories),
         ] {
             if !words.is_empty() {
                 entry[name] = json!(words);
@@ -261,23 +290,21 @@ fn resources(group: &str, version: &str) -> Option<Value> {
     }))
 }
 
-fn aggregated(core: bool, form: &str) -> Value {
-    let chosen = GROUPS.iter().filter(|((group, _), _)| group.is_empty() == core);
-    let items: Vec<Value> = chosen
-        .map(|(&(group, version), resources)| {
-            let resources: Vec<Value> = resources
-                .iter()
-                .map(|resource| aggregated_resource(resource, group, version))
-                .collect();
-            let metadata = if group.is_empty() {
-                json!({})
-            } else {
-                json!({"name": group})
+fn aggregated(served: &[ServedResource<'_>], form: &str) -> Value {
+    let items: Vec<Value> = by_group(served)
+        .map(|group| {
+            let versions = by_version(group).map(|version| {
+                let resources: Vec<Value> = version.iter().map(aggregated_resource).collect();
+                json!({"version": version[0].version, "resources": resources, "freshness": "Current"})
+            });
+            let metadata = match group[0].group {
+                "" => json!({}),
+                name if is_custom_group(name) => {
+                    json!({"name": name, "labels": {CUSTOM_GROUP_LABEL: "true"}})
+                }
+                name => json!({"name": name}),
             };
-            json!({
-                "metadata": metadata,
-                "versions": [{"version": version, "resources": resources, "freshness": "Current"}],
-            })
+            json!({"metadata": metadata, "versions": versions.collect::<Value>()})
         })
         .collect();
     json!({
@@ -285,7 +312,8 @@ fn aggregated(core: bool, form: &str) -> Value {
     })
 }
 
-fn aggregated_resource(resource: &ServedResource, group: &'static str, version: &'static str) -> Value {
+fn aggregated_resource(resource: &ServedResource<'_>) -> Value {
+    let (group, version) = (resource.group, resource.version);
     let kind = |[group, version, kind]: [&str; 3]| json!({"group": group, "version": version, "kind": kind});
     let parts: Vec<Value> = resource
         .parts
@@ -315,14 +343,25 @@ fn aggregated_resource(resource: &ServedResource, group: &'static str, version: 
 /// A document with an ETag, so that clients can cache it.
 pub(super) fn tagged(headers: &HeaderMap, media_type: &'static str, document: &Value) -> Response {
     let text = Bytes::from(document.to_string());
-    let tag = format!("\"{:08x}-{}\"", crc32fast::hash(&text), text.len());
+    let fingerprint = format!("{:08x}-{}", crc32fast::hash(&text), text.len());
+    with_etag(headers, media_type, &fingerprint, Body::from(text))
+}
+
+/// A response with this body, unless the client has the document with this fingerprint already.
+pub(super) fn with_etag(
+    headers: &HeaderMap,
+    media_type: &'static str,
+    fingerprint: &str,
+    body: Body,
+) -> Response {
+    let tag = format!("\"{fingerprint}\"");
     let known = headers
         .get(header::IF_NONE_MATCH)
         .is_some_and(|known| known.as_bytes() == tag.as_bytes());
     let mut response = if known {
         response_of_type(StatusCode::NOT_MODIFIED, media_type, Body::empty())
     } else {
-        response_of_type(StatusCode::OK, media_type, Body::from(text))
+        response_of_type(StatusCode::OK, media_type, body)
     };
     let headers = response.headers_mut();
     headers.insert(header::ETAG, HeaderValue::from_str(&tag).expect("a tag is ASCII"));

@@ -9,7 +9,6 @@ use super::query::Query;
 use super::read::selection;
 use super::representation::Representation;
 use super::request_body::ParsedBody;
-use super::resource_path::ResourcePath;
 use super::view::View;
 use crate::api::list::PageStart;
 
@@ -27,8 +26,8 @@ pub fn objects(content_type: &'static str, content: &[u8]) -> Vec<Object> {
 pub fn address(path: &str, query: &str) {
     let query = Query::parse(Some(query));
     drop(query.number::<usize>("limit"));
-    if let Some(target) = ResourcePath::parse(path) {
-        drop(selection(&target, &query));
+    if let Some(target) = super::objects_at(path) {
+        drop(selection(&target, None, &query));
         drop(PageStart::parse(target.kind(), query.text("continue")));
         drop(Representation::negotiate(&HeaderMap::new(), &query, target.view));
     }

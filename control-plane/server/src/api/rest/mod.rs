@@ -5,6 +5,7 @@
 
 mod absent_kinds;
 mod access_reviews;
+mod custom_resources;
 mod discovery;
 #[cfg(feature = "testing")]
 mod fuzzing;
@@ -16,6 +17,7 @@ mod page;
 mod pod_streams;
 mod pod_subresources;
 mod prometheus;
+mod proxy;
 mod query;
 #[cfg(test)]
 mod random_input_tests;
@@ -36,6 +38,7 @@ mod write;
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::{Request, State};
@@ -45,9 +48,10 @@ use axum::{Extension, Router};
 use bosun_core::refusal::Refusal;
 use bosun_host::Host;
 use bosun_identity::TokenKey;
-use bosun_proto::Time;
 use bosun_proto::api::BackupPart;
 use bosun_proto::api::cluster_server::Cluster;
+use bosun_proto::custom::is_custom_group;
+use bosun_proto::{Key, Time};
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::stream::BoxStream;
@@ -57,6 +61,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use tonic::service::Routes;
 
+use custom_resources::CustomPath;
 #[cfg(feature = "testing")]
 pub use fuzzing::{address, objects};
 pub(crate) use metrics::is_metrics_path;
@@ -69,6 +74,7 @@ use responses::RestError;
 use route::Route;
 pub(crate) use server_info::{health, health_of};
 
+use super::custom_versions::CustomVersion;
 use super::list::selected_name;
 use super::operations::{Api, Operations};
 use crate::audit::AuditedRequest;
@@ -76,6 +82,9 @@ use crate::caller::{Caller, CallsFor, Requester};
 use crate::metrics::Metrics;
 use crate::nodes::Sessions;
 use crate::ui::{self, PageSessions};
+
+/// How long discovery and OpenAPI wait for a linearizable read. They must work without a leader, too.
+const DEFINITIONS_READ_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// The gRPC service Cluster, which [`crate::cluster`] implements on a higher floor.
 type ClusterCalls = dyn Cluster<BackupStream = BoxStream<'static, Result<BackupPart, tonic::Status>>>;
@@ -130,12 +139,8 @@ impl RestServer {
             path => path.trim_end_matches('/'),
         };
         let path = path.to_owned();
-        let route = Route::parse(&path);
         let query = Query::parse(head.uri.query());
-        // An invalid selector is refused later, by the code that uses it.
-        let fields = query.text("fieldSelector").parse().unwrap_or_default();
-        let access = route.access(&path, (&head.method, &query), selected_name(&fields));
-        let operations = self.api.authorize(requester.clone(), &access).await?;
+        let (route, operations) = authorize(&self.api, &requester, &path, (&head.method, &query)).await?;
         let rest = Rest {
             api: self.api,
             operations,
@@ -151,7 +156,7 @@ impl RestServer {
         match route {
             Route::Description => match health_of(&head.uri, rest.operations.replica()).await {
                 Some(health) => Ok(health),
-                None => Rest::describe(&path, &query, &head),
+                None => rest.describe(&path, &query, &head).await,
             },
             Route::Prometheus => prometheus::response(&head.method, &query, &self.metrics),
             Route::Page(wanted) => rest.serve_page(wanted, &head, body).await,
@@ -159,6 +164,7 @@ impl RestServer {
                 Err(RestError::method_not_allowed(&head.method))
             }
             Route::Review(review) => {
+                Representation::refuse_tables(&head.headers)?;
                 let body = request_body::read(body).await?;
                 rest.review(&review, &head.headers, &body).await
             }
@@ -171,21 +177,59 @@ impl RestServer {
                 rest.job_records(&wanted, &head.method, &head.headers, &query)
                     .await
             }
+            Route::Proxy(wanted) => Box::pin(rest.proxy(&wanted, head, body)).await,
             Route::Report(wanted) => rest.report(&wanted, &head.method, &query).await,
+            Route::Custom(custom) => Ok(rest.custom_objects(custom.objects, query, head, body).await),
             Route::Objects(target) => rest.respond_about_objects(target, query, head, body).await,
         }
     }
+}
+
+/// What a path names, and the operations for it if the requester may use them.
+async fn authorize<'a>(
+    api: &Api,
+    requester: &Requester,
+    path: &'a str,
+    (method, query): (&Method, &Query),
+) -> Result<(Route<'a>, Operations), Refusal> {
+    let mut route = Route::parse(path);
+    let mut custom = None;
+    if let Route::Custom(wanted) = &route {
+        custom = wanted.find(api, method).await?;
+        // Programs that look for a kind get 404, even if they would have no right to it.
+        if custom.is_none() {
+            route = Route::Description;
+        }
+    }
+    // An invalid selector is refused later, by the code that uses it.
+    let fields = query.text("fieldSelector").parse().unwrap_or_default();
+    let access = route.access(path, (method, query), selected_name(&fields));
+    let mut operations = api.authorize(requester.clone(), &access).await?;
+    if let Some(custom) = custom {
+        operations = operations.in_version(custom);
+    }
+    Ok((route, operations))
 }
 
 /// A request about objects, without its body.
 struct ObjectRequest {
     method: Method,
     target: ResourcePath,
+    /// `None` for built-in kinds.
+    custom: Option<CustomVersion>,
     query: Query,
     headers: HeaderMap,
 }
 
 impl ObjectRequest {
+    /// The key of the object that the path names.
+    fn key(&self) -> Result<Key, Refusal> {
+        match &self.custom {
+            Some(custom) => Ok(custom.key(&self.target.namespace, &self.target.name)),
+            None => self.target.key(),
+        }
+    }
+
     /// How the response shall represent objects.
     fn representation(&self) -> Result<Representation, RestError> {
         Representation::negotiate(&self.headers, &self.query, self.target.view)
@@ -224,12 +268,17 @@ async fn handle(
     result.unwrap_or_else(IntoResponse::into_response)
 }
 
+/// The stored objects that a path names, of a built-in or a custom kind.
+pub(crate) fn objects_at(path: &str) -> Option<ResourcePath> {
+    let path = path.trim_end_matches('/');
+    ResourcePath::parse(path).or_else(|| Some(CustomPath::parse(path)?.objects))
+}
+
 /// Whether the answer to a GET request can last: a watch, or output.
 pub(crate) fn is_stream(uri: &Uri) -> bool {
     let current = resource_path::without_watch_segment(uri);
     let uri = current.as_ref().unwrap_or(uri);
-    let target = ResourcePath::parse(uri.path().trim_end_matches('/'));
-    target.is_some_and(|target| match target.subresource {
+    objects_at(uri.path()).is_some_and(|target| match target.subresource {
         None => Query::parse(uri.query()).flag("watch"),
         Some(subresource) => subresource == Subresource::Log,
     })
@@ -264,19 +313,31 @@ impl Rest {
     }
 
     /// Responds to a path that names no objects.
-    fn describe(path: &str, query: &Query, head: &Parts) -> Result<Response, RestError> {
+    async fn describe(&self, path: &str, query: &Query, head: &Parts) -> Result<Response, RestError> {
         if let Some(file) = ui::respond(path, &head.headers) {
             return Ok(file);
         }
+        let custom = self.described_versions(path).await;
         match path {
-            "/version" => return Ok(server_info::version()),
-            "/api" | "/apis" => return Ok(discovery::groups(&head.headers, path == "/api")),
-            _ => {}
+            "/version" => Ok(server_info::version()),
+            "/api" | "/apis" => Ok(discovery::groups(&head.headers, path == "/api", &custom)),
+            _ if path.starts_with("/openapi/") => {
+                openapi::response(path, query, &head.headers, custom).ok_or_else(RestError::no_such_path)
+            }
+            _ => discovery::group_or_version(path, &custom),
         }
-        match openapi::response(path, query, &head.headers) {
-            Some(schema) => Ok(schema),
-            None => discovery::group_or_version(path),
+    }
+
+    /// The versions of custom kinds, if this path of discovery or OpenAPI can show any. A client may just have defined them at
+    /// another server.
+    async fn described_versions(&self, path: &str) -> Vec<CustomVersion> {
+        let is_index = matches!(path, "/apis" | "/openapi/v2" | "/openapi/v3");
+        if !is_index && !path.split('/').any(is_custom_group) {
+            return Vec::new();
         }
+        let replica = self.operations.replica();
+        drop(tokio::time::timeout(DEFINITIONS_READ_TIMEOUT, replica.current()).await);
+        CustomVersion::all(&replica.snapshot())
     }
 
     async fn respond_about_objects(
@@ -292,6 +353,7 @@ impl Rest {
         let request = ObjectRequest {
             method: head.method,
             target,
+            custom: self.operations.custom().cloned(),
             query,
             headers: head.headers,
         };
@@ -313,14 +375,22 @@ impl Rest {
             (&Method::POST, Some(Subresource::Token)) => self.create_token(request, &body).await,
             (&Method::GET, None) if request.query.flag("watch") => self.watch(request).await,
             (&Method::GET, None) if !is_named => self.list(request).await,
-            (&Method::GET, None | Some(Subresource::Status)) => self.get(request).await,
+            (&Method::GET, None | Some(Subresource::Status | Subresource::EphemeralContainers)) => {
+                self.get(request).await
+            }
             (&Method::POST, None) if !is_named => self.create(request, &body).await,
-            (&Method::PUT, None | Some(Subresource::Status)) if is_named => self.update(request, &body).await,
-            (&Method::PATCH, None | Some(Subresource::Status)) if is_named => {
+            (&Method::PUT, None | Some(Subresource::Status | Subresource::EphemeralContainers))
+                if is_named =>
+            {
+                self.update(request, &body).await
+            }
+            (&Method::PATCH, None | Some(Subresource::Status | Subresource::EphemeralContainers))
+                if is_named =>
+            {
                 self.patch(request, &body).await
             }
             (&Method::DELETE, None) if is_named => self.delete(request, &body).await,
-            (&Method::DELETE, None) if request.target.can_be_emptied() => {
+            (&Method::DELETE, None) if request.custom.is_some() || request.target.can_be_emptied() => {
                 self.delete_collection(request, &body).await
             }
             _ => Err(RestError::method_not_allowed(&request.method)),

@@ -49,6 +49,7 @@ fn read_in_every_way(content: &Bytes) {
             document: content,
             unknown_fields: UnknownFields::Warn,
             other_uid_is_invalid: true,
+            is_for_older_autoscaler: false,
         };
         drop(patched(&pod(), &patch));
     }
@@ -105,7 +106,7 @@ proptest! {
         drop(Representation::negotiate(&HeaderMap::new(), &query, View::Stored(Kind::Pod)));
         for path in [text.clone(), format!("/api/v1/namespaces/{text}")] {
             if let Some(target) = ResourcePath::parse(&path) {
-                drop(selection(&target, &query));
+                drop(selection(&target, None, &query));
             }
         }
         drop(PageStart::parse(Kind::Pod, &text));

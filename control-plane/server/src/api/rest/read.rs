@@ -16,7 +16,8 @@ use super::representation::Representation;
 use super::resource_path::ResourcePath;
 use super::responses::{RestError, json_response, response_of_type};
 use super::{ObjectRequest, Rest};
-use crate::api::list::{self, Page, PageStart, Selection};
+use crate::api::custom_versions::CustomVersion;
+use crate::api::list::{Page, PageStart, Selection};
 use crate::replica::Freshness;
 
 /// The approximate size of the chunks in which a list is sent. So the text of a long list is never in memory as a
@@ -24,7 +25,11 @@ use crate::replica::Freshness;
 const CHUNK_BYTES: usize = 64 << 10;
 
 /// The objects that a request selects.
-pub(super) fn selection(target: &ResourcePath, query: &Query) -> Result<Selection, Refusal> {
+pub(super) fn selection(
+    target: &ResourcePath,
+    custom: Option<&CustomVersion>,
+    query: &Query,
+) -> Result<Selection, Refusal> {
     let fields = query.text("fieldSelector");
     // A watch on a single object names it in the path.
     let named = match (target.name.as_str(), fields) {
@@ -34,7 +39,7 @@ pub(super) fn selection(target: &ResourcePath, query: &Query) -> Result<Selectio
     };
     let labels = query.text("labelSelector");
     let fields = target.view.selector(&named);
-    Selection::parse(target.kind(), &target.namespace, labels, &fields)
+    Selection::parse_for(target.kind(), custom, &target.namespace, labels, &fields)
 }
 
 /// How recent a list must be, from resourceVersion and resourceVersionMatch.
@@ -61,10 +66,10 @@ impl Rest {
     pub(super) async fn get(&self, request: &ObjectRequest) -> Result<Response, RestError> {
         let representation = request.representation()?;
         let freshness = Freshness::parse(request.query.text("resourceVersion"))?;
-        let object = self.operations.get(&request.target.key()?, freshness).await?;
+        let object = self.operations.get(&request.key()?, freshness).await?;
         Ok(json_response(
             StatusCode::OK,
-            &representation.document(&object, self.now(), true),
+            &representation.document(&object, request.custom.as_ref(), self.now(), true),
         ))
     }
 
@@ -73,7 +78,7 @@ impl Rest {
     pub(super) async fn list(&self, request: &ObjectRequest) -> Result<Response, RestError> {
         let (target, query) = (&request.target, &request.query);
         let representation = request.representation()?;
-        let selection = selection(target, query)?;
+        let selection = selection(target, request.custom.as_ref(), query)?;
         // Source: Kubernetes, where a number below 0 means no limit, too.
         let limit = query
             .number::<i64>("limit")?
@@ -89,10 +94,20 @@ impl Rest {
             Some(start) => Freshness::NotOlderThan(start.version),
         };
         let snapshot = self.operations.snapshot(freshness).await?;
-        let page = list::page(&snapshot, &selection, limit, start.as_ref());
-        let (mut head, items) = representation.list(target.kind());
+        let page = self
+            .operations
+            .page(&snapshot, &selection, limit, start.as_ref())
+            .await?;
+        let (mut head, items) = representation.list(target.kind(), request.custom.as_ref());
         head["metadata"] = metadata(&page);
-        Ok(stream_list(representation, &head, items, page.items, self.now()))
+        Ok(stream_list(
+            representation,
+            request.custom.clone(),
+            &head,
+            items,
+            page.items,
+            self.now(),
+        ))
     }
 }
 
@@ -100,6 +115,8 @@ fn metadata(page: &Page) -> Value {
     let mut metadata = json!({"resourceVersion": page.version.to_string()});
     if !page.continue_token.is_empty() {
         metadata["continue"] = page.continue_token.as_str().into();
+    }
+    if page.remaining > 0 {
         metadata["remainingItemCount"] = page.remaining.into();
     }
     metadata
@@ -108,6 +125,7 @@ fn metadata(page: &Page) -> Value {
 /// Sends the list in chunks, as fast as the client reads them.
 fn stream_list(
     representation: Representation,
+    custom: Option<CustomVersion>,
     head: &Value,
     field: &str,
     objects: Vec<Object>,
@@ -117,25 +135,22 @@ fn stream_list(
     // Removes the closing brace. The items follow.
     text.pop();
     text.extend_from_slice(format!(",\"{field}\":[").as_bytes());
-    let state = (text, objects.into_iter().peekable(), false);
-    let pieces = stream::unfold(state, move |(mut text, mut objects, done)| async move {
-        if done {
-            return None;
-        }
+    let (mut start, mut objects) = (Some(text), objects.into_iter());
+    let chunks = std::iter::from_fn(move || {
+        let mut text = start.take()?;
         while let Some(object) = objects.next() {
-            representation.write_item(&object, now, &mut text);
-            if objects.peek().is_some() {
+            representation.write_item(&object, custom.as_ref(), now, &mut text);
+            if !objects.as_slice().is_empty() {
                 text.push(b',');
             }
             if text.len() >= CHUNK_BYTES {
-                return Some((
-                    Ok::<_, Infallible>(Bytes::from(text)),
-                    (Vec::new(), objects, false),
-                ));
+                start = Some(Vec::new());
+                return Some(Bytes::from(text));
             }
         }
         text.extend_from_slice(b"]}\n");
-        Some((Ok(Bytes::from(text)), (Vec::new(), objects, true)))
+        Some(Bytes::from(text))
     });
-    response_of_type(StatusCode::OK, "application/json", Body::from_stream(pieces))
+    let chunks = stream::iter(chunks.map(Ok::<_, Infallible>));
+    response_of_type(StatusCode::OK, "application/json", Body::from_stream(chunks))
 }

@@ -9,6 +9,7 @@ use super::query::Query;
 use super::responses::RestError;
 use super::table::{self, IncludeObject};
 use super::view::View;
+use crate::api::custom_versions::CustomVersion;
 
 /// A representation of objects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,13 +34,7 @@ impl Representation {
             "Object" => IncludeObject::Full(view),
             _ => IncludeObject::Metadata,
         };
-        let lines = headers.get_all(header::ACCEPT).iter();
-        let accepted: Vec<&str> = lines
-            .filter_map(|line| line.to_str().ok())
-            .flat_map(|line| line.split(','))
-            .map(str::trim)
-            .filter(|part| !part.is_empty())
-            .collect();
+        let accepted = accepted(headers);
         if accepted.is_empty() {
             return Ok(Self::Full(view));
         }
@@ -52,6 +47,20 @@ impl Representation {
                  application/json;as=PartialObjectMetadata;v=v1;g=meta.k8s.io; the request accepts {}",
                 accepted.join(", ")
             ),
+        })
+    }
+
+    /// Refuses a request that accepts only tables, for a response that is no stored object.
+    pub(super) fn refuse_tables(headers: &HeaderMap) -> Result<(), RestError> {
+        let accepted = accepted(headers);
+        let is_table = |part: &&str| part.split(';').any(|word| word.trim() == "as=Table");
+        if accepted.is_empty() || !accepted.iter().all(is_table) {
+            return Ok(());
+        }
+        Err(RestError::Http {
+            code: StatusCode::NOT_ACCEPTABLE,
+            reason: "NotAcceptable",
+            message: "this resource cannot be shown as a Table: accept application/json".into(),
         })
     }
 
@@ -87,7 +96,13 @@ impl Representation {
     }
 
     /// One object as a document. In a watch, only the first table has the definitions of its columns.
-    pub(super) fn document(self, object: &Object, now: Time, with_columns: bool) -> Value {
+    pub(super) fn document(
+        self,
+        object: &Object,
+        custom: Option<&CustomVersion>,
+        now: Time,
+        with_columns: bool,
+    ) -> Value {
         match self {
             Self::Full(view) => view.shown(object),
             Self::Metadata => partial_metadata(object),
@@ -97,10 +112,10 @@ impl Representation {
                     "apiVersion": api_version,
                     "metadata": {"resourceVersion": object.metadata().resource_version},
                     "columnDefinitions": null,
-                    "rows": [table::row(object, include, now)],
+                    "rows": [table::row(object, custom, include, now)],
                 });
                 if with_columns {
-                    table["columnDefinitions"] = table::columns(object.kind());
+                    table["columnDefinitions"] = table::columns(object.kind(), custom);
                 }
                 table
             }
@@ -108,18 +123,24 @@ impl Representation {
     }
 
     /// A list as a document without its items, and the name of the field for them.
-    pub(super) fn list(self, kind: Kind) -> (Value, &'static str) {
+    pub(super) fn list(self, kind: Kind, custom: Option<&CustomVersion>) -> (Value, &'static str) {
         match self {
             Self::Full(view) => {
-                let name = format!("{}List", kind.info().kind);
-                (json!({"kind": name, "apiVersion": view.api_version()}), "items")
+                let (name, api_version) = match custom {
+                    Some(custom) => (
+                        custom.definition().names().list_kind.clone(),
+                        custom.api_version(),
+                    ),
+                    None => (format!("{}List", kind.info().kind), view.api_version()),
+                };
+                (json!({"kind": name, "apiVersion": api_version}), "items")
             }
             Self::Metadata => (
                 json!({"kind": "PartialObjectMetadataList", "apiVersion": "meta.k8s.io/v1"}),
                 "items",
             ),
             Self::Table { api_version, .. } => {
-                let columns = table::columns(kind);
+                let columns = table::columns(kind, custom);
                 (
                     json!({"kind": "Table", "apiVersion": api_version, "columnDefinitions": columns}),
                     "rows",
@@ -129,15 +150,37 @@ impl Representation {
     }
 
     /// Writes one item of a list.
-    pub(super) fn write_item(self, object: &Object, now: Time, text: &mut Vec<u8>) {
+    pub(super) fn write_item(
+        self,
+        object: &Object,
+        custom: Option<&CustomVersion>,
+        now: Time,
+        text: &mut Vec<u8>,
+    ) {
+        if let (Self::Full(_), Object::CustomObject(object)) = (self, object) {
+            return object.write_json(&object.api_version, text);
+        }
         let written = match self {
             Self::Full(View::Stored(_)) => serde_json::to_writer(text, object),
             Self::Full(view) => serde_json::to_writer(text, &view.shown(object)),
             Self::Metadata => serde_json::to_writer(text, &partial_metadata(object)),
-            Self::Table { include, .. } => serde_json::to_writer(text, &table::row(object, include, now)),
+            Self::Table { include, .. } => {
+                serde_json::to_writer(text, &table::row(object, custom, include, now))
+            }
         };
         written.expect("messages have string keys, and writing to memory does not fail");
     }
+}
+
+/// The media types in `Accept`, with their parameters.
+pub(super) fn accepted(headers: &HeaderMap) -> Vec<&str> {
+    let lines = headers.get_all(header::ACCEPT).iter();
+    lines
+        .filter_map(|line| line.to_str().ok())
+        .flat_map(|line| line.split(','))
+        .map(str::trim)
+        .filter(|part| !part.is_empty())
+        .collect()
 }
 
 /// An object as `PartialObjectMetadata`.

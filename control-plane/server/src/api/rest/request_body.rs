@@ -3,10 +3,10 @@
 
 use axum::body::Body;
 use bosun_core::refusal::Refusal;
-use bosun_proto::Object;
 use bosun_proto::json::ReadJson;
 use bosun_proto::request_size::{VALUES_MAX, check_json, check_protobuf};
 use bosun_proto::runtime::Unknown;
+use bosun_proto::{Kind, Object};
 use bosun_yaml::YamlError;
 use bytes::Bytes;
 use http::{HeaderMap, StatusCode, header};
@@ -18,6 +18,7 @@ use super::json_reader;
 use super::responses::RestError;
 use super::view::View;
 use crate::api::CONTENT_WAIT_MAX;
+use crate::api::custom_versions::CustomVersion;
 
 /// The largest body of a request, in bytes. Source: Kubernetes' limit.
 const CONTENT_BYTES_MAX: usize = 3 << 20;
@@ -77,6 +78,15 @@ pub(super) fn invalid_body(error: impl std::fmt::Display) -> RestError {
     Refusal::BadRequest(format!("the body cannot be read: {error}")).into()
 }
 
+fn invalid_yaml(YamlError { line, message }: YamlError) -> RestError {
+    // Clients of Kubernetes know a duplicate field by these words.
+    let duplicate = (message.strip_prefix("the field ")).and_then(|rest| rest.rsplit_once(" is given twice"));
+    invalid_body(match duplicate {
+        Some((name, advice)) => format!("line {line}: key {name} already set in map{advice}"),
+        None => format!("line {line}: {message}"),
+    })
+}
+
 /// Parses a body that can only be JSON.
 pub(super) fn json(content: &[u8]) -> Result<Value, RestError> {
     check_json(content).map_err(invalid_body)?;
@@ -104,9 +114,8 @@ impl ParsedBody {
 
     /// Parses YAML, which includes JSON.
     pub(super) fn yaml(content: &Bytes) -> Result<Self, RestError> {
-        let in_line = |error: YamlError| invalid_body(format!("line {}: {}", error.line, error.message));
-        let text = bosun_yaml::decode(content).map_err(in_line)?;
-        let documents = bosun_yaml::documents_within(&text, VALUES_MAX).map_err(in_line)?;
+        let text = bosun_yaml::decode(content).map_err(invalid_yaml)?;
+        let documents = bosun_yaml::documents_within(&text, VALUES_MAX).map_err(invalid_yaml)?;
         match documents.as_slice() {
             [document] => Ok(Self::Text {
                 value: document.to_json(),
@@ -164,13 +173,30 @@ impl ParsedBody {
                 fields.insert("kind".into(), view.kind().info().kind.into());
                 let (object, unknown) = Object::from_json(view.stored(value)).map_err(invalid_body)?;
                 let unknown = unknown.iter().map(|path| view.shown_path(path));
-                let unknown = unknown.map(|path| format!("unknown field \"{path}\""));
-                let duplicates = duplicates
-                    .iter()
-                    .map(|path| format!("duplicate field \"{path}\""));
-                Ok((object, unknown.chain(duplicates).collect()))
+                Ok((object, complaints(unknown, &duplicates)))
             }
         }
+    }
+
+    /// Converts the body into a custom object. Also returns complaints about unknown and duplicate fields.
+    pub(super) fn custom_object(self, custom: &CustomVersion) -> Result<(Object, Vec<String>), RestError> {
+        let Self::Text {
+            mut value,
+            duplicates,
+        } = self
+        else {
+            return Err(unsupported_type(
+                "application/vnd.kubernetes.protobuf",
+                "application/json, application/yaml",
+            ));
+        };
+        check_custom_kind(custom, &value)?;
+        let pruned = custom.version().prune(&mut value);
+        let (mut object, unknown) = Object::from_json_of(Kind::CustomObject, value).map_err(invalid_body)?;
+        if !custom.definition().is_namespaced() {
+            object.metadata_mut().namespace.clear();
+        }
+        Ok((object, complaints(unknown.into_iter().chain(pruned), &duplicates)))
     }
 
     /// Converts the body into another message of the API. Unknown fields are ignored.
@@ -201,6 +227,27 @@ fn check_kind(expected: View, api_version: &str, kind: &str) -> Result<(), RestE
         expected.api_version()
     );
     Err(Refusal::BadRequest(message).into())
+}
+
+/// The body of a custom object must name the kind and version of the path.
+pub(super) fn check_custom_kind(custom: &CustomVersion, document: &Value) -> Result<(), Refusal> {
+    for (field, wanted) in [("apiVersion", custom.api_version()), ("kind", custom.kind())] {
+        if document[field] != wanted {
+            return Err(Refusal::BadField(
+                field,
+                format!("must be \"{wanted}\", to match the path of the request"),
+            ));
+        }
+    }
+    Ok(())
+}
+
+fn complaints(unknown: impl Iterator<Item = String>, duplicates: &[String]) -> Vec<String> {
+    let unknown = unknown.map(|path| format!("unknown field \"{path}\""));
+    let duplicates = duplicates
+        .iter()
+        .map(|path| format!("duplicate field \"{path}\""));
+    unknown.chain(duplicates).collect()
 }
 
 /// The error for an unsupported content type.

@@ -1,6 +1,7 @@
 //! Paths of the API. They follow from the kind table, so a new kind needs no change here.
 
 use bosun_core::access::rbac::{AccessTarget, AccessedObject};
+use bosun_core::admission::EPHEMERAL_CONTAINERS;
 use bosun_core::refusal::Refusal;
 use bosun_proto::{Key, Kind};
 use http::Uri;
@@ -32,10 +33,14 @@ pub(crate) enum Subresource {
     PortForward,
     /// Issues a token of a ServiceAccount.
     Token,
+    /// `spec.ephemeralContainers` of a pod.
+    EphemeralContainers,
+    /// Passes HTTP requests on to a pod. [`super::proxy`] parses its paths.
+    Proxy,
 }
 
 impl Subresource {
-    const ALL: [Self; 10] = [
+    const ALL: [Self; 12] = [
         Self::Status,
         Self::Scale,
         Self::Log,
@@ -46,6 +51,8 @@ impl Subresource {
         Self::Attach,
         Self::PortForward,
         Self::Token,
+        Self::EphemeralContainers,
+        Self::Proxy,
     ];
 
     /// Its name in paths.
@@ -61,13 +68,16 @@ impl Subresource {
             Self::Attach => "attach",
             Self::PortForward => "portforward",
             Self::Token => "token",
+            Self::EphemeralContainers => EPHEMERAL_CONTAINERS,
+            Self::Proxy => "proxy",
         }
     }
 
     /// The verbs it supports.
     pub(crate) fn verbs(self) -> &'static [&'static str] {
         match self {
-            Self::Status | Self::Scale => &["get", "patch", "update"],
+            Self::Status | Self::Scale | Self::EphemeralContainers => &["get", "patch", "update"],
+            Self::Proxy => &["create", "delete", "get", "patch", "update"],
             Self::Log => &["get"],
             Self::Eviction | Self::Binding | Self::Token => &["create"],
             Self::Finalize => &["update"],
@@ -87,7 +97,9 @@ impl Subresource {
             | Self::Eviction
             | Self::Binding
             | Self::Finalize
-            | Self::Token => None,
+            | Self::Token
+            | Self::EphemeralContainers
+            | Self::Proxy => None,
         }
     }
 
@@ -95,10 +107,15 @@ impl Subresource {
     fn is_of(self, kind: Kind) -> bool {
         match self {
             Self::Status => kind.info().has_status,
-            Self::Scale => matches!(kind, Kind::Deployment | Kind::ReplicaSet | Kind::StatefulSet),
-            Self::Log | Self::Eviction | Self::Binding | Self::Exec | Self::Attach | Self::PortForward => {
-                kind == Kind::Pod
-            }
+            Self::Scale => bosun_core::scale::KINDS.contains(&kind),
+            Self::Log
+            | Self::Eviction
+            | Self::Binding
+            | Self::Exec
+            | Self::Attach
+            | Self::PortForward
+            | Self::EphemeralContainers => kind == Kind::Pod,
+            Self::Proxy => matches!(kind, Kind::Pod | Kind::Service),
             Self::Finalize => kind == Kind::Namespace,
             Self::Token => kind == Kind::ServiceAccount,
         }
@@ -127,15 +144,7 @@ impl ResourcePath {
     /// Parses a path; `None` when it names nothing that exists.
     pub(crate) fn parse(path: &str) -> Option<Self> {
         let (group, version, rest) = group_version(path)?;
-        // A script with an empty variable sends `namespaces//secrets`, and does not mean the namespace `secrets`.
-        if rest.trim_matches('/').contains("//") {
-            return None;
-        }
-        let segments: Vec<String> = rest
-            .split('/')
-            .filter(|segment| !segment.is_empty())
-            .map(|segment| Some(percent_decode_str(segment).decode_utf8().ok()?.into_owned()))
-            .collect::<Option<_>>()?;
+        let segments = segments(rest)?;
         let segments: Vec<&str> = segments.iter().map(String::as_str).collect();
         let find = |plural: &str, namespaced: bool| {
             View::all().find(|view| {
@@ -225,6 +234,18 @@ pub(super) fn without_watch_segment(uri: &Uri) -> Option<Uri> {
     let (start, objects) = (uri.path().strip_suffix(rest)?, rest.strip_prefix("watch/")?);
     let query = uri.query().unwrap_or_default();
     format!("{start}{objects}?watch=true&{query}").parse().ok()
+}
+
+/// The decoded segments of a path after its group and version.
+pub(super) fn segments(rest: &str) -> Option<Vec<String>> {
+    // A script with an empty variable sends `namespaces//secrets`, and does not mean the namespace `secrets`.
+    if rest.trim_matches('/').contains("//") {
+        return None;
+    }
+    rest.split('/')
+        .filter(|segment| !segment.is_empty())
+        .map(|segment| Some(percent_decode_str(segment).decode_utf8().ok()?.into_owned()))
+        .collect()
 }
 
 /// Splits a path after its group and version: `/api/v1/...`, `/apis/batch/v1/...`.

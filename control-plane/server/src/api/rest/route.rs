@@ -5,10 +5,12 @@ use http::Method;
 
 use super::absent_kinds::AbsentKindPath;
 use super::access_reviews::ReviewPath;
+use super::custom_resources::CustomPath;
 use super::job_records::JobRecordsPath;
 use super::metrics::MetricsPath;
 use super::page::PagePath;
 use super::prometheus;
+use super::proxy::ProxyPath;
 use super::query::Query;
 use super::reports::ReportPath;
 use super::resource_path::{ResourcePath, Subresource};
@@ -31,6 +33,10 @@ pub(super) enum Route<'a> {
     JobRecords(JobRecordsPath<'a>),
     /// The scheduler's queue, or what is wrong.
     Report(ReportPath<'a>),
+    /// Custom objects, if a definition serves the path.
+    Custom(CustomPath<'a>),
+    /// A program in a pod.
+    Proxy(ProxyPath),
     /// Stored objects.
     Objects(ResourcePath),
 }
@@ -56,6 +62,12 @@ impl<'a> Route<'a> {
         if let Some(report) = ReportPath::parse(path) {
             return Self::Report(report);
         }
+        if let Some(custom) = CustomPath::parse(path) {
+            return Self::Custom(custom);
+        }
+        if let Some(proxy) = ProxyPath::parse(path) {
+            return Self::Proxy(proxy);
+        }
         if path == prometheus::PATH {
             return Self::Prometheus;
         }
@@ -76,12 +88,15 @@ impl<'a> Route<'a> {
             Self::Absent(absent) => absent.target(),
             Self::Metrics(metrics) => metrics.target(),
             Self::JobRecords(records) => records.target(),
+            Self::Proxy(proxy) => proxy.target(),
             Self::Report(report) => return report.access(),
+            Self::Custom(custom) => custom.target(),
             Self::Objects(resource) => resource.target(),
         };
         let verb = match &mut target {
             AccessTarget::Path(_) => verb_for_path(method),
             AccessTarget::Object(_) if self.opens_stream() => "create",
+            AccessTarget::Object(_) if matches!(self, Self::Proxy(_)) && *method == Method::HEAD => "get",
             AccessTarget::Object(object) => {
                 let watches = query.flag("watch") && object.subresource.is_empty();
                 let verb = verb_for_objects(method, object.name.is_empty(), watches);
@@ -152,6 +167,9 @@ DELETE /api/v1/namespaces/shop/pods?fieldSelector=metadata.name%3Da => deletecol
 PATCH /apis/batch/v1/namespaces/shop/jobs/a/status => patch jobs.batch/status "a"
 GET /api/v1/namespaces/shop/pods/a/log?watch=1 => get pods/log "a"
 GET /api/v1/namespaces/shop/pods/a/exec => create pods/exec "a"
+HEAD /api/v1/namespaces/shop/pods/a/proxy/b//c?watch=1 => get pods/proxy "a"
+DELETE /api/v1/namespaces/shop/services/https:a%3Aweb/proxy => delete services/proxy "https:a:web"
+PATCH /api/v1/namespaces/shop/pods/a/ephemeralcontainers => patch pods/ephemeralcontainers "a"
 POST /api/v1/namespaces/shop/bindings => create bindings
 GET /apis/events.k8s.io/v1/events => list events.events.k8s.io
 PUT /api/v1/namespaces/a/finalize => update namespaces/finalize "a"
@@ -164,6 +182,10 @@ POST /apis/authorization.k8s.io/v1/namespaces/shop/localsubjectaccessreviews => 
 GET /apis/bosun.dev/v1/queue => list pods
 GET /apis/bosun.dev/v1/problems => list pods
 GET /apis/bosun.dev/v1/namespaces/shop/queue?fieldSelector=metadata.name%3Da => list pods
+GET /apis/example.com/v1/widgets?watch=1 => watch widgets.example.com
+PUT /apis/example.com/v2/namespaces/shop/widgets/a/scale => update widgets.example.com/scale "a"
+DELETE /apis/example.com/v1/namespaces/shop/widgets => deletecollection widgets.example.com
+GET /apis/example.com/v1 => get /apis/example.com/v1
 GET /version => get /version
 GET /metrics => get /metrics
 POST /api/v1 => post /api/v1

@@ -22,6 +22,7 @@ use super::read::selection;
 use super::representation::Representation;
 use super::responses::{RestError, response_of_type, status_document};
 use super::{ObjectRequest, Rest};
+use crate::api::custom_versions::CustomVersion;
 use crate::api::watch::{BOOKMARK_INTERVAL, Batch, Event, Watch};
 use crate::replica::Freshness;
 
@@ -41,6 +42,7 @@ pub(super) const INITIAL_EVENTS_END: &str = "k8s.io/initial-events-end";
 struct WatchWriter {
     watch: Watch,
     representation: Representation,
+    custom: Option<CustomVersion>,
     now: Box<dyn Fn() -> Time + Send>,
     pending: PendingEvents,
     /// The first event of a table defines its columns.
@@ -94,7 +96,7 @@ impl Rest {
         let query = &request.query;
         let representation = request.representation()?;
         let initial = initial_events(query)?;
-        let selection = selection(&request.target, query)?;
+        let selection = selection(&request.target, request.custom.as_ref(), query)?;
         let version = Freshness::parse(query.text("resourceVersion"))?;
         let replica = self.operations.replica();
         let from = match (initial, version) {
@@ -113,6 +115,7 @@ impl Rest {
         let writer = WatchWriter {
             watch,
             representation,
+            custom: request.custom.clone(),
             now: Box::new(move || rest.now()),
             pending: PendingEvents::default(),
             has_columns: false,
@@ -217,13 +220,16 @@ impl WatchWriter {
     fn write_object(&mut self, text: &mut Vec<u8>, name: &str, object: &Object, now: Time) {
         if matches!(self.representation, Representation::Full(_)) {
             text.extend_from_slice(format!("{{\"type\":\"{name}\",\"object\":").as_bytes());
-            self.representation.write_item(object, now, text);
+            self.representation
+                .write_item(object, self.custom.as_ref(), now, text);
             text.extend_from_slice(b"}\n");
         } else {
             write_event(
                 text,
                 name,
-                &self.representation.document(object, now, !self.has_columns),
+                &self
+                    .representation
+                    .document(object, self.custom.as_ref(), now, !self.has_columns),
             );
             self.has_columns = true;
         }
@@ -236,9 +242,13 @@ impl WatchWriter {
             metadata["annotations"] = json!({INITIAL_EVENTS_END: "true"});
         }
         match self.representation {
-            Representation::Full(view) => json!({
-                "kind": view.kind().info().kind, "apiVersion": view.api_version(), "metadata": metadata,
-            }),
+            Representation::Full(view) => {
+                let (kind, api_version) = match &self.custom {
+                    Some(custom) => (custom.kind(), custom.api_version()),
+                    None => (view.kind().info().kind, view.api_version()),
+                };
+                json!({"kind": kind, "apiVersion": api_version, "metadata": metadata})
+            }
             Representation::Metadata => json!({
                 "kind": "PartialObjectMetadata", "apiVersion": "meta.k8s.io/v1", "metadata": metadata,
             }),
@@ -307,6 +317,7 @@ mod tests {
         let mut writer = WatchWriter {
             watch: Watch::new(selection, Some(0), snapshots, Revocation::default()),
             representation: Representation::Full(View::Stored(Kind::Job)),
+            custom: None,
             now: Box::new(Time::default),
             pending: PendingEvents::default(),
             has_columns: false,

@@ -13,7 +13,7 @@ use http::{StatusCode, header};
 
 use super::query::Query;
 use super::read::selection;
-use super::request_body::{ParsedBody, content_type, unsupported_type};
+use super::request_body::{ParsedBody, check_custom_kind, content_type, unsupported_type};
 use super::resource_path::Subresource;
 use super::responses::{RestError, add_warnings, json_response, success_response};
 use super::view::View;
@@ -58,16 +58,24 @@ fn manager(request: &ObjectRequest) -> Result<FieldManager, Refusal> {
 }
 
 pub(super) fn write_options(request: &ObjectRequest) -> Result<WriteOptions, Refusal> {
+    let mut manager = manager(request)?;
+    if let Some(part @ Subresource::EphemeralContainers) = request.target.subresource {
+        manager = manager.at(part.name());
+    }
     Ok(WriteOptions {
         dry_run: request.query.dry_run()?,
-        manager: Some(manager(request)?),
+        manager: Some(manager),
     })
 }
 
 /// The object in the body, checked against the path, and warnings about its fields.
 fn object_in_body(request: &ObjectRequest, body: &Bytes) -> Result<(Object, Vec<String>), RestError> {
     let target = &request.target;
-    let (object, complaints) = ParsedBody::parse(&request.headers, body)?.object(target.view)?;
+    let body = ParsedBody::parse(&request.headers, body)?;
+    let (object, complaints) = match &request.custom {
+        Some(custom) => body.custom_object(custom)?,
+        None => body.object(target.view)?,
+    };
     let mut object = without_stray_namespace(object);
     let mut warnings = check_unknown_fields(&request.query, complaints)?;
     let metadata = object.metadata_mut();
@@ -96,7 +104,7 @@ pub(super) fn other_name(request: &ObjectRequest, name: &str) -> Option<String> 
 }
 
 /// The kinds that a PUT creates if the object is missing. Source: Kubernetes.
-const CREATED_BY_PUT: [Kind; 9] = [
+const CREATED_BY_PUT: [Kind; 10] = [
     Kind::ClusterRole,
     Kind::ClusterRoleBinding,
     Kind::Endpoints,
@@ -105,16 +113,19 @@ const CREATED_BY_PUT: [Kind; 9] = [
     Kind::LimitRange,
     Kind::Role,
     Kind::RoleBinding,
+    Kind::RuntimeClass,
     Kind::Service,
 ];
 /// The kinds that Kubernetes replaces only if the request has a version.
 const NEED_VERSION: [Kind; 2] = [Kind::Lease, Kind::PodDisruptionBudget];
 const NO_VERSION: &str = "metadata.resourceVersion: Kubernetes would refuse this: set it, or the update overwrites changes that you have not read";
 /// The kinds whose objects are in the answer to their deletion. Source: Kubernetes.
-const RETURNED_WHEN_GONE: [Kind; 7] = [
+const RETURNED_WHEN_GONE: [Kind; 9] = [
+    Kind::CsiDriver,
     Kind::PersistentVolume,
     Kind::PersistentVolumeClaim,
     Kind::Pod,
+    Kind::PodTemplate,
     Kind::ResourceQuota,
     Kind::Service,
     Kind::ServiceAccount,
@@ -169,8 +180,9 @@ impl Rest {
         let patch_type = match content_type(&request.headers).as_str() {
             "application/json-patch+json" => PatchType::Json,
             "application/merge-patch+json" => PatchType::Merge,
-            "application/strategic-merge-patch+json" => PatchType::Strategic,
             "application/apply-patch+yaml" => return self.apply(request, body).await,
+            other if request.custom.is_some() => return Err(unsupported_type(other, CUSTOM_PATCHES)),
+            "application/strategic-merge-patch+json" => PatchType::Strategic,
             other => return Err(unsupported_type(other, PATCHES)),
         };
         let patch = Patch {
@@ -182,8 +194,9 @@ impl Rest {
                 _ => UnknownFields::Warn,
             },
             other_uid_is_invalid: true,
+            is_for_older_autoscaler: request.target.view == View::OlderAutoscaler,
         };
-        let key = request.target.key()?;
+        let key = request.key()?;
         let of_status = request.target.subresource == Some(Subresource::Status);
         let id = self.requester.request_id(&request.headers)?;
         let options = write_options(request)?;
@@ -203,6 +216,9 @@ impl Rest {
         else {
             return Err(Refusal::BadRequest("an apply patch must be YAML or JSON".into()).into());
         };
+        if let Some(custom) = &request.custom {
+            check_custom_kind(custom, &document)?;
+        }
         let warnings = check_unknown_fields(&request.query, duplicates)?;
         let written = self
             .apply_document(request, &request.target.view.stored(document))
@@ -230,7 +246,7 @@ impl Rest {
             manager = manager.at(part.name());
         }
         let apply = ServerSideApply {
-            key: &request.target.key()?,
+            key: &request.key()?,
             document,
             manager: &manager,
             force: request.query.flag("force"),
@@ -248,7 +264,10 @@ impl Rest {
         mut warnings: Vec<String>,
     ) -> Result<Response, RestError> {
         let representation = request.representation()?;
-        let mut response = json_response(code, &representation.document(&written.object, self.now(), true));
+        let mut response = json_response(
+            code,
+            &representation.document(&written.object, request.custom.as_ref(), self.now(), true),
+        );
         warnings.extend(written.warnings);
         add_warnings(response.headers_mut(), &warnings);
         Ok(response)
@@ -256,7 +275,7 @@ impl Rest {
 
     /// Deletes an object, or begins to.
     pub(super) async fn delete(&self, request: &ObjectRequest, body: &Bytes) -> Result<Response, RestError> {
-        let key = request.target.key()?;
+        let key = request.key()?;
         let options = delete_options(request, body)?;
         let deletion = DeleteRequest { key, options };
         let mut written = self
@@ -286,7 +305,7 @@ impl Rest {
         request: &ObjectRequest,
         body: &Bytes,
     ) -> Result<Response, RestError> {
-        let selection = selection(&request.target, &request.query)?;
+        let selection = selection(&request.target, request.custom.as_ref(), &request.query)?;
         let options = delete_options(request, body)?;
         let mut start = None;
         let mut warnings = std::collections::BTreeSet::new();
@@ -313,7 +332,10 @@ impl Rest {
     }
 }
 
-/// The supported patch types.
+/// The patch types of custom objects, whose schemas have no merge keys for strategic patches.
+const CUSTOM_PATCHES: &str =
+    "application/json-patch+json, application/merge-patch+json, application/apply-patch+yaml";
+/// The patch types of built-in kinds.
 const PATCHES: &str = "application/json-patch+json, application/merge-patch+json, application/apply-patch+yaml, \
                        application/strategic-merge-patch+json";
 
@@ -339,11 +361,14 @@ pub(super) fn delete_options(request: &ObjectRequest, body: &Bytes) -> Result<De
 
 /// Describes a deleted object, for clients that wait until it is gone.
 fn details_of(object: &Object, view: View) -> StatusDetails {
-    let (group, _) = view.group_version();
+    let group = match object {
+        Object::CustomObject(custom) => custom.group(),
+        _ => view.group_version().0,
+    };
     StatusDetails {
         name: object.metadata().name.clone(),
         group: group.into(),
-        kind: object.kind().info().plural.into(),
+        kind: object.plural().into(),
         uid: object.metadata().uid.clone(),
         ..StatusDetails::default()
     }

@@ -4,8 +4,10 @@
 
 mod absent_kinds;
 mod binary;
+mod custom;
 mod operations;
 mod schemas;
+mod streamed;
 mod version_2;
 
 use std::collections::BTreeMap;
@@ -18,9 +20,13 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, StatusCode, header};
 use serde_json::{Map, Value, json};
 
+use super::discovery::with_etag;
 use super::query::Query;
+use super::representation::accepted;
 use super::responses::{json_response, response_of_type};
 use super::view::View;
+use crate::api::custom_versions::CustomVersion;
+use streamed::BuiltInPart;
 
 /// A document and its fingerprint, by which clients cache it.
 struct Document {
@@ -47,32 +53,45 @@ static DOCUMENTS: LazyLock<BTreeMap<String, Document>> = LazyLock::new(|| {
     documents.collect()
 });
 
-/// The document of version 2, as JSON and in binary. Generated on the first request.
-static VERSION_2: LazyLock<[Bytes; 2]> = LazyLock::new(|| {
+/// The document of version 2 without custom resources, as JSON and in binary. Generated on the first request.
+static VERSION_2: LazyLock<(BuiltInPart, Bytes)> = LazyLock::new(|| {
     let views: Vec<View> = View::all().collect();
     let absent_kinds: Vec<&AbsentKind> = ABSENT_KINDS.iter().collect();
     let document = version_2::document(&document(&views, &absent_kinds));
-    [document.to_string().into(), binary::encoded(&document).into()]
+    let json = BuiltInPart::new(Form::Version2, &document["definitions"], &document["paths"]);
+    (json, binary::encoded(&document).into())
 });
+
+/// The schemas to which the documents of custom groups refer.
+static SHARED_SCHEMAS: LazyLock<BuiltInPart> =
+    LazyLock::new(|| BuiltInPart::new(Form::Version3, &schemas::of_views(&[]).into(), &json!({})));
+
+/// A version of OpenAPI.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Form {
+    Version2,
+    Version3,
+}
 
 /// The media type of the binary form. Clients write `@` instead of the dot before `v1.0`, which a media type cannot
 /// contain.
 const BINARY: &str = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf";
 
 /// Responds to paths below `/openapi`; `None` for all others.
-pub(super) fn response(path: &str, query: &Query, headers: &HeaderMap) -> Option<Response> {
+pub(super) fn response(
+    path: &str,
+    query: &Query,
+    headers: &HeaderMap,
+    custom: Vec<CustomVersion>,
+) -> Option<Response> {
     match path.strip_prefix("/openapi/")? {
-        "v2" => Some(version_2_as(headers)),
-        "v3" => Some(json_response(StatusCode::OK, &index())),
+        "v2" => Some(version_2_as(headers, custom)),
+        "v3" => Some(json_response(StatusCode::OK, &index(custom))),
         path => {
-            let document = DOCUMENTS.get(path.strip_prefix("v3/")?)?;
-            let mut response = response_of_type(
-                StatusCode::OK,
-                "application/json",
-                Body::from(document.text.clone()),
-            );
+            let (body, fingerprint) = version_3(path.strip_prefix("v3/")?, custom)?;
+            let mut response = response_of_type(StatusCode::OK, "application/json", body);
             // The document at a URL with its fingerprint never changes, so kubectl need not ask again.
-            if query.text("hash") == document.fingerprint {
+            if query.text("hash") == fingerprint {
                 let forever = HeaderValue::from_static("public, immutable, max-age=31536000");
                 response.headers_mut().insert(header::CACHE_CONTROL, forever);
             }
@@ -81,12 +100,29 @@ pub(super) fn response(path: &str, query: &Query, headers: &HeaderMap) -> Option
     }
 }
 
+/// The document of a group and version, and its fingerprint.
+fn version_3(path: &str, custom: Vec<CustomVersion>) -> Option<(Body, String)> {
+    if let Some(versions) = by_path(custom).remove(path) {
+        let fingerprint = SHARED_SCHEMAS.fingerprint(&versions);
+        return Some((streamed::body(SHARED_SCHEMAS.json(versions)), fingerprint));
+    }
+    let document = DOCUMENTS.get(path)?;
+    Some((Body::from(document.text.clone()), document.fingerprint.clone()))
+}
+
+fn by_path(custom: Vec<CustomVersion>) -> BTreeMap<String, Vec<CustomVersion>> {
+    let mut paths: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for version in custom {
+        paths
+            .entry(path_of(version.api_version()))
+            .or_default()
+            .push(version);
+    }
+    paths
+}
+
 /// The document of version 2, in the first form that the client accepts.
-fn version_2_as(headers: &HeaderMap) -> Response {
-    let lines = headers.get_all(header::ACCEPT).iter();
-    let accepted = lines
-        .filter_map(|line| line.to_str().ok())
-        .flat_map(|line| line.split(','));
+fn version_2_as(headers: &HeaderMap, custom: Vec<CustomVersion>) -> Response {
     let is_binary = |accepted: &str| {
         let media_type = accepted.split(';').next().unwrap_or_default();
         match media_type.trim().replace('@', ".").as_str() {
@@ -95,21 +131,37 @@ fn version_2_as(headers: &HeaderMap) -> Response {
             _ => None,
         }
     };
-    let [json, binary] = &*VERSION_2;
-    let (media_type, text) = match accepted.map(is_binary).find(Option::is_some).flatten() {
-        Some(true) => (BINARY, binary),
-        Some(false) | None => ("application/json", json),
-    };
-    response_of_type(StatusCode::OK, media_type, Body::from(text.clone()))
+    let (json, binary) = &*VERSION_2;
+    let fingerprint = json.fingerprint(&custom);
+    if accepted(headers).into_iter().find_map(is_binary) == Some(true) {
+        let body = streamed::body(streamed::binary_chunks(binary.clone(), custom));
+        return with_etag(headers, BINARY, &format!("{fingerprint}-binary"), body);
+    }
+    with_etag(
+        headers,
+        "application/json",
+        &fingerprint,
+        streamed::body(json.json(custom)),
+    )
 }
 
 /// The list of documents.
-fn index() -> Value {
-    let paths = DOCUMENTS.iter().map(|(path, document)| {
-        let url = format!("/openapi/v3/{path}?hash={}", document.fingerprint);
-        (path.clone(), json!({"serverRelativeURL": url}))
+fn index(custom: Vec<CustomVersion>) -> Value {
+    let built_in = DOCUMENTS
+        .iter()
+        .map(|(path, document)| (path.clone(), document.fingerprint.clone()));
+    let custom = by_path(custom)
+        .into_iter()
+        .map(|(path, versions)| (path, SHARED_SCHEMAS.fingerprint(&versions)));
+    let paths = built_in.chain(custom).map(|(path, fingerprint)| {
+        let url = format!("/openapi/v3/{path}?hash={fingerprint}");
+        (path, json!({"serverRelativeURL": url}))
     });
     json!({"paths": paths.collect::<Map<_, _>>()})
+}
+
+fn info() -> Value {
+    json!({"title": "Bosun", "version": env!("CARGO_PKG_VERSION")})
 }
 
 /// The path of a group and version, without the first slash.
@@ -129,7 +181,7 @@ fn document(views: &[View], absent_kinds: &[&AbsentKind]) -> Value {
     }
     json!({
         "openapi": "3.0.0",
-        "info": {"title": "Bosun", "version": env!("CARGO_PKG_VERSION")},
+        "info": info(),
         "paths": paths,
         "components": {"schemas": schemas},
     })
@@ -155,6 +207,11 @@ mod tests {
         serde_json::from_slice(&document.text).unwrap()
     }
 
+    fn read_version_2() -> Value {
+        let chunks: Vec<Bytes> = VERSION_2.0.json(Vec::new()).collect();
+        serde_json::from_slice(&chunks.concat()).unwrap()
+    }
+
     /// Collects all values of a field, at any depth.
     fn values<'v>(name: &str, value: &'v Value, found: &mut Vec<&'v Value>) {
         match value {
@@ -169,7 +226,7 @@ mod tests {
 
     #[test]
     fn the_index_leads_to_every_group_and_each_document_is_complete() {
-        let index = index();
+        let index = index(Vec::new());
         let paths = index["paths"].as_object().unwrap();
         assert!(paths.contains_key("api/v1") && paths.contains_key("apis/events.k8s.io/v1"));
         for (path, entry) in paths {
@@ -192,8 +249,7 @@ mod tests {
 
     #[test]
     fn version_2_says_the_same_in_both_forms() {
-        let [json, binary] = &*VERSION_2;
-        let document: Value = serde_json::from_slice(json).unwrap();
+        let (document, binary) = (read_version_2(), &VERSION_2.1);
         let definitions = document["definitions"].as_object().unwrap();
         let mut references = Vec::new();
         values("$ref", &document, &mut references);
@@ -262,7 +318,13 @@ mod tests {
             ),
         ] {
             let accept = accept.map(|accept| (header::ACCEPT, HeaderValue::from_static(accept)));
-            let answer = response("/openapi/v2", &Query::default(), &accept.into_iter().collect()).unwrap();
+            let answer = response(
+                "/openapi/v2",
+                &Query::default(),
+                &accept.into_iter().collect(),
+                Vec::new(),
+            )
+            .unwrap();
             assert_eq!(answer.headers()[header::CONTENT_TYPE], expected);
         }
     }
@@ -294,8 +356,7 @@ mod tests {
     /// k8s.io/cli-runtime.
     #[test]
     fn kubectl_leaves_the_validation_of_absent_kinds_to_the_server() {
-        let [json, _] = &*VERSION_2;
-        let version_2: Value = serde_json::from_slice(json).unwrap();
+        let version_2 = read_version_2();
         for absent in ABSENT_KINDS {
             let kind = json!({"group": absent.group, "version": absent.version, "kind": absent.kind});
             let version_3 = read(&path_of(&absent.api_version()));

@@ -3,6 +3,7 @@
 use bosun_proto::authentication_v1::TokenRequest;
 use bosun_proto::autoscaling_v1::Scale;
 use bosun_proto::core_v1::Binding;
+use bosun_proto::custom::split_api_version;
 use bosun_proto::meta_v1::{DeleteOptions, Status};
 use bosun_proto::policy_v1::Eviction;
 use bosun_proto::schema::Described;
@@ -39,15 +40,42 @@ const PATCHES: [&str; 4] = [
     "application/strategic-merge-patch+json",
 ];
 
+/// A built-in or custom resource in one version.
+pub(super) struct DescribedResource<'a> {
+    pub(super) api_version: &'a str,
+    pub(super) kind: &'a str,
+    pub(super) plural: &'a str,
+    pub(super) namespaced: bool,
+    /// The name of the schema of an object.
+    pub(super) object: &'a str,
+    /// The name of the schema of a list.
+    pub(super) list: &'a str,
+    pub(super) parts: Vec<Subresource>,
+}
+
 /// Adds the paths of a view.
 pub(super) fn add(paths: &mut Map<String, Value>, view: View) {
     let info = view.kind().info();
-    let root = format!("/{}", path_of(view.api_version()));
-    let (object, list) = (view.schema().name, list_name(view));
-    let (group, version) = view.group_version();
+    let resource = DescribedResource {
+        api_version: view.api_version(),
+        kind: info.kind,
+        plural: info.plural,
+        namespaced: info.namespaced,
+        object: view.schema().name,
+        list: &list_name(view),
+        parts: subresources(view.kind()).collect(),
+    };
+    add_resource(paths, &resource);
+}
+
+/// Adds the paths of a resource.
+pub(super) fn add_resource(paths: &mut Map<String, Value>, info: &DescribedResource<'_>) {
+    let root = format!("/{}", path_of(info.api_version));
+    let (object, list) = (info.object, info.list);
+    let (group, version) = split_api_version(info.api_version);
     let own = [group, version, info.kind];
     let (collection, outer) = if info.namespaced {
-        let everywhere = path(&[], &[operation(own, "list", "", &list)]);
+        let everywhere = path(&[], &[operation(own, "list", "", list)]);
         paths.insert(format!("{root}/{}", info.plural), everywhere);
         let collection = format!("{root}/namespaces/{{namespace}}/{}", info.plural);
         (collection, &["namespace", "name"][..])
@@ -55,7 +83,7 @@ pub(super) fn add(paths: &mut Map<String, Value>, view: View) {
         (format!("{root}/{}", info.plural), &["name"][..])
     };
     let of_all = [
-        operation(own, "list", "", &list),
+        operation(own, "list", "", list),
         operation(own, "post", object, object),
         operation(
             own,
@@ -72,16 +100,18 @@ pub(super) fn add(paths: &mut Map<String, Value>, view: View) {
         operation(own, "delete", DeleteOptions::schema().name, Status::schema().name),
     ];
     paths.insert(format!("{collection}/{{name}}"), path(outer, &of_one));
-    for part in subresources(view.kind()) {
+    for &part in &info.parts {
         let content = match part {
-            Subresource::Status | Subresource::Finalize => object,
+            Subresource::Status | Subresource::Finalize | Subresource::EphemeralContainers => object,
             Subresource::Scale => Scale::schema().name,
             Subresource::Eviction => Eviction::schema().name,
             Subresource::Binding => Binding::schema().name,
             Subresource::Token => TokenRequest::schema().name,
             Subresource::Log => "",
             // OpenAPI cannot describe streams.
-            Subresource::Exec | Subresource::Attach | Subresource::PortForward => continue,
+            Subresource::Exec | Subresource::Attach | Subresource::PortForward | Subresource::Proxy => {
+                continue;
+            }
         };
         let part_kind = part_kind(part, group, version, info.kind);
         let operations = part.verbs().iter().map(|verb| {

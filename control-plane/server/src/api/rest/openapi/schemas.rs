@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bosun_proto::authentication_v1::TokenRequest;
 use bosun_proto::autoscaling_v1::Scale;
 use bosun_proto::core_v1::Binding;
-use bosun_proto::meta_v1::{DeleteOptions, ListMeta, Status};
+use bosun_proto::meta_v1::{DeleteOptions, ListMeta, ObjectMeta, Status};
 use bosun_proto::policy_v1::Eviction;
 use bosun_proto::schema::{self, Described, Field, Message, Shape};
 use serde_json::{Map, Value, json};
@@ -13,7 +13,9 @@ use serde_json::{Map, Value, json};
 use super::group_version_kind;
 use crate::api::rest::view::View;
 
-const API_VERSION: &str = "The version of the API that this is written for, such as batch/v1.";
+/// Kubernetes' conformance tests look for the first two words.
+const API_VERSION: &str =
+    "APIVersion defines the version of the API that this is written for, such as batch/v1.";
 const KIND: &str = "What this is.";
 
 /// The schemas of these views, of lists of them, and of the other messages in requests and responses, by name.
@@ -27,7 +29,7 @@ pub(super) fn of_views(views: &[View]) -> Map<String, Value> {
         Binding::schema(),
         TokenRequest::schema(),
     ];
-    let mut open = vec![ListMeta::schema()];
+    let mut open = vec![ListMeta::schema(), ObjectMeta::schema()];
     open.extend(messages);
     let mut schemas = Map::new();
     for view in views {
@@ -35,7 +37,12 @@ pub(super) fn of_views(views: &[View]) -> Map<String, Value> {
         let mut object = with_type(of_message(message));
         object["x-kubernetes-group-version-kind"] = json!([group_version_kind(*view)]);
         schemas.insert(message.name.into(), object);
-        schemas.insert(list_name(*view), of_list(*view));
+        let (group, version) = view.group_version();
+        let list_kind = format!("{}List", view.kind().info().kind);
+        schemas.insert(
+            list_name(*view),
+            of_list([group, version, &list_kind], message.name),
+        );
         open.extend(inner(message));
     }
     while let Some(message) = open.pop() {
@@ -64,23 +71,22 @@ pub(super) fn reference(name: &str) -> Value {
     json!({"$ref": format!("#/components/schemas/{name}")})
 }
 
-fn of_list(view: View) -> Value {
+/// The schema of a list, from its own group, version and kind, and the name of the schema of its items.
+pub(super) fn of_list([group, version, name]: [&str; 3], item: &str) -> Value {
     let mut list = with_type(json!({
         "type": "object",
         "required": ["items"],
         "properties": {
-            "items": {"type": "array", "items": reference(view.schema().name)},
+            "items": {"type": "array", "items": reference(item)},
             "metadata": reference(ListMeta::schema().name),
         },
     }));
-    let (group, version) = view.group_version();
-    let name = format!("{}List", view.kind().info().kind);
     list["x-kubernetes-group-version-kind"] = json!([{"group": group, "version": version, "kind": name}]);
     list
 }
 
 /// Adds `apiVersion` and `kind`, which messages that are sent alone have.
-fn with_type(mut schema: Value) -> Value {
+pub(super) fn with_type(mut schema: Value) -> Value {
     schema["properties"]["apiVersion"] = json!({"type": "string", "description": API_VERSION});
     schema["properties"]["kind"] = json!({"type": "string", "description": KIND});
     schema

@@ -25,7 +25,8 @@ fn each(list: &Value, change: fn(&Value) -> Value) -> Vec<Value> {
     list.as_array().into_iter().flatten().map(change).collect()
 }
 
-fn schema(version_3: &Value) -> Value {
+/// Converts a schema of a built-in kind.
+pub(super) fn schema(version_3: &Value) -> Value {
     let mut schema = Map::new();
     for (name, value) in version_3.as_object().into_iter().flatten() {
         let value = match name.as_str() {
@@ -57,7 +58,8 @@ fn definition(reference: &Value) -> Value {
         .into()
 }
 
-fn path(version_3: &Value) -> Value {
+/// Converts a path with its operations.
+pub(super) fn path(version_3: &Value) -> Value {
     let mut path = Map::new();
     for (name, value) in version_3.as_object().into_iter().flatten() {
         let value = match name.as_str() {

@@ -51,7 +51,8 @@ impl Schema {
 
     /// The fields of a message, and those of the messages that stand inline in it.
     fn fields<'a>(&'a self, message: &'a DescriptorProto) -> Vec<&'a FieldDescriptorProto> {
-        let inline = |field: &&FieldDescriptorProto| INLINE.contains(&field.name());
+        let inline =
+            |field: &&FieldDescriptorProto| INLINE.contains(&field.name()) && !field.type_name().is_empty();
         let inner = message
             .field
             .iter()
@@ -74,6 +75,8 @@ const INLINE: &[&str] = &[
     "persistentVolumeSource",
     "ephemeralContainerCommon",
     "localObjectReference",
+    "rule",
+    "ruleWithOperations",
 ];
 
 #[cfg(test)]

@@ -5,8 +5,9 @@ use super::field_suggestion::Schema;
 use super::rejected_document::{DocumentPosition, Mistake, RejectedDocument};
 use super::source::Text;
 use super::{Manifests, Namespace, Purpose, server_fields};
-use crate::output::names::reference;
+use crate::output::names::kind_and_name;
 use crate::spelling::nearest;
+use bosun_core::kinds::horizontal_pod_autoscaler::version_1;
 use bosun_proto::absent_kinds::AbsentKind;
 use bosun_proto::json::SchemaError;
 use bosun_proto::{Key, Kind, Object};
@@ -35,7 +36,7 @@ impl ManifestObject {
         } else {
             &metadata.name
         };
-        reference(self.object.kind(), name)
+        format!("{}/{name}", kind_and_name(&self.object.key()).0)
     }
 
     /// Whether it was made from an existing object, as `get -o yaml` prints it.
@@ -173,11 +174,18 @@ impl<'a> Reader<'a> {
         }
         let kind = node.field("kind").and_then(YamlNode::text).unwrap_or_default();
         let is_list = kind == "List"
-            || kind
-                .strip_suffix("List")
-                .is_some_and(|item| Kind::parse_word(item).is_some());
+            || kind.strip_suffix("List").is_some_and(|item| {
+                if is_custom(node) {
+                    node.field("items").is_some()
+                } else {
+                    Kind::parse_word(item).is_some()
+                }
+            });
         if !is_list {
-            if self.purpose == Purpose::DeleteIfFound && AbsentKind::parse_word(kind).is_some() {
+            if self.purpose == Purpose::DeleteIfFound
+                && !is_custom(node)
+                && AbsentKind::parse_word(kind).is_some()
+            {
                 return;
             }
             return match self.object(node, position) {
@@ -210,13 +218,13 @@ impl<'a> Reader<'a> {
         if let Some(mistake) = unknown_kind(node) {
             return Err(vec![mistake]);
         }
-        let mut json = node.to_json();
+        let mut json = version_1::stored(node.to_json());
         if self.purpose.deletes() {
             json = identity(&json);
         }
         server_fields::remove(&mut json);
         let (mut object, unknown) =
-            Object::from_json(json.clone()).map_err(|error| vec![self.explained(node, &error)])?;
+            Object::from_any_json(json.clone()).map_err(|error| vec![self.explained(node, &error)])?;
         let mut mistakes = Vec::new();
         for path in unknown {
             let hint = self.schema.suggest(object.kind(), &path);
@@ -232,7 +240,10 @@ impl<'a> Reader<'a> {
         let metadata = object.metadata();
         let may_be_generated = !self.purpose.deletes() && !metadata.generate_name.is_empty();
         if metadata.name.is_empty() && !may_be_generated {
-            let message = format!("metadata.name: missing; every {} needs a name", object.kind());
+            let message = format!(
+                "metadata.name: missing; every {} needs a name",
+                object.kind_name()
+            );
             mistakes.push(mistake(node.line_of("metadata"), message));
         }
         if mistakes.is_empty() {
@@ -289,14 +300,14 @@ impl<'a> Reader<'a> {
         for object in std::mem::take(&mut self.found.objects) {
             let key = object.object.key();
             let same = by_key.entry(key.clone()).or_default();
-            if key.name.is_empty() || same.iter().all(|other| other.json != object.json) {
+            if key.object_name().is_empty() || same.iter().all(|other| other.json != object.json) {
                 same.push(object);
                 order.push(key);
             }
         }
         for key in order {
             let same = by_key.get_mut(&key).map(std::mem::take).unwrap_or_default();
-            if key.name.is_empty() || same.len() < 2 {
+            if key.object_name().is_empty() || same.len() < 2 {
                 self.found.objects.extend(same);
                 continue;
             }
@@ -346,6 +357,12 @@ fn place_in_namespace(
     Ok(())
 }
 
+/// The file of a Kustomization has a group like that of a custom object.
+fn is_custom(node: &YamlNode) -> bool {
+    let api_version = node.field("apiVersion").and_then(YamlNode::text);
+    server_fields::is_custom(api_version.filter(|text| !text.starts_with("kustomize.config.k8s.io/")))
+}
+
 /// What a document calls itself: `Job hello`.
 fn named(node: &YamlNode) -> String {
     let name = node.field("metadata").and_then(|metadata| metadata.field("name"));
@@ -360,7 +377,7 @@ fn named(node: &YamlNode) -> String {
 fn unknown_kind(node: &YamlNode) -> Option<Mistake> {
     let kind = node.field("kind").and_then(YamlNode::text)?;
     let mut known = Kind::ALL.iter().map(|kind| kind.info().kind);
-    if kind.is_empty() || known.clone().any(|known| known == kind) {
+    if kind.is_empty() || is_custom(node) || known.clone().any(|known| known == kind) {
         return None;
     }
     if let Some(absent) = AbsentKind::parse_word(kind) {

@@ -16,7 +16,7 @@ use bosun_client::{ApiError, Client, Query};
 use bosun_core::kinds::{self, pod};
 use bosun_proto::core_v1::{Event, ResourceQuota};
 use bosun_proto::pod_runtime::from_image;
-use bosun_proto::{Key, Kind, Object, Time};
+use bosun_proto::{Kind, Object, Time};
 use clap::Args as ClapArgs;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -46,18 +46,18 @@ pub(crate) struct Args {
 pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     let client = context.client()?;
     let mut objects = Vec::new();
-    for target in target::parse(&args.words)? {
+    for target in target::resolve(&client, &args.words).await? {
         match target {
             Target::Named(kind, name) => {
-                objects.push(
-                    client
-                        .get(&Key::new(kind, context.namespace_of(kind), name))
-                        .await?,
-                );
+                objects.push(client.get(&kind.key(context.namespace(), &name)).await?);
             }
-            Target::All(kind) => {
-                objects.extend(client.list(&context.query(kind, &args.selection)).await?.items);
-            }
+            Target::All(kind) => match client.list(&context.query(&kind, &args.selection)).await {
+                Err(error) if error.is_unknown_kind() => {}
+                Err(error) if target::is_left_out(&args.words, kind.row(), &error) => {
+                    context.terminal.warning(&error.to_string());
+                }
+                found => objects.extend(found?.items),
+            },
         }
     }
     if objects.is_empty() {
@@ -95,7 +95,7 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
 /// Deployment, the Jobs of a CronJob.
 async fn owned(client: &Client, object: &Object) -> Result<Vec<Object>, ApiError> {
     match object.kind() {
-        Kind::Job | Kind::ReplicaSet | Kind::StatefulSet | Kind::DaemonSet => {
+        Kind::Job | Kind::ReplicaSet | Kind::ReplicationController | Kind::StatefulSet | Kind::DaemonSet => {
             controlled_by(client, object, Kind::Pod).await
         }
         Kind::CronJob => controlled_by(client, object, Kind::Job).await,
@@ -138,12 +138,18 @@ fn describe(object: &Object, owned: &[Object], now: Time, time_zones: &str) -> V
     let conditions = value.pointer_mut("/status/conditions").map(Value::take);
     lines.extend(conditions_table(conditions.as_ref(), now));
     for (field, content) in value.as_object().into_iter().flatten() {
-        let is_shown = !SHOWN_ELSEWHERE.contains(&field.as_str());
+        let is_custom = object.kind() == Kind::CustomObject;
+        let elsewhere = if is_custom {
+            &["apiVersion", "kind", "metadata"][..]
+        } else {
+            &SHOWN_ELSEWHERE[..]
+        };
+        let is_shown = !elsewhere.contains(&field.as_str());
         let is_filled = match content {
             Value::Object(fields) => !fields.is_empty(),
             Value::Array(items) => !items.is_empty(),
             // Plain values are mostly among the columns.
-            _ => false,
+            _ => is_custom,
         };
         if is_shown && is_filled {
             let text = yaml::write(&without_null(content));
@@ -196,10 +202,10 @@ fn without_null(value: &Value) -> Value {
 fn heading(object: &Object, now: Time, time_zones: &str) -> Vec<String> {
     let metadata = object.metadata();
     let mut pairs: Vec<(String, String)> = vec![
-        ("Kind".into(), object.kind().to_string()),
+        ("Kind".into(), object.kind_name().to_owned()),
         ("Name".into(), metadata.name.clone()),
     ];
-    if object.kind().info().namespaced {
+    if object.key().is_namespaced() {
         pairs.push(("Namespace".into(), metadata.namespace.clone()));
     }
     pairs.extend(map_lines("Labels", metadata.labels.iter()));

@@ -11,7 +11,8 @@ use bosun_proto::{Object, Resource};
 
 use crate::kinds::pod_count::rounded_up;
 use crate::kinds::pod_disruption_budget::{selector, spec};
-use crate::kinds::{deployment, replica_set, stateful_set};
+use crate::kinds::{deployment, replica_set};
+use crate::scale;
 use crate::state::{ProtectedPods, Snapshot};
 
 /// The budgets that protect a pod.
@@ -81,17 +82,14 @@ fn replicas_of(snapshot: &Snapshot, pods: Option<&ProtectedPods>) -> Result<i32,
                 };
                 replicas = replicas.saturating_add(wanted.unwrap_or(1));
             }
-            Some(Object::StatefulSet(set)) => {
-                replicas = replicas.saturating_add(stateful_set::spec(set).replicas.unwrap_or(1));
-            }
             None => {}
             Some(owner) => {
-                let owner = owner.key();
-                return Err(format!(
-                    "some of its pods belong to {} {}, which has no replicas to take a share of: give minAvailable as a number",
-                    owner.kind.info().kind,
-                    owner.name
-                ));
+                let wanted = scale::replicas(snapshot, owner).ok_or_else(|| {
+  format!(
+   "some of its pods belong to {} {}, which has no replicas to take a share of: give minAvailable as a number",
+   owner.kind_name(), owner.metadata().name)
+ })?;
+                replicas = replicas.saturating_add(wanted);
             }
         }
     }

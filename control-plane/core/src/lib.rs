@@ -15,6 +15,7 @@ pub mod event;
 pub mod field_error;
 pub mod job_dependencies;
 pub mod job_records;
+pub mod json_path;
 pub mod kinds;
 pub mod managed_fields;
 pub mod metrics;
@@ -26,6 +27,7 @@ pub mod problems;
 pub mod refusal;
 pub mod resource_amounts;
 pub mod root_ca;
+pub mod scale;
 pub mod stamp;
 pub mod state;
 #[cfg(test)]

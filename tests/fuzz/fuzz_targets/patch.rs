@@ -53,6 +53,7 @@ fuzz_target!(|document: &[u8]| {
             document,
             unknown_fields: UnknownFields::Warn,
             other_uid_is_invalid: true,
+            is_for_older_autoscaler: false,
         };
         drop(patched(&POD, &patch));
     }

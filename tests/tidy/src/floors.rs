@@ -24,6 +24,7 @@ const CORE: Floors = &[
     &[
         "cron",
         "field_error",
+        "json_path",
         "node_health",
         "resource_amounts",
         "test_manifests",
@@ -31,15 +32,15 @@ const CORE: Floors = &[
     ],
     &["kinds"],
     &["state"],
+    &["job_dependencies", "metrics", "plan", "refusal", "volumes"],
+    &["scale"],
     &[
         "disruption_budgets",
-        "job_dependencies",
-        "metrics",
-        "plan",
-        "refusal",
-        "volumes",
+        "managed_fields",
+        "pipelines",
+        "root_ca",
+        "stamp",
     ],
-    &["managed_fields", "pipelines", "root_ca", "stamp"],
     &["access", "event", "network"],
     &["admission", "job_records", "problems"],
     &["traces"],
@@ -149,9 +150,9 @@ const AGENT: Floors = &[
 
 const CLI: Floors = &[
     &[
+        "any_kind",
         "duration",
         "host_names",
-        "json_path",
         "options",
         "raw_terminal",
         "signals",
@@ -173,6 +174,7 @@ const CLI: Floors = &[
 
 const SERVER: Floors = &[
     &[
+        "drained_body",
         "duration_counts",
         "headers",
         "record_files",
@@ -191,7 +193,7 @@ const SERVER: Floors = &[
     &["traces", "ui"],
     &["replica"],
     &["notifications", "registration", "retained_logs"],
-    &["job_records", "nodes"],
+    &["job_records", "nodes", "reviews"],
     &["leader", "metrics"],
     &["config"],
     &["api"],

@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 
 /// The kinds of which objects are deleted. Source: kubectl, without the Namespaces and PersistentVolumeClaims, which would take data
 /// along, and with the Notifications, which would go on sending messages.
-const KINDS: [Kind; 13] = [
+const KINDS: [Kind; 14] = [
     Kind::ConfigMap,
     Kind::CronJob,
     Kind::DaemonSet,
@@ -26,6 +26,7 @@ const KINDS: [Kind; 13] = [
     Kind::Notification,
     Kind::Pod,
     Kind::ReplicaSet,
+    Kind::ReplicationController,
     Kind::Secret,
     Kind::Service,
     Kind::StatefulSet,
@@ -42,6 +43,8 @@ pub(super) async fn prune(
     let kept: BTreeSet<Key> = manifests.iter().map(|manifest| manifest.object.key()).collect();
     let namespaces: BTreeSet<&str> = manifests
         .iter()
+        // A custom object has the namespace of the command even if its kind has none.
+        .filter(|manifest| manifest.object.kind() != Kind::CustomObject)
         .map(|manifest| manifest.object.metadata().namespace.as_str())
         .filter(|namespace| !namespace.is_empty())
         .collect();
@@ -50,6 +53,10 @@ pub(super) async fn prune(
             let query = Query::new(kind, namespace).labels(selector.unwrap_or_default());
             let found = match client.list(&query).await {
                 Err(error) if error.is_unknown_kind() => continue,
+                // Roles that were enough for older releases do not name this kind.
+                Err(error) if kind == Kind::ReplicationController && error.reason() == Some("Forbidden") => {
+                    continue;
+                }
                 found => found?.items,
             };
             for object in found.iter().filter(|object| is_left_over(object, &kept)) {

@@ -89,6 +89,7 @@ impl Progress {
             // A pod may have been seen before what owns it.
             Object::Job(_)
             | Object::ReplicaSet(_)
+            | Object::ReplicationController(_)
             | Object::Deployment(_)
             | Object::StatefulSet(_)
             | Object::DaemonSet(_)
@@ -372,6 +373,7 @@ pub(super) const FOLLOWED: &[Kind] = &[
     Kind::Deployment,
     Kind::Job,
     Kind::ReplicaSet,
+    Kind::ReplicationController,
     Kind::StatefulSet,
     Kind::DaemonSet,
     Kind::Pod,

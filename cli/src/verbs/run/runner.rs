@@ -263,8 +263,8 @@ impl<'a> Runner<'a> {
             let objects = FOLLOWED.iter().map(|kind| Query::new(*kind, &namespace));
             let events = Query::new(Kind::Event, &namespace).fields(FOLLOWED_EVENTS);
             for query in objects.chain([events]) {
-                // Somebody who may run Jobs may perhaps not read Events.
-                let is_optional = query.kind == Kind::Event;
+                // Somebody who may run Jobs may perhaps not read these kinds.
+                let is_optional = matches!(query.kind, Kind::Event | Kind::ReplicationController);
                 let mut follow = self.client.follow(query);
                 let sender = self.changes_sender.clone();
                 bosun_host::spawn_in(&mut self.tasks, async move {

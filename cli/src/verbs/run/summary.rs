@@ -3,7 +3,7 @@
 
 use super::output::LastLines;
 use super::progress::{self, Progress, WorkOutcome, job_condition};
-use crate::output::names::reference;
+use crate::output::names::reference_to;
 use crate::output::table::{Table, one_line};
 use crate::output::{age, job_progress};
 use crate::verbs::pod_problems;
@@ -18,7 +18,7 @@ const FAILED_PODS_SHOWN_MAX: usize = 3;
 
 /// One line on how an object is, without its duration: it changes only when something happened.
 pub(super) fn line(progress: &Progress, object: &Object) -> String {
-    let name = reference(object.kind(), &object.metadata().name);
+    let name = reference_to(object);
     let text = match (progress.outcome(object), object) {
         (Some(WorkOutcome::Succeeded), _) => "completed".to_owned(),
         (Some(WorkOutcome::Failed(why)), _) => format!("failed: {why}"),
@@ -51,6 +51,10 @@ fn ready_pods(object: &Object) -> Option<String> {
         Object::ReplicaSet(set) => (
             kinds::replica_set::status(set).ready_replicas,
             kinds::replica_set::spec(set).replicas.unwrap_or(1),
+        ),
+        Object::ReplicationController(set) => (
+            kinds::replication_controller::status(set).ready_replicas,
+            kinds::replication_controller::spec(set).replicas.unwrap_or(1),
         ),
         Object::Deployment(deployment) => (
             kinds::deployment::status(deployment).ready_replicas,
@@ -88,7 +92,7 @@ fn cron_job_line(cron_job: &CronJob) -> String {
 /// What is worth a line about a root: which of its pods are in trouble, or that there are none, each with the cause.
 pub(super) fn troubles(progress: &Progress, root: &Object) -> Vec<(String, String)> {
     if let Some(why) = progress.why_without_pods(root) {
-        let name = reference(root.kind(), &root.metadata().name);
+        let name = reference_to(root);
         return vec![(name, format!("cannot create its pods: {}", one_line(why)))];
     }
     let pods = progress.pods_of(root).into_iter();
@@ -113,7 +117,7 @@ pub(super) struct Summary {
 /// Summarizes a run.
 pub(super) fn summarize(progress: &Progress, last_lines: &LastLines, now: Time) -> Summary {
     let failure = |root: &Object| {
-        let name = reference(root.kind(), &root.metadata().name);
+        let name = reference_to(root);
         match progress.outcome(root) {
             Some(WorkOutcome::Succeeded) => None,
             Some(WorkOutcome::Failed(why)) => Some(format!(
@@ -158,7 +162,7 @@ fn table(progress: &Progress, now: Time) -> Table {
         let (succeeded, failed) = counts(progress, object);
         let duration = progress::seconds(object, now).map_or_else(|| "-".to_owned(), age::short);
         table.push(vec![
-            object.kind().to_string(),
+            object.kind_name().to_owned(),
             object.metadata().name.clone(),
             result(progress, object),
             succeeded.to_string(),

@@ -5,9 +5,10 @@
 use std::sync::Arc;
 
 use bosun_core::disruption_budgets::{BudgetCounts, budgets_of};
+use bosun_core::kinds::pod;
 use bosun_core::kinds::pod_disruption_budget::{spec, status};
-use bosun_core::kinds::{deployment, pod, replica_set, stateful_set};
 use bosun_core::plan::Plan;
+use bosun_core::scale;
 use bosun_core::state::{Change, Snapshot, Write};
 use bosun_proto::core_v1::Pod;
 use bosun_proto::meta_v1::Condition;
@@ -54,10 +55,15 @@ impl Controller for DisruptionBudgetController {
                 touched.map(|budget| budget.key()).collect()
             }
             // A percentage refers to spec.replicas.
-            Object::Deployment(_) | Object::ReplicaSet(_) | Object::StatefulSet(_)
-                if replicas(change.old.as_ref()) != replicas(change.new.as_ref()) =>
-            {
-                let budgets = snapshot.all::<PodDisruptionBudget>(Some(&change.key.namespace));
+            owner if scale::KINDS.contains(&owner.kind()) || owner.kind() == Kind::CustomObject => {
+                let replicas = |object: Option<&Object>| scale::replicas(snapshot, object?);
+                let mut budgets = snapshot
+                    .all::<PodDisruptionBudget>(Some(&change.key.namespace))
+                    .peekable();
+                if budgets.peek().is_none() || replicas(change.old.as_ref()) == replicas(change.new.as_ref())
+                {
+                    return Vec::new();
+                }
                 budgets.map(|budget| budget.key()).collect()
             }
             _ => Vec::new(),
@@ -118,15 +124,6 @@ fn note_missing_protection(snapshot: &Snapshot, budget: &PodDisruptionBudget, pl
         let message = "the number of allowed evictions may be wrong, because the limit refers to the replicas of controllers, and some \
                        selected pods have no controller: give minAvailable as a number";
         plan.warn(&key, uid, "UnmanagedPods", message);
-    }
-}
-
-fn replicas(object: Option<&Object>) -> Option<i32> {
-    match object? {
-        Object::Deployment(deployment) => deployment::spec(deployment).replicas,
-        Object::ReplicaSet(set) => replica_set::spec(set).replicas,
-        Object::StatefulSet(set) => stateful_set::spec(set).replicas,
-        _ => None,
     }
 }
 

@@ -4,6 +4,7 @@
 //! a clock. To add one, put it into the table [`CONTROLLERS`].
 
 mod attempt;
+pub mod autoscaler;
 mod availability;
 mod controller;
 pub mod cron_job;
@@ -33,11 +34,13 @@ pub mod stateful_set;
 pub mod taint_eviction;
 pub mod ttl;
 pub mod waiting_limit;
+pub mod webhook_backends;
 
 pub use controller::Controller;
 
 /// All controllers.
 pub static CONTROLLERS: &[&dyn Controller] = &[
+    &autoscaler::AutoscalerController,
     &cron_job::CronJobController,
     &daemon_set::DaemonSetController,
     &deployment::DeploymentController,
@@ -54,10 +57,12 @@ pub static CONTROLLERS: &[&dyn Controller] = &[
     &notifications::NotificationController,
     &persistent_volume::PersistentVolumeController,
     &pod_cidr::PodCidrController,
-    &replica_set::ReplicaSetController,
+    &replica_set::REPLICA_SETS,
+    &replica_set::REPLICATION_CONTROLLERS,
     &resource_quota::ResourceQuotaController,
     &stateful_set::StatefulSetController,
     &taint_eviction::TaintEvictionController,
     &ttl::TtlController,
+    &webhook_backends::WebhookBackendController,
     &object_limit::EVENTS,
 ];

@@ -22,7 +22,13 @@ const ENTRIES_MAX: usize = 500;
 /// A reason names this many reserved nodes, and counts the others.
 const NAMED_NODES_MAX: usize = 5;
 /// The kinds that create pods.
-const OWNERS: [Kind; 4] = [Kind::Job, Kind::ReplicaSet, Kind::StatefulSet, Kind::DaemonSet];
+const OWNERS: [Kind; 5] = [
+    Kind::Job,
+    Kind::ReplicaSet,
+    Kind::ReplicationController,
+    Kind::StatefulSet,
+    Kind::DaemonSet,
+];
 
 /// The queue of the cluster, or the part of one namespace.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

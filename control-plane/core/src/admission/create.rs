@@ -4,8 +4,8 @@ use bosun_proto::core_v1::Pod;
 use bosun_proto::{Kind, Object, Resource};
 
 use super::{
-    Admitted, check_size, claims, job_retry, limit_ranges, limits, missing_image, network, pipeline,
-    pipeline_retry, pod_security, priority, warnings,
+    Admitted, check_size, claims, custom, default_account, job_retry, limit_ranges, limits, missing_image,
+    network, pipeline, pipeline_retry, pod_security, priority, runtime_class, warnings,
 };
 use crate::field_error::FieldError;
 use crate::kinds::{self, metadata};
@@ -18,10 +18,14 @@ use crate::{job_dependencies, managed_fields};
 pub fn create(snapshot: &Snapshot, mut object: Object, stamp: &mut Stamp<'_>) -> Result<Admitted, Refusal> {
     object.cut_times();
     reset_system_fields(&mut object)?;
-    place_in_namespace(&mut object)?;
+    object = custom::prepared(snapshot, object)?;
+    place_in_namespace(snapshot, &mut object)?;
     let namespace = object.metadata().namespace.clone();
     if let Some(pod) = Pod::from_object_mut(&mut object) {
-        let resolved = priority::resolve(snapshot, &namespace, pod.spec.get_or_insert_default());
+        default_account::resolve(snapshot, &namespace, pod.spec.get_or_insert_default());
+        let spec = pod.spec.get_or_insert_default();
+        let resolved = priority::resolve(snapshot, &namespace, spec)
+            .and_then(|()| runtime_class::resolve(snapshot, spec));
         resolved.map_err(|reason| Refusal::Forbidden(object.key(), reason))?;
     }
     kinds::fill_defaults(&mut object);
@@ -42,6 +46,7 @@ pub fn create(snapshot: &Snapshot, mut object: Object, stamp: &mut Stamp<'_>) ->
     let job_warning = pipeline::prepare_single_job(snapshot, &mut object);
     check_size(&object)?;
     let mut wrong = kinds::validate(&object, snapshot.time_zones());
+    wrong.extend(custom::errors(snapshot, None, &object));
     wrong.extend(missing_image::errors(snapshot, &object));
     wrong.extend(pipeline::error(snapshot, &object));
     wrong.extend(job_dependencies::refuse_cycle(snapshot, &object));
@@ -109,9 +114,10 @@ pub fn without_stray_namespace(mut object: Object) -> Object {
     object
 }
 
-fn place_in_namespace(object: &mut Object) -> Result<(), Refusal> {
-    let namespaced = object.kind().info().namespaced;
+fn place_in_namespace(snapshot: &Snapshot, object: &mut Object) -> Result<(), Refusal> {
     let key = object.key();
+    let definition = snapshot.definition_of(&key);
+    let namespaced = definition.map_or(key.is_namespaced(), |found| found.is_namespaced());
     let metadata = object.metadata_mut();
     if namespaced && metadata.namespace.is_empty() {
         metadata.namespace = "default".into();

@@ -14,7 +14,7 @@ use super::Admitted;
 use crate::access;
 use crate::field_error::FieldError;
 use crate::kinds::metadata::{FOREGROUND_FINALIZER, ORPHAN_FINALIZER};
-use crate::kinds::{namespace, pod, priority_class};
+use crate::kinds::{custom_resource_definition, namespace, pod, priority_class};
 use crate::refusal::Refusal;
 use crate::state::{Snapshot, Write};
 
@@ -207,10 +207,12 @@ fn propagation_of(
         (Propagation::Orphan, None)
     } else if has(FOREGROUND_FINALIZER) {
         (Propagation::Foreground, None)
-    } else if stored.kind() == Kind::Job {
-        let warning = "the Job's pods stay, which is the default for Jobs: set propagationPolicy=Background to delete \
-                       them as well, or propagationPolicy=Orphan to say that this is meant";
-        (Propagation::Orphan, Some(warning.into()))
+    } else if let kind @ (Kind::Job | Kind::ReplicationController) = stored.kind() {
+        let warning = format!(
+            "the {kind}'s pods stay, which is the default for {kind}s: set propagationPolicy=Background to delete \
+             them as well, or propagationPolicy=Orphan to say that this is meant"
+        );
+        (Propagation::Orphan, Some(warning))
     } else {
         (Propagation::Background, None)
     })
@@ -244,6 +246,10 @@ pub fn begin(
         Object::Namespace(namespace) => {
             let namespace = Arc::make_mut(namespace);
             namespace.status.get_or_insert_default().phase = "Terminating".into();
+            set_deadline(&mut ending, now);
+        }
+        Object::CustomResourceDefinition(definition) if stored.metadata().deletion_timestamp.is_none() => {
+            custom_resource_definition::mark_terminating(Arc::make_mut(definition), now);
             set_deadline(&mut ending, now);
         }
         _ => set_deadline(&mut ending, now),

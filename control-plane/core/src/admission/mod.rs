@@ -7,9 +7,12 @@
 mod binding;
 mod claims;
 mod create;
+pub mod custom;
+pub mod default_account;
 pub mod deferred_eviction;
 pub mod deletion;
 pub mod disruption;
+mod ephemeral_containers;
 mod eviction;
 mod job_retry;
 mod limit_ranges;
@@ -32,7 +35,10 @@ pub mod pod_template;
 pub mod priority;
 mod readiness_gates;
 pub mod reported_times;
+pub mod review;
+mod runtime_class;
 mod server_side_apply;
+mod template_ports;
 mod tracked;
 mod update;
 pub mod volume_report;
@@ -43,10 +49,11 @@ use bosun_proto::core_v1::Node;
 pub use binding::bind;
 pub use create::{create, without_stray_namespace};
 pub use deletion::{DeleteRequest, Propagation, delete};
+pub use ephemeral_containers::{EPHEMERAL_CONTAINERS, update_ephemeral_containers};
 pub use eviction::evict;
 pub use missing_account::account_may_follow;
-pub use patch::{Patch, PatchType, apply_operations, invalid_patch, patched};
-pub use server_side_apply::{ServerSideApply, server_side_apply};
+pub use patch::{Patch, PatchType, apply_operations, invalid_patch, patched, patched_in};
+pub use server_side_apply::{ServerSideApply, admit_applied, applied_object, server_side_apply};
 pub use tracked::{tracked, with_undo_tracked};
 pub use update::{finalize, request_key, update, update_status};
 
@@ -99,7 +106,7 @@ fn check_size(object: &Object) -> Result<(), Refusal> {
     if bytes <= OBJECT_BYTES_MAX {
         return Ok(());
     }
-    let kind = object.kind().info().kind;
+    let kind = object.kind_name();
     Err(Refusal::BadRequest(format!(
         "{kind} \"{}\" has {bytes} bytes, an object may have {OBJECT_BYTES_MAX}: keep large content in files or elsewhere and \
          name it in the object",

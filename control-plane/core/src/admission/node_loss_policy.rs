@@ -2,7 +2,9 @@
 //! node, so that the servers and the agent follow the same one. docs/design/fencing.md has the table.
 
 use bosun_proto::batch_v1::Job;
-use bosun_proto::core_v1::{Node, NodeLossPolicy, PersistentVolume, Pod, Volume};
+use bosun_proto::core_v1::{
+    Node, NodeLossPolicy, PersistentVolume, Pod, PodSpec, ReplicationController, Volume,
+};
 use bosun_proto::node_loss::{KEEP, ON_NODE_LOSS_ANNOTATION, PAUSE, STOP, WAIT, is_fenced};
 use bosun_proto::{Object, Resource};
 
@@ -43,7 +45,11 @@ pub fn choose(snapshot: &Snapshot, pod: &Pod, volumes: &PodVolumes, node: &Node)
 
 fn default_action(snapshot: &Snapshot, pod: &Pod, claims: &[ClaimOnNode<'_>], node: &Node) -> &'static str {
     let is_on_node = |volume| persistent_volume::only_node(volume) == Some(node.metadata().name.as_str());
-    if !is_fenced(pod) {
+    // `is_fenced` has the rule of older releases, which know no ReplicationControllers.
+    let is_replica = snapshot
+        .controller::<ReplicationController>(pod.metadata())
+        .is_some();
+    if !is_fenced(pod) || (is_replica && !has_claim(pod::spec(pod))) {
         KEEP
     } else if !claims.is_empty() && claims.iter().all(|claim| claim.volume.is_none_or(is_on_node)) {
         // No other node could run a replacement.
@@ -61,6 +67,14 @@ fn default_action(snapshot: &Snapshot, pod: &Pod, claims: &[ClaimOnNode<'_>], no
     } else {
         PAUSE
     }
+}
+
+fn has_claim(spec: &PodSpec) -> bool {
+    let mut sources = spec
+        .volumes
+        .iter()
+        .filter_map(|volume| volume.volume_source.as_ref());
+    sources.any(|source| source.persistent_volume_claim.is_some())
 }
 
 fn would_be_replaced(snapshot: &Snapshot, pod: &Pod) -> bool {
@@ -84,13 +98,7 @@ pub(super) fn warning(snapshot: &Snapshot, object: &Object) -> Option<String> {
                 .and_then(|template| template.spec.as_deref())
                 .is_some_and(replaces_lost_pods)
         }
-        Object::Deployment(_) | Object::ReplicaSet(_) => {
-            let mut sources = spec
-                .volumes
-                .iter()
-                .filter_map(|volume| volume.volume_source.as_ref());
-            sources.any(|source| source.persistent_volume_claim.is_some())
-        }
+        Object::Deployment(_) | Object::ReplicaSet(_) | Object::ReplicationController(_) => has_claim(spec),
         _ => matches!(object, Object::StatefulSet(_)),
     };
     let chosen = metadata.and_then(|metadata| metadata.annotations.get(ON_NODE_LOSS_ANNOTATION));

@@ -5,7 +5,7 @@ use bosun_proto::Object;
 use bosun_proto::core_v1::PodTemplateSpec;
 use bosun_proto::scalars::Time;
 
-use super::{limit_ranges, limits, pod_security, priority};
+use super::{default_account, limit_ranges, limits, pod_security, priority, runtime_class};
 use crate::kinds::{self, pod};
 use crate::state::Snapshot;
 
@@ -21,9 +21,14 @@ pub fn admit(
     namespace: &str,
     template: &PodTemplateSpec,
 ) -> Result<PodTemplateSpec, String> {
+    if let Some(limit) = snapshot.pod_creation_limit().filter(|limit| limit.count == 0) {
+        return Err(limit.reason.clone());
+    }
     let mut template = template.clone();
     let spec = template.spec.get_or_insert_default();
+    default_account::resolve(snapshot, namespace, spec);
     priority::resolve(snapshot, namespace, spec)?;
+    runtime_class::resolve(snapshot, spec)?;
     pod::fill_spec(spec);
     let refused = pod_security::why_refused(snapshot, namespace, template.metadata.as_ref(), spec);
     match refused.or_else(|| apply_limits(snapshot, namespace, &mut template)) {

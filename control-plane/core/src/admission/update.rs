@@ -3,17 +3,17 @@
 use bosun_proto::core_v1::{Namespace, Pod};
 use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::scalars::Time;
-use bosun_proto::{Key, Object, Resource};
+use bosun_proto::{Key, Kind, Object, Resource};
 
 use super::{
-    Admitted, check_size, claims, deletion, limits, missing_image, network, pipeline, pod_security,
-    pod_status, priority, warnings,
+    Admitted, check_size, claims, custom, deletion, limits, missing_image, network, pipeline, pod_security,
+    pod_status, priority, template_ports, warnings,
 };
 use crate::field_error::FieldError;
 use crate::kinds::{self, metadata};
 use crate::refusal::Refusal;
 use crate::state::Snapshot;
-use crate::{job_dependencies, managed_fields};
+use crate::{job_dependencies, managed_fields, scale};
 
 /// Replaces an object except for its status and the fields that the system sets.
 pub fn update(snapshot: &Snapshot, mut object: Object, now: Time) -> Result<Admitted, Refusal> {
@@ -21,9 +21,11 @@ pub fn update(snapshot: &Snapshot, mut object: Object, now: Time) -> Result<Admi
     let stored = &stored_for(snapshot, &object)?;
     let ignored = ignored_deletion(stored.metadata(), object.metadata())
         .or_else(|| ignored_finalizers(stored, &object));
-    object = completed(stored, object);
-    let is_other = !object.spec_equal(stored);
-    if is_other {
+    object = custom::defaulted(snapshot, completed(snapshot, stored, object))?;
+    let is_other = !object.spec_equal(stored)
+        || (custom::has_status_as_content(snapshot, &object) && !object.status_equal(stored));
+    // An Event has no spec.
+    if is_other && !matches!(object, Object::Event(_)) {
         object.metadata_mut().generation += 1;
     }
     check(snapshot, stored, &object, kinds::validate_update)?;
@@ -55,6 +57,7 @@ pub fn update(snapshot: &Snapshot, mut object: Object, now: Time) -> Result<Admi
     warnings.extend(kinds::update_warnings(stored, &object));
     warnings.extend(pipeline::trigger_warning(snapshot, stored, &object));
     warnings.extend(ignored);
+    warnings.extend(scale::warning(snapshot, stored, &object));
     warnings.extend(pod_security::check(snapshot, Some(stored), &object)?);
     network::allocate(snapshot, &mut object)?;
     limits::check(snapshot, Some(stored), &object)?;
@@ -90,12 +93,15 @@ fn ignored_finalizers(stored: &Object, asked: &Object) -> Option<String> {
 }
 
 /// The object completed with all fields that an update cannot change or may leave out.
-pub(super) fn completed(stored: &Object, mut object: Object) -> Object {
+pub(super) fn completed(snapshot: &Snapshot, stored: &Object, mut object: Object) -> Object {
     keep_system_fields(stored, &mut object);
     kinds::keep_stored(&mut object, stored);
-    object.copy_status_from(stored);
+    if !custom::has_status_as_content(snapshot, &object) {
+        object.copy_status_from(stored);
+    }
     kinds::keep_omitted(stored, &mut object);
     kinds::fill_defaults(&mut object);
+    template_ports::keep(stored, &mut object);
     object
 }
 
@@ -103,7 +109,14 @@ pub(super) fn completed(stored: &Object, mut object: Object) -> Object {
 pub fn update_status(snapshot: &Snapshot, mut object: Object, now: Time) -> Result<Admitted, Refusal> {
     object.cut_times();
     let stored = &stored_for(snapshot, &object)?;
-    let changed = with_status_of(stored, &object);
+    if custom::has_status_as_content(snapshot, &object) {
+        return Err(Refusal::BadRequest(format!(
+            "{} of {} has no subresource status: change the object itself",
+            object.kind_name(),
+            object.api_version()
+        )));
+    }
+    let changed = custom::defaulted(snapshot, with_status_of(stored, &object))?;
     check(snapshot, stored, &changed, kinds::validate_status_update)?;
     let writes = writes_of(snapshot, stored, changed.clone(), now);
     Ok(Admitted {
@@ -118,8 +131,13 @@ pub(super) fn with_status_of(stored: &Object, object: &Object) -> Object {
     let mut changed = stored.clone();
     changed.copy_status_from(object);
     let (metadata, asked) = (changed.metadata_mut(), object.metadata());
-    metadata.labels.clone_from(&asked.labels);
-    metadata.annotations.clone_from(&asked.annotations);
+    // Source: Kubernetes, which makes these exceptions.
+    if !matches!(stored.kind(), Kind::Deployment | Kind::CustomObject) {
+        metadata.labels.clone_from(&asked.labels);
+    }
+    if stored.kind() != Kind::CustomObject {
+        metadata.annotations.clone_from(&asked.annotations);
+    }
     metadata.managed_fields.clone_from(&asked.managed_fields);
     managed_fields::keep_stored_unless_sent(&mut metadata.managed_fields, &stored.metadata().managed_fields);
     kinds::keep_stored(&mut changed, stored);
@@ -153,7 +171,7 @@ pub fn finalize(snapshot: &Snapshot, object: &Object, now: Time) -> Result<Admit
 /// The stored object of a request, if the preconditions on uid and version hold. Its times are cut to the precision
 /// of the API: older servers stored more precise ones, and an object that a client sends back unchanged would look
 /// changed.
-fn stored_for(snapshot: &Snapshot, object: &Object) -> Result<Object, Refusal> {
+pub(super) fn stored_for(snapshot: &Snapshot, object: &Object) -> Result<Object, Refusal> {
     let key = request_key(object);
     let stored = snapshot.get(&key).ok_or_else(|| Refusal::NotFound(key.clone()))?;
     let (asked, is) = (object.metadata(), stored.metadata());
@@ -163,6 +181,13 @@ fn stored_for(snapshot: &Snapshot, object: &Object) -> Result<Object, Refusal> {
             asked.uid, is.uid
         );
         return Err(Refusal::Conflict(key, message));
+    }
+    if asked.resource_version.is_empty() && key.kind == Kind::CustomObject {
+        let message = "must be specified for an update: send the one that was read, or use a patch";
+        return Err(Refusal::Invalid(
+            key,
+            vec![FieldError::invalid("metadata.resourceVersion", message)],
+        ));
     }
     if !asked.resource_version.is_empty() && asked.resource_version != is.resource_version {
         let message = format!(
@@ -179,7 +204,7 @@ fn stored_for(snapshot: &Snapshot, object: &Object) -> Result<Object, Refusal> {
 /// The key of the object that a client sends. Without a namespace, `default` is meant.
 pub fn request_key(object: &Object) -> Key {
     let key = object.key();
-    if key.kind.info().namespaced && key.namespace.is_empty() {
+    if key.is_namespaced() && key.namespace.is_empty() {
         Key::new(key.kind, "default", &key.name)
     } else {
         key
@@ -220,6 +245,7 @@ fn check(
         let before = kinds::validate(stored, snapshot.time_zones());
         wrong.retain(|error| !before.contains(error));
     }
+    wrong.extend(custom::errors(snapshot, Some(stored), object));
     wrong.extend(particular(stored, object));
     if wrong.is_empty() {
         Ok(())

@@ -10,7 +10,12 @@ use bosun_proto::{Key, Kind, Resource};
 use super::{Column, Rules, age, controller_of, first_few, image_copies};
 
 /// The kinds whose pods are replaced on other nodes. A Deployment has ReplicaSets.
-pub const WORKLOADS: [Kind; 3] = [Kind::ReplicaSet, Kind::StatefulSet, Kind::Job];
+pub const WORKLOADS: [Kind; 4] = [
+    Kind::ReplicaSet,
+    Kind::ReplicationController,
+    Kind::StatefulSet,
+    Kind::Job,
+];
 
 static NO_SPEC: LazyLock<ImagePrefetchSpec> = LazyLock::new(ImagePrefetchSpec::default);
 

@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use bosun_proto::core_v1::PodTemplateSpec;
+use bosun_proto::custom_v1::CustomObject;
 use bosun_proto::meta_v1::{ObjectMeta, OwnerReference};
 use bosun_proto::scalars::Time;
 use bosun_proto::{Kind, Object, Resource, with_message, with_message_type};
@@ -13,9 +14,12 @@ use crate::cron::TimeZones;
 use crate::field_error::FieldError;
 
 mod addresses;
+mod admission_rules;
+pub(crate) mod admission_webhook;
 pub mod age;
 pub(crate) mod bindings;
 mod check;
+pub(crate) mod custom_schema;
 mod difference;
 #[cfg(test)]
 mod fixtures;
@@ -37,17 +41,23 @@ mod workload;
 pub mod wrong_time;
 
 // One module for each line of the kind table.
+pub mod api_service;
 pub mod cluster_role;
 pub mod cluster_role_binding;
 pub mod config_map;
 pub mod controller_revision;
 pub mod credential;
 pub mod cron_job;
+pub mod csi_driver;
+pub mod csi_storage_capacity;
+pub mod custom_object;
+pub mod custom_resource_definition;
 pub mod daemon_set;
 pub mod deployment;
 pub mod endpoint_slice;
 pub mod endpoints;
 pub mod event;
+pub mod horizontal_pod_autoscaler;
 pub mod image_prefetch;
 pub mod ingress;
 pub mod ingress_class;
@@ -56,6 +66,7 @@ pub mod job;
 pub mod lease;
 pub mod limit_range;
 pub mod loaded_image;
+pub mod mutating_webhook_configuration;
 pub mod namespace;
 pub mod network_policy;
 pub mod node;
@@ -64,17 +75,23 @@ pub mod persistent_volume;
 pub mod persistent_volume_claim;
 pub mod pod;
 pub mod pod_disruption_budget;
+pub mod pod_template;
 pub mod priority_class;
 pub mod replica_set;
+pub mod replication_controller;
 pub mod resource_quota;
 pub mod role;
 pub mod role_binding;
+pub mod runtime_class;
 pub mod secret;
 pub mod service;
 pub mod service_account;
 pub mod stateful_set;
 pub mod storage_class;
 pub mod user;
+pub mod validating_admission_policy;
+pub mod validating_admission_policy_binding;
+pub mod validating_webhook_configuration;
 
 pub use unenforced::processes::{mixed_warnings, pod_spec_and_path, process_warnings};
 
@@ -259,6 +276,8 @@ pub(crate) fn template(object: &Object) -> Option<&PodTemplateSpec> {
         }
         Object::Deployment(deployment) => deployment::spec(deployment).template.as_ref(),
         Object::ReplicaSet(replica_set) => replica_set::spec(replica_set).template.as_ref(),
+        Object::ReplicationController(set) => replication_controller::spec(set).template.as_ref(),
+        Object::PodTemplate(stored) => stored.template.as_ref(),
         Object::StatefulSet(set) => stateful_set::spec(set).template.as_ref(),
         Object::DaemonSet(set) => daemon_set::spec(set).template.as_ref(),
         _ => None,
@@ -270,7 +289,7 @@ pub fn selectable_fields(kind: Kind) -> &'static [&'static str] {
     with_message_type!(kind, R => R::SELECTABLE_FIELDS)
 }
 
-/// The value of a field that selectors may name; `None` for any other path.
+/// The value of a field that selectors may name; `None` for any other path. A custom object answers for all paths.
 pub fn selectable_field(object: &Object, path: &str) -> Option<String> {
     match path {
         "metadata.name" => Some(object.metadata().name.clone()),
@@ -278,7 +297,7 @@ pub fn selectable_field(object: &Object, path: &str) -> Option<String> {
         _ if selectable_fields(object.kind()).contains(&path) => {
             Some(with_message!(object, object => object.selectable_field(path)))
         }
-        _ => None,
+        _ => CustomObject::from_object(object).map(|custom| custom_object::selectable_field(custom, path)),
     }
 }
 

@@ -1,6 +1,7 @@
 //! What monitoring programs hear about the objects of a cluster, and about what its agents have measured. Names, types and labels are
 //! those of kube-state-metrics, the kubelet and cAdvisor, so that dashboards and alerts for Kubernetes work. Pure.
 
+mod autoscalers;
 mod configuration;
 mod containers;
 mod deployments;
@@ -17,9 +18,11 @@ mod workloads;
 use std::sync::Arc;
 
 use bosun_proto::apps_v1::{DaemonSet, Deployment, ReplicaSet, StatefulSet};
+use bosun_proto::autoscaling_v2::HorizontalPodAutoscaler;
 use bosun_proto::batch_v1::{CronJob, Job};
 use bosun_proto::core_v1::{
-    ConfigMap, Namespace, Node, PersistentVolume, PersistentVolumeClaim, Pod, Secret, Service,
+    ConfigMap, Namespace, Node, PersistentVolume, PersistentVolumeClaim, Pod, ReplicationController, Secret,
+    Service,
 };
 use bosun_proto::discovery_v1::EndpointSlice;
 use bosun_proto::meta_v1::ObjectMeta;
@@ -60,6 +63,8 @@ impl MetricsPieces {
             MetricsOf::<HeardNode>::all(nodes.into_iter().map(Arc::new).collect()),
             objects::<Pod>(snapshot),
             objects::<ReplicaSet>(snapshot),
+            objects::<ReplicationController>(snapshot),
+            objects::<HorizontalPodAutoscaler>(snapshot),
             objects::<Deployment>(snapshot),
             objects::<StatefulSet>(snapshot),
             objects::<DaemonSet>(snapshot),

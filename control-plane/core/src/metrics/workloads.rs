@@ -1,13 +1,14 @@
-//! The metrics of Jobs, CronJobs and ReplicaSets.
+//! The metrics of Jobs, CronJobs, ReplicaSets and ReplicationControllers.
 
 use bosun_proto::Resource;
 use bosun_proto::apps_v1::ReplicaSet;
 use bosun_proto::batch_v1::{CronJob, Job};
+use bosun_proto::core_v1::ReplicationController;
 
 use super::text::push_label;
 use super::{Measured, Metric, Samples, add_condition, add_owners, add_time, gauge};
 use crate::kinds::job::{self, JobOutcome};
-use crate::kinds::{cron_job, replica_set};
+use crate::kinds::{cron_job, replica_set, replication_controller};
 
 /// The reasons for which kube-state-metrics has a sample each.
 const FAILURE_REASONS: [&str; 3] = ["BackoffLimitExceeded", "DeadlineExceeded", "Evicted"];
@@ -248,5 +249,40 @@ fn add_number(samples: &mut Samples<'_>, number: Option<impl Into<i64>>) {
     if let Some(number) = number {
         let number: i64 = number.into();
         samples.add(&[], number);
+    }
+}
+
+impl Measured for ReplicationController {
+    const METRICS: &'static [Metric<Self>] = &[
+        gauge(
+            "kube_replicationcontroller_created",
+            "When a ReplicationController was created, in seconds since 1970.",
+            |set: &Self, samples| add_time(samples, set.metadata().creation_timestamp),
+        ),
+        gauge(
+            "kube_replicationcontroller_spec_replicas",
+            "How many pods a ReplicationController shall have.",
+            |set: &Self, samples| add_number(samples, replication_controller::spec(set).replicas),
+        ),
+        gauge(
+            "kube_replicationcontroller_status_replicas",
+            "How many pods a ReplicationController has.",
+            |set: &Self, samples| samples.add(&[], replication_controller::status(set).replicas),
+        ),
+        gauge(
+            "kube_replicationcontroller_status_ready_replicas",
+            "How many pods of a ReplicationController are ready.",
+            |set: &Self, samples| samples.add(&[], replication_controller::status(set).ready_replicas),
+        ),
+        gauge(
+            "kube_replicationcontroller_status_available_replicas",
+            "How many pods of a ReplicationController are available.",
+            |set: &Self, samples| samples.add(&[], replication_controller::status(set).available_replicas),
+        ),
+    ];
+
+    fn push_labels(&self, labels: &mut String) {
+        push_label(labels, "namespace", &self.metadata().namespace);
+        push_label(labels, "replicationcontroller", &self.metadata().name);
     }
 }

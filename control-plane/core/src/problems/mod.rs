@@ -35,9 +35,11 @@ pub fn of(snapshot: &Snapshot, object: &Object, now: Time) -> Option<Problem> {
         Object::CronJob(cron_job) => cron_jobs::of(snapshot, cron_job, now),
         Object::Pod(pod) => of_pod(snapshot, pod),
         Object::Node(node) => problem::of_node(node),
-        Object::Deployment(_) | Object::ReplicaSet(_) | Object::StatefulSet(_) | Object::DaemonSet(_) => {
-            workloads::of(snapshot, object)
-        }
+        Object::Deployment(_)
+        | Object::ReplicaSet(_)
+        | Object::ReplicationController(_)
+        | Object::StatefulSet(_)
+        | Object::DaemonSet(_) => workloads::of(snapshot, object),
         Object::PersistentVolumeClaim(claim) => match persistent_volume_claim::status(claim).phase.as_str() {
             "Bound" => None,
             "Lost" => {

@@ -18,12 +18,13 @@ const ENTRIES_MAX: usize = 500;
 /// A Job or pod that has failed needs attention for this long. No later run ends its problem.
 const FAILURE_SECONDS: i64 = 24 * 3_600;
 /// The kinds that can have problems.
-const KINDS: [Kind; 9] = [
+const KINDS: [Kind; 10] = [
     Kind::Node,
     Kind::CronJob,
     Kind::Job,
     Kind::Deployment,
     Kind::ReplicaSet,
+    Kind::ReplicationController,
     Kind::StatefulSet,
     Kind::DaemonSet,
     Kind::Pod,

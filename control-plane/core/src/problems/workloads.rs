@@ -6,7 +6,7 @@ use bosun_proto::{Object, Resource};
 use super::{last_event, worst, worst_pod};
 use crate::kinds::deployment::conditions::REPLICA_FAILURE;
 use crate::kinds::problem::{self, Problem};
-use crate::kinds::{daemon_set, deployment, job, replica_set, stateful_set};
+use crate::kinds::{daemon_set, deployment, job, replica_set, replication_controller, stateful_set};
 use crate::state::Snapshot;
 
 const FAILED_CREATE: &str = "FailedCreate";
@@ -47,6 +47,7 @@ pub fn uncreated_pods(snapshot: &Snapshot, object: &Object) -> Option<Problem> {
     let (named, lacks_pods) = match object {
         Object::Job(job) if job::outcome_of(job).is_none() => return problem::of_job(job),
         Object::ReplicaSet(set) => return named_by!(replica_set::status(set)),
+        Object::ReplicationController(set) => return named_by!(replication_controller::status(set)),
         Object::Deployment(found) => {
             let (spec, status) = (deployment::spec(found), deployment::status(found));
             // A quota may refuse the ReplicaSet itself.

@@ -7,11 +7,14 @@
 
 mod allocations;
 mod codec;
+mod creation_limit;
+mod definitions;
 mod digest;
 mod history;
 mod index;
 mod job_order;
 mod machine;
+mod measurements;
 mod missing_pods;
 mod node_offer;
 mod object_map;
@@ -19,6 +22,7 @@ mod occupancy;
 mod oldest_first;
 mod omitted_parts;
 mod open_pod;
+mod owners;
 mod persist;
 mod placement;
 mod precondition;
@@ -37,9 +41,11 @@ mod write;
 
 pub use allocations::Allocation;
 pub use codec::{ENTRY_FORMAT, UnreadableCommand, UnreadableEntry};
+pub use creation_limit::CreationLimit;
 pub use digest::{DIGEST_FORMAT, write_digested};
 pub use history::{Change, History, TooOld};
 pub use machine::{Machine, bound};
+pub use measurements::{Measurement, Measurements};
 pub use missing_pods::{Arrival, Shortfall};
 pub use oldest_first::OldestFirst;
 pub use persist::{DamagedSnapshot, encode_snapshot};

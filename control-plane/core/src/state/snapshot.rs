@@ -4,13 +4,14 @@ use std::mem;
 use std::sync::Arc;
 
 use bosun_proto::core_v1::Pod;
-use bosun_proto::meta_v1::{ObjectMeta, OwnerReference};
 use bosun_proto::{Key, Kind, Name, Object, Resource, Time};
 
 use super::codec::ENTRY_FORMAT;
+use super::creation_limit::CreationLimit;
 use super::digest::NewestFormat;
 use super::history::{Change, History};
 use super::index::{Index, Uid};
+use super::measurements::Measurements;
 use super::node_offer::NodeOffer;
 use super::object_map::ObjectMap;
 use super::oldest_first::OldestFirst;
@@ -22,7 +23,6 @@ use super::used_keys::{UsedKey, UsedKeys};
 use super::waiting_pods::WaitingPods;
 use super::write::version_of;
 use crate::cron::TimeZones;
-use crate::kinds;
 use crate::kinds::bindings::RoleHolder;
 use crate::resource_amounts::ResourceAmounts;
 
@@ -34,12 +34,14 @@ pub struct Snapshot {
     entry_format: u32,
     pub(super) newest_format: NewestFormat,
     key_owners_version: u64,
-    objects: [ObjectMap<Object>; Kind::ALL.len()],
+    objects: [ObjectMap<Object>; Kind::STORED.len()],
     pub(super) index: Index,
     history: History,
     requests: Requests,
     pub(super) used_keys: UsedKeys,
     time_zones: TimeZones,
+    pub(super) creation_limits: Option<Arc<[CreationLimit]>>,
+    pub(super) measurements: Option<Arc<Measurements>>,
 }
 
 impl Default for Snapshot {
@@ -62,6 +64,8 @@ impl Snapshot {
             requests: Requests::default(),
             used_keys: UsedKeys::default(),
             time_zones: TimeZones::default(),
+            creation_limits: None,
+            measurements: None,
         }
     }
 
@@ -69,6 +73,15 @@ impl Snapshot {
     #[must_use]
     pub fn with_time_zones(self, time_zones: TimeZones) -> Self {
         Self { time_zones, ..self }
+    }
+
+    /// The same state with another form of one stored object, such as another version of a custom object. Only for decisions: the
+    /// indexes and the history do not follow.
+    #[must_use]
+    pub fn showing(&self, object: Object) -> Self {
+        let mut shown = self.clone();
+        shown.insert(&object.key(), object);
+        shown
     }
 
     /// The time zone database for decisions on this snapshot. It belongs to this server and is not part of the state:
@@ -105,7 +118,7 @@ impl Snapshot {
         self.key_owners_version
     }
 
-    /// Whether some node may run fenced pods that this state does not know: see [`kinds::node::unknown_pods`].
+    /// Whether some node may run fenced pods that this state does not know: see [`crate::kinds::node::unknown_pods`].
     pub fn has_nodes_with_unknown_pods(&self) -> bool {
         !self.index.with_unknown_pods.is_empty()
     }
@@ -144,6 +157,9 @@ impl Snapshot {
 
     /// The stored object with the key of this one.
     pub(super) fn stored(&self, object: &Object) -> Option<&Object> {
+        if let Object::CustomObject(custom) = object {
+            return self.get(&custom.key());
+        }
         let metadata = object.metadata();
         self.at(object.kind(), &metadata.namespace, &metadata.name)
     }
@@ -174,10 +190,11 @@ impl Snapshot {
         self.objects_of(kind).values(namespace)
     }
 
-    /// The objects of a kind after a key, in key order: the next page of a list.
+    /// The objects of a kind after a key, in key order: the next page of a list. After a custom object, only those of its own kind.
     pub fn list_after(&self, after: &Key) -> impl Iterator<Item = &Object> + use<'_> {
+        let prefix = after.name.strip_suffix(after.object_name()).unwrap_or_default();
         self.objects_of(after.kind)
-            .values_after(&after.namespace, &after.name)
+            .values_after(&after.namespace, &after.name, prefix.into())
     }
 
     /// The objects of a known type, of one namespace or of all.
@@ -191,55 +208,6 @@ impl Snapshot {
     /// How many objects of a kind there are.
     pub fn count(&self, kind: Kind) -> usize {
         self.objects_of(kind).len()
-    }
-
-    /// The owner that a reference in an object of this namespace names, if it exists.
-    pub fn owner(&self, namespace: &str, reference: &OwnerReference) -> Option<&Object> {
-        let kind = Kind::from_api(&reference.api_version, &reference.kind)?;
-        let owner = self.get(&Key::new(kind, namespace, &reference.name))?;
-        (owner.metadata().uid == reference.uid).then_some(owner)
-    }
-
-    /// The controller of the object with this metadata, if it is of this type and exists.
-    pub fn controller<R: Resource>(&self, metadata: &ObjectMeta) -> Option<&Arc<R>> {
-        let reference = kinds::controller_of(metadata)?;
-        self.owner(&metadata.namespace, reference)
-            .and_then(R::from_object)
-    }
-
-    /// The object with this uid. Does not find pods and Events: there are many, and nothing needs to find them by
-    /// uid.
-    pub fn by_uid(&self, uid: &str) -> Option<&Object> {
-        self.index
-            .by_uid
-            .get(&Uid::new(uid))
-            .and_then(|key| self.get(key))
-    }
-
-    /// The objects that name this uid among their owners.
-    pub fn dependents(&self, uid: &str) -> impl Iterator<Item = &Object> + use<'_> {
-        let uid = Uid::new(uid);
-        self.index
-            .dependents
-            .range((uid, first_key())..)
-            .take_while(move |(owner, _)| *owner == uid)
-            .filter_map(|(_, key)| self.get(key))
-    }
-
-    /// The dependents of a known type whose *controller* is this uid.
-    pub fn controlled_by<R: Resource + 'static>(
-        &self,
-        uid: &str,
-    ) -> impl Iterator<Item = &Arc<R>> + use<'_, R> {
-        let owner = uid.to_owned();
-        self.dependents(uid)
-            .filter_map(R::from_object)
-            .filter(move |object| {
-                let references = &object.metadata().owner_references;
-                references
-                    .iter()
-                    .any(|reference| reference.controller == Some(true) && reference.uid == owner)
-            })
     }
 
     /// The open pods of a controller: all except those that have succeeded, have no finalizer and are not being
@@ -376,7 +344,7 @@ impl Snapshot {
         &mut self.index.budgets
     }
 
-    fn objects_of(&self, kind: Kind) -> &ObjectMap<Object> {
+    pub(super) fn objects_of(&self, kind: Kind) -> &ObjectMap<Object> {
         &self.objects[kind as usize - 1]
     }
 
@@ -456,6 +424,8 @@ impl Snapshot {
             self.update_budget(key, new);
         } else if key.kind == Kind::Service {
             self.update_service(key, old, new);
+        } else if key.kind == Kind::CustomResourceDefinition {
+            self.index.definitions.update(old, new, self.version);
         }
     }
 

@@ -8,7 +8,7 @@ use bosun_proto::{Kind, Object};
 
 use super::history::Change;
 use crate::kinds::job::{self, Indexes, OVER_QUOTA, gang};
-use crate::kinds::{self, daemon_set, replica_set, resource_quota, stateful_set};
+use crate::kinds::{self, daemon_set, replica_set, replication_controller, resource_quota, stateful_set};
 
 /// The pods that an owner wants. The default stands for an owner that wants none, and for any other object.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -29,6 +29,8 @@ pub(super) struct QuotaClass {
     has_deadline: bool,
     names_other_namespaces: bool,
     resources: BTreeSet<String>,
+    /// Its overhead may name further resources.
+    runtime_class: Option<String>,
 }
 
 impl WantedPods {
@@ -39,6 +41,9 @@ impl WantedPods {
         let (count, replaces_first) = match object {
             Object::Job(found) => (of_job(found), gang::is_gang(job::spec(found))),
             Object::ReplicaSet(set) => (replica_set::spec(set).replicas.unwrap_or(1), true),
+            Object::ReplicationController(set) => {
+                (replication_controller::spec(set).replicas.unwrap_or(1), true)
+            }
             Object::StatefulSet(set) => (stateful_set::spec(set).replicas.unwrap_or(1), true),
             Object::DaemonSet(set) => (daemon_set::status(set).desired_number_scheduled, false),
             _ => (0, false),
@@ -101,6 +106,10 @@ fn is_over_quota(object: &Object) -> bool {
             .conditions
             .iter()
             .any(|it| it.r#type == OVER_QUOTA),
+        Object::ReplicationController(set) => replication_controller::status(set)
+            .conditions
+            .iter()
+            .any(|it| it.r#type == OVER_QUOTA),
         Object::StatefulSet(set) => stateful_set::status(set)
             .conditions
             .iter()
@@ -129,5 +138,6 @@ fn quota_class(object: &Object) -> Option<Arc<QuotaClass>> {
             .filter(|(_, amount)| amount.milli() > 0)
             .map(|(name, _)| name.clone())
             .collect(),
+        runtime_class: spec.runtime_class_name.clone(),
     }))
 }

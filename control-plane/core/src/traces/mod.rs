@@ -192,6 +192,7 @@ fn owner_attribute(owner: &OwnerReference) -> Option<(&'static str, Attribute)> 
         "Deployment" => "k8s.deployment.name",
         "Job" => "k8s.job.name",
         "ReplicaSet" => "k8s.replicaset.name",
+        "ReplicationController" => "k8s.replicationcontroller.name",
         "StatefulSet" => "k8s.statefulset.name",
         _ => return None,
     };

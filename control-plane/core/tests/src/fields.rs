@@ -23,6 +23,13 @@ const OWNERS: &[&str] = &["metadata.ownerReferences"];
 
 const RIGHTS: &[Rights] = &[
     Rights {
+        component: "webhook-backend-controller",
+        creates: &[Kind::ConfigMap],
+        removes: Some(&[Kind::ConfigMap]),
+        changes: &[(Some(Kind::ConfigMap), &["data"])],
+        counts: false,
+    },
+    Rights {
         component: "job-controller",
         creates: &[Kind::Pod],
         removes: Some(&[Kind::Pod]),
@@ -80,6 +87,32 @@ const RIGHTS: &[Rights] = &[
             (Some(Kind::ReplicaSet), &["status"]),
             (Some(Kind::Pod), ENDING),
             (Some(Kind::Pod), OWNERS),
+        ],
+        counts: false,
+    },
+    Rights {
+        component: "replication-controller",
+        creates: &[Kind::Pod],
+        removes: Some(&[Kind::Pod]),
+        changes: &[
+            (Some(Kind::ReplicationController), &["status"]),
+            (Some(Kind::Pod), ENDING),
+            (Some(Kind::Pod), OWNERS),
+        ],
+        counts: false,
+    },
+    Rights {
+        component: "horizontal-pod-autoscaler",
+        creates: &[],
+        removes: Some(&[]),
+        changes: &[
+            (Some(Kind::HorizontalPodAutoscaler), &["status"]),
+            (
+                None,
+                &["spec.replicas", "metadata.generation", "metadata.managedFields"],
+            ),
+            // Its definition says where the replicas are.
+            (Some(Kind::CustomObject), &["spec"]),
         ],
         counts: false,
     },

@@ -1,12 +1,14 @@
 //! A control plane in one value: the state machine, and a clock that only the test moves. Users, agents and the
 //! leader are in the files beside this one.
 
+use std::sync::Arc;
+
 use bosun_controllers::queue::WorkQueue;
 use bosun_core::cron::TimeZones;
 use bosun_core::plan::Note;
 use bosun_core::stamp::Stamp;
 use bosun_core::state::{
-    Command, ENTRY_FORMAT, Machine, Outcome, Rejection, Snapshot, Write, encode_snapshot,
+    Command, ENTRY_FORMAT, Machine, Measurements, Outcome, Rejection, Snapshot, Write, encode_snapshot,
 };
 use bosun_proto::core_v1::Namespace;
 use bosun_proto::meta_v1::ObjectMeta;
@@ -24,6 +26,8 @@ const START_SECONDS: i64 = 1_767_225_600;
 pub(crate) struct Fixture {
     machine: Machine,
     time_zones: TimeZones,
+    /// What the agents have measured.
+    pub(crate) measurements: Arc<Measurements>,
     pub(crate) now: Time,
     entropy: u64,
     pub(crate) queue: WorkQueue,
@@ -47,6 +51,7 @@ impl Fixture {
         let mut fixture = Self {
             machine: Machine::default(),
             time_zones: TimeZones::default(),
+            measurements: Arc::default(),
             now: Time::from_seconds(START_SECONDS),
             entropy: seed,
             queue: WorkQueue::default(),
@@ -84,7 +89,10 @@ impl Fixture {
 
     /// The current state.
     pub(crate) fn snapshot(&self) -> Snapshot {
-        self.machine.snapshot().with_time_zones(self.time_zones.clone())
+        self.machine
+            .snapshot()
+            .with_time_zones(self.time_zones.clone())
+            .with_measurements(self.measurements.clone())
     }
 
     /// Goes on as a server that has read the state from its disk.

@@ -25,11 +25,15 @@ use futures::future::{BoxFuture, join_all};
 use futures::stream::FuturesUnordered;
 
 use super::execute_plan::{PlanError, PlanResult, complete, execute};
+use super::measurements::RecentMeasurements;
 use super::pace::Pace;
+use super::plan_reviews::{Decided, PlanReviews, ReviewedPlan};
 use super::routine_events::RoutineEvents;
+use crate::nodes::heartbeats::Sessions;
 use crate::replica::Replica;
+use crate::reviews::Transport;
 
-/// Plans of controllers that may be in progress at once.
+/// Plans of controllers that may be in progress at once, besides those under review.
 const PLANS_IN_FLIGHT_MAX: usize = 256;
 /// Keys that the scheduler gets at once.
 const PODS_PER_BATCH_MAX: usize = 1_000;
@@ -52,18 +56,27 @@ static BY_TIME_OF_DAY: [&dyn Controller; 4] = [
 /// Runs until the caller drops it. Returns only when the server stops. A new cluster begins with these invitations.
 pub(super) async fn run(
     replica: &Replica,
+    sessions: &Sessions,
     host: &Host,
     routine_events: &RoutineEvents,
+    webhooks: &Transport,
     invitations: &[Invitation],
 ) {
     bootstrap(replica, host, invitations).await;
     let mut snapshots = replica.subscribe();
-    let mut driver = Driver::new(replica.clone(), host.clone(), routine_events.clone());
+    let mut driver = Driver::new(
+        replica.clone(),
+        host.clone(),
+        routine_events.clone(),
+        webhooks.clone(),
+    );
+    let mut measurements = RecentMeasurements::new(sessions.clone());
     let mut pace = Pace::default();
     loop {
         let begin = host.clock.instant();
         let snapshot = snapshots.borrow_and_update().clone();
         driver.check_wall_clock();
+        let snapshot = measurements.attach(snapshot, begin, driver.checked);
         driver.observe(&snapshot);
         let keys_are_left = driver.control(&snapshot);
         driver.schedule(&snapshot);
@@ -71,7 +84,7 @@ pub(super) async fn run(
         drop(snapshot);
         let rest = pace.rest_after(begin, host.clock.instant());
         // If there is no room for their plans, the other keys have to wait anyway.
-        let goes_on = keys_are_left && driver.in_flight.len() < PLANS_IN_FLIGHT_MAX;
+        let goes_on = (keys_are_left || driver.reviews.can_wake()) && driver.room() > 0;
         if !goes_on && driver.rest(rest).await {
             continue;
         }
@@ -127,6 +140,7 @@ async fn bootstrap(replica: &Replica, host: &Host, invitations: &[Invitation]) {
 
 /// The result for one key of a controller, or for one batch of the scheduler.
 enum FinishedWork {
+    Reviewed(ReviewedPlan),
     Controlled {
         item: Item,
         requeue_at: Option<Time>,
@@ -152,12 +166,14 @@ struct Driver {
     /// Keys were left out because the time of day was not known.
     waits_for_time: bool,
     in_flight: FuturesUnordered<BoxFuture<'static, FinishedWork>>,
+    reviews: PlanReviews,
     scheduling: bool,
 }
 
 impl Driver {
-    fn new(replica: Replica, host: Host, routine_events: RoutineEvents) -> Self {
+    fn new(replica: Replica, host: Host, routine_events: RoutineEvents, webhooks: Transport) -> Self {
         Self {
+            reviews: PlanReviews::new(webhooks, host.clone()),
             checked: replica.now(),
             waits_for_time: false,
             replica,
@@ -199,6 +215,7 @@ impl Driver {
             return;
         };
         for change in changes {
+            self.reviews.observe(change, snapshot, &mut self.queue);
             for key in bosun_scheduler::touched_by(change, snapshot) {
                 self.to_schedule.enqueue(0, key);
             }
@@ -213,7 +230,8 @@ impl Driver {
     /// Returns true if it has taken as many keys as it may, so that others may be left.
     fn control(&mut self, snapshot: &Snapshot) -> bool {
         let (now, verdict) = self.replica.raft().clocks().now();
-        let room = PLANS_IN_FLIGHT_MAX.saturating_sub(self.in_flight.len());
+        let room = self.room();
+        self.reviews.wake(&mut self.queue);
         let items = self.queue.take(now, snapshot.version(), room);
         let keys_are_left = items.len() == room;
         for item in items {
@@ -227,23 +245,35 @@ impl Driver {
                 self.queue.settled(&item, None);
                 continue;
             }
-            let plan = controller.decide(snapshot, &item.key, now);
-            let requeue_at = plan.requeue_at;
-            if plan.is_empty() {
-                self.queue.settled(&item, requeue_at);
-                continue;
+            match self.reviews.decide(snapshot, &item, now) {
+                Decided::Ready(plan) => self.propose(item, plan),
+                Decided::InReview(review) => self
+                    .in_flight
+                    .push(Box::pin(async { FinishedWork::Reviewed(review.await) })),
             }
-            let (replica, host) = (self.replica.clone(), self.host.clone());
-            let routine_events = self.routine_events.clone();
-            self.in_flight.push(Box::pin(async move {
-                FinishedWork::Controlled {
-                    item,
-                    requeue_at,
-                    end: execute(&replica, &host, &routine_events, controller.name(), plan).await,
-                }
-            }));
         }
         keys_are_left
+    }
+
+    /// How many more plans may be in progress.
+    fn room(&self) -> usize {
+        (PLANS_IN_FLIGHT_MAX + self.reviews.running()).saturating_sub(self.in_flight.len())
+    }
+
+    fn propose(&mut self, item: Item, plan: Plan) {
+        let requeue_at = plan.requeue_at;
+        if plan.is_empty() {
+            return self.queue.settled(&item, requeue_at);
+        }
+        let (replica, host) = (self.replica.clone(), self.host.clone());
+        let (routine_events, name) = (self.routine_events.clone(), CONTROLLERS[item.controller].name());
+        self.in_flight.push(Box::pin(async move {
+            FinishedWork::Controlled {
+                item,
+                requeue_at,
+                end: execute(&replica, &host, &routine_events, name, plan).await,
+            }
+        }));
     }
 
     /// Only one batch runs at a time, so that each sees where the previous one has placed its pods.
@@ -301,6 +331,10 @@ impl Driver {
     fn finish(&mut self, finished: FinishedWork) {
         let now = self.replica.now();
         match finished {
+            FinishedWork::Reviewed(reviewed) => {
+                let (item, plan) = self.reviews.finish(reviewed, now);
+                self.propose(item, plan);
+            }
             FinishedWork::Controlled {
                 item,
                 requeue_at,
@@ -420,9 +454,11 @@ mod tests {
         let begin = tokio::time::Instant::now();
         let (routine_events, _recording) = RoutineEvents::new(&replica);
         let mut snapshots = replica.subscribe();
+        let sessions = Sessions::default();
+        let webhooks = Transport::new(&replica, &host, Box::new(|_, _| unreachable!()), None);
         let deletion = snapshots.wait_for(|snapshot| snapshot.find::<Invitation>("", "old").is_none());
         tokio::select! {
-            () = run(&replica, &host, &routine_events, &[]) => panic!("the driver has ended"),
+            () = run(&replica, &sessions, &host, &routine_events, &webhooks, &[]) => panic!("the driver has ended"),
             deleted = deletion => assert!(deleted.is_ok()),
         }
         assert!(begin.elapsed() < SLEEP_MAX, "{:?}", begin.elapsed());

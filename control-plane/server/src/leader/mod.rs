@@ -4,8 +4,11 @@
 mod default_objects;
 mod driver;
 mod execute_plan;
+mod measurements;
 mod network;
 mod pace;
+mod plan_reviews;
+mod review_plan;
 mod routine_events;
 mod wrong_clock;
 
@@ -21,6 +24,7 @@ use tokio_util::sync::CancellationToken;
 use crate::nodes::heartbeats::{NodeMonitor, Sessions, TimeoutSettings};
 use crate::notifications::{self, WebhookClient};
 use crate::replica::Replica;
+use crate::reviews::Transport;
 use routine_events::RoutineEvents;
 
 /// What the leader stores of its keyring. Empty if it has none.
@@ -41,7 +45,7 @@ pub(crate) async fn run(
     host: Host,
     (settings, ranges): (TimeoutSettings, RangeSettings),
     from_keyring: FromKeyring,
-    webhooks: Option<Arc<dyn WebhookClient>>,
+    (webhooks, reviews): (Option<Arc<dyn WebhookClient>>, Transport),
     stop: CancellationToken,
 ) {
     let mut leadership = replica.leadership();
@@ -73,7 +77,7 @@ pub(crate) async fn run(
             () = stop.cancelled() => return,
             _ = leadership.wait_for(|leadership| !leadership.elected || leadership.term != term) => {}
             () = NodeMonitor::new(&replica, &sessions, &*host.clock, &execute_for_nodes).run(&settings) => {}
-            () = driver::run(&replica, &host, &routine_events, &from_keyring.invitations) => {}
+            () = driver::run(&replica, &sessions, &host, &routine_events, &reviews, &from_keyring.invitations) => {}
             () = recording => {}
             () = wrong_clock::hand_over(&replica) => {}
             () = default_objects::run(&replica, &host, from_keyring.authority_certificate.as_deref()) => {}

@@ -105,6 +105,7 @@ impl Seen {
             _ if self.owner().is_some() || self.until.is_some() => None,
             Object::Deployment(set) => set.spec.as_ref()?.replicas,
             Object::ReplicaSet(set) => set.spec.as_ref()?.replicas,
+            Object::ReplicationController(set) => set.spec.as_ref()?.replicas,
             Object::StatefulSet(set) => set.spec.as_ref()?.replicas,
             Object::DaemonSet(set) => Some(
                 set.status

@@ -46,12 +46,13 @@ const REPEATS_MAX: usize = 4;
 /// How long a request may be repeated: longer than any fault.
 const RETRY_MAX: Duration = Duration::from_mins(2);
 /// The kinds that the verdict needs.
-const KINDS: [Kind; 10] = [
+const KINDS: [Kind; 11] = [
     Kind::Node,
     Kind::Pod,
     Kind::Job,
     Kind::CronJob,
     Kind::ReplicaSet,
+    Kind::ReplicationController,
     Kind::Deployment,
     Kind::StatefulSet,
     Kind::DaemonSet,

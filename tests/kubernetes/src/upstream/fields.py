@@ -16,13 +16,18 @@ HEAD = """\
 # are named without "k8s.io.". Numbers in lists are never packed.
 """
 PACKAGES = Path(__file__).parents[4] / "proto/proto/k8s/io"
+# Where k8s-pb has the packages that Kubernetes keeps outside of k8s.io/api. They are listed under our names.
+ELSEWHERE = {
+    "api/apiextensions/v1": "apiextensions_apiserver/pkg/apis/apiextensions/v1",
+    "api/apiregistration/v1": "kube_aggregator/pkg/apis/apiregistration/v1",
+}
 
 
 def full_name(rust_path, package):
     """The message that a path means in a package: `super::v2::Pod` in [api, core, v1] is api.core.v2.Pod."""
     parts = rust_path.split("::")
     levels_up = parts.count("super")
-    return ".".join(package[: len(package) - levels_up] + parts[levels_up:])
+    return ".".join(package[: max(0, len(package) - levels_up)] + parts[levels_up:])
 
 
 def type_name(attribute, rust_type, package):
@@ -50,7 +55,7 @@ def messages(source, package):
 def main(crate):
     found = []
     for folder in {file.parent.relative_to(PACKAGES) for file in PACKAGES.rglob("*.proto")}:
-        source = Path(crate, "src", folder, "mod.rs")
+        source = Path(crate, "src", ELSEWHERE.get(str(folder), folder), "mod.rs")
         # A package that is newer than k8s-pb has no source there.
         if source.exists():
             found.extend(messages(source.read_text(), list(folder.parts)))

@@ -126,7 +126,12 @@ impl<'de> Deserializer<'de> for Full<'_> {
                 outermost: self.outermost.or(claim),
                 ..self
             },
-            keys: fields,
+            // Schemas contain schemas without end.
+            keys: if name == "JSONSchemaProps" {
+                &["type"]
+            } else {
+                fields
+            },
             value_of: "",
         })
     }

@@ -7,6 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bosun_proto::{FILE_DESCRIPTOR_SET, Kind, Object, events_v1};
 use k8s_openapi::api::batch::v1 as open_batch;
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions;
+use k8s_openapi::kube_aggregator::pkg::apis::apiregistration;
 use prost::Message;
 use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::{DescriptorProto, FieldDescriptorProto, FileDescriptorSet, MessageOptions};
@@ -22,7 +24,14 @@ type Field = (&'static str, &'static str, i32);
 /// Fields of Kubernetes 1.36 and 1.37, which k8s-openapi has and fields.txt (1.35) does not. The numbers are upstream's: its
 /// files generated.proto of core/v1 and batch/v1 soon after the release of 1.37.0 (kubernetes at 121460de and fde22c3f), and
 /// that of scheduling/v1alpha3 of the same time. A field must leave this list when fields.txt has it.
-const NEWER: [Field; 60] = [
+const NEWER: [Field; 62] = [
+    // The next free number. No generated.proto with this field has been compared yet.
+    (
+        "autoscaling.v2.HorizontalPodAutoscalerCondition",
+        "observedGeneration",
+        6,
+    ),
+    ("storage.v1.CSIDriverSpec", "preventPodSchedulingIfMissing", 11),
     ("core.v1.ClusterTrustBundleProjection", "user", 6),
     ("core.v1.ConfigMapVolumeSource", "defaultUser", 5),
     ("core.v1.DownwardAPIVolumeFile", "user", 5),
@@ -106,7 +115,16 @@ const NEWER: [Field; 60] = [
 ];
 
 /// Fields that Bosun has added to messages of Kubernetes.
-const ONLY_OURS: [Field; 9] = [
+const ONLY_OURS: [Field; 14] = [
+    ("apiextensions.v1.JSONSchemaProps", "json", 100),
+    ("autoscaling.v2.HorizontalPodAutoscalerStatus", "changes", 1001),
+    (
+        "autoscaling.v2.HorizontalPodAutoscalerStatus",
+        "recommendations",
+        1000,
+    ),
+    ("autoscaling.v2.TimedReplicas", "replicas", 2),
+    ("autoscaling.v2.TimedReplicas", "time", 1),
     ("batch.v1.CronJobStatus", "nextScheduleTime", 1000),
     ("batch.v1.JobNodeLoss", "node", 1),
     ("batch.v1.JobNodeLoss", "pods", 3),
@@ -119,8 +137,9 @@ const ONLY_OURS: [Field; 9] = [
 ];
 
 /// Packages that Kubernetes does not have.
-const OUR_PACKAGES: [&str; 4] = [
+const OUR_PACKAGES: [&str; 5] = [
     "k8s.io.api.access.",
+    "k8s.io.api.custom.",
     "k8s.io.api.images.",
     "k8s.io.api.notifications.",
     "k8s.io.api.records.",
@@ -225,6 +244,8 @@ fn every_field_has_upstreams_number_and_type() {
     remove(&mut ours, &ONLY_OURS);
     remove(&mut upstream, &REMOVED);
     remove(&mut upstream, &LEFT_OUT);
+    // A schema is kept as JSON. proto/src/scalars/json_schema/ reads the binary form of Kubernetes.
+    upstream.remove("api.apiextensions.v1.jsonschemaprops");
     let mut differences = Vec::new();
     for (message, fields) in &ours {
         let expected = upstream.remove(message).unwrap_or_default();
@@ -257,12 +278,25 @@ where
     assert_eq!(again, object, "{kind}: every value comes back from its bytes");
 }
 
-/// Compares a kind with upstream's. Upstream does not have the kinds of the packages `access`, `images` and `notifications`, which are
-/// Bosun's own.
+/// Compares a kind with upstream's. Upstream does not have the kinds of the packages `access`, `custom`, `images` and `notifications`,
+/// which are Bosun's own.
 macro_rules! check_upstream {
     (access $version:ident $kind:ident) => {};
     (images $version:ident $kind:ident) => {};
     (notifications $version:ident $kind:ident) => {};
+    (custom $version:ident $kind:ident) => {};
+    (apiextensions v1 $kind:ident) => {
+        check_kind::<apiextensions::v1::$kind>(Kind::$kind)
+    };
+    (apiregistration v1 ApiService) => {
+        check_kind::<apiregistration::v1::APIService>(Kind::ApiService)
+    };
+    (storage v1 CsiDriver) => {
+        check_kind::<k8s_openapi::api::storage::v1::CSIDriver>(Kind::CsiDriver)
+    };
+    (storage v1 CsiStorageCapacity) => {
+        check_kind::<k8s_openapi::api::storage::v1::CSIStorageCapacity>(Kind::CsiStorageCapacity)
+    };
     ($group:ident $version:ident $kind:ident) => {
         check_kind::<k8s_openapi::api::$group::$version::$kind>(Kind::$kind)
     };

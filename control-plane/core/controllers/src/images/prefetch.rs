@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bosun_core::kinds::image_copies::with_copies;
 use bosun_core::kinds::image_prefetch::{self, WORKLOADS};
-use bosun_core::kinds::{job, pod, replica_set, stateful_set};
+use bosun_core::kinds::{job, pod, replica_set, replication_controller, stateful_set};
 use bosun_core::plan::Plan;
 use bosun_core::state::{Change, Snapshot, Write};
 use bosun_proto::batch_v1::Job;
@@ -121,7 +121,9 @@ fn touched_by_pod(change: &Change, snapshot: &Snapshot) -> Option<Key> {
     let is_news = match image_prefetch::workload_of(&key)?.kind {
         // New pods prefer the chosen nodes. Choosing others each time would cost a large Job writes and pulls for each pod.
         Kind::Job => job_runs_alone(snapshot, pod),
-        Kind::ReplicaSet => copy_on(stored, &pod::spec(pod).node_name).is_some(),
+        Kind::ReplicaSet | Kind::ReplicationController => {
+            copy_on(stored, &pod::spec(pod).node_name).is_some()
+        }
         // Its images can change.
         _ => true,
     };
@@ -207,6 +209,7 @@ fn runs_from_images(pod: &Pod) -> bool {
 /// Whether the workload would replace a pod.
 fn wants_pods(workload: &Object) -> bool {
     let is_active = match workload {
+        Object::ReplicationController(set) => replication_controller::spec(set).replicas != Some(0),
         Object::ReplicaSet(set) => replica_set::spec(set).replicas != Some(0),
         Object::StatefulSet(set) => stateful_set::spec(set).replicas != Some(0),
         Object::Job(job) => job::outcome_of(job).is_none() && job::spec(job).suspend != Some(true),

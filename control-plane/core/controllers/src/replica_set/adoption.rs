@@ -3,20 +3,15 @@
 
 use std::sync::Arc;
 
-use bosun_core::kinds::{self, pod, replica_set};
+use bosun_core::kinds::{self, pod};
 use bosun_core::plan::Plan;
 use bosun_core::state::Snapshot;
 use bosun_proto::Resource;
-use bosun_proto::apps_v1::ReplicaSet;
 use bosun_proto::core_v1::Pod;
 use bosun_proto::selector::LabelSelector;
 
+use super::ReplicaOwner;
 use crate::ownership;
-
-/// The selector of the ReplicaSet, see [`ownership::selector`].
-pub(super) fn selector(set: &ReplicaSet) -> Option<LabelSelector> {
-    ownership::selector(replica_set::spec(set).selector.as_ref())
-}
 
 /// True when the labels of the pod match.
 pub(super) fn matches(selector: Option<&LabelSelector>, pod: &Pod) -> bool {
@@ -24,29 +19,29 @@ pub(super) fn matches(selector: Option<&LabelSelector>, pod: &Pod) -> bool {
 }
 
 /// The ReplicaSet that has to adopt this pod. `None` when the pod has a controller, is being deleted or has finished.
-pub(super) fn adopter<'a>(snapshot: &'a Snapshot, pod: &Pod) -> Option<&'a Arc<ReplicaSet>> {
+pub(super) fn adopter<'a, O: ReplicaOwner>(snapshot: &'a Snapshot, pod: &Pod) -> Option<&'a Arc<O>> {
     if !is_orphan(pod) {
         return None;
     }
-    ownership::adopter(snapshot, pod.metadata(), selector)
+    ownership::adopter(snapshot, pod.metadata(), O::selector)
 }
 
 /// The plan that adopts a pod.
-pub(super) fn adopt_orphan(snapshot: &Snapshot, pod: &Arc<Pod>) -> Plan {
-    let Some(set) = adopter(snapshot, pod) else {
+pub(super) fn adopt_orphan<O: ReplicaOwner>(snapshot: &Snapshot, pod: &Arc<Pod>) -> Plan {
+    let Some(set) = adopter::<O>(snapshot, pod) else {
         return Plan::default();
     };
     ownership::plan_adoption(snapshot, pod, set)
 }
 
 /// The pods that this ReplicaSet has to adopt.
-pub(super) fn orphans<'a>(snapshot: &'a Snapshot, set: &ReplicaSet) -> Vec<&'a Arc<Pod>> {
+pub(super) fn orphans<'a, O: ReplicaOwner>(snapshot: &'a Snapshot, set: &O) -> Vec<&'a Arc<Pod>> {
     let candidates = snapshot.uncontrolled_pods(&set.metadata().namespace);
-    let (key, selector) = (set.key(), selector(set));
+    let (key, selector) = (set.key(), set.selector());
     candidates
         .filter(|pod| {
             matches(selector.as_ref(), pod)
-                && adopter(snapshot, pod).is_some_and(|adopter| adopter.key() == key)
+                && adopter::<O>(snapshot, pod).is_some_and(|adopter| adopter.key() == key)
         })
         .collect()
 }

@@ -10,12 +10,12 @@ use bosun_core::state::{Snapshot, Write};
 use bosun_proto::apps_v1::{Deployment, ReplicaSet};
 use bosun_proto::core_v1::Pod;
 use bosun_proto::scalars::Time;
-use bosun_proto::{Kind, Object, Resource};
+use bosun_proto::{Kind, Resource};
 use bosun_scheduler::quota_line;
 use prost::Message as _;
 
 use super::status::{self, ReplicaCounts};
-use super::{NAME, adoption, ranking};
+use super::{ReplicaOwner, adoption, ranking};
 use crate::controller::{hold_back, set_over_quota};
 use crate::early_failure::delays_replacement_until;
 use crate::pod_names::{self, NewNames};
@@ -25,8 +25,9 @@ use crate::{ownership, pod_changes, waiting_limit};
 const FINISHED_KEPT_MAX: usize = 10;
 
 /// The plan that brings a ReplicaSet closer to its spec.
-pub fn reconcile(snapshot: &Snapshot, set: &Arc<ReplicaSet>, now: Time) -> Plan {
-    let mut decision = ReplicaSetDecision::begin(snapshot, set, now);
+pub fn reconcile<O: ReplicaOwner>(snapshot: &Snapshot, owner: &Arc<O>, now: Time) -> Plan {
+    let set = owner.as_set();
+    let mut decision = ReplicaSetDecision::begin(snapshot, owner, &set, now);
     if ownership::is_in_charge(snapshot, set.metadata()) {
         decision.release();
         decision.balance();
@@ -45,9 +46,11 @@ fn keeps_place(snapshot: &Snapshot, set: &ReplicaSet, pod: &Pod) -> bool {
     pod::is_ending_unconfirmed(pod) || (recreates && !pod::claims_named_by(pod).is_empty())
 }
 
-struct ReplicaSetDecision<'a> {
+struct ReplicaSetDecision<'a, O> {
     snapshot: &'a Snapshot,
-    set: &'a Arc<ReplicaSet>,
+    owner: &'a Arc<O>,
+    /// The owner as a ReplicaSet, for its spec and status.
+    set: &'a ReplicaSet,
     now: Time,
     counts: ReplicaCounts<'a>,
     finished: Vec<&'a Arc<Pod>>,
@@ -64,8 +67,8 @@ struct ReplicaSetDecision<'a> {
     plan: Plan,
 }
 
-impl<'a> ReplicaSetDecision<'a> {
-    fn begin(snapshot: &'a Snapshot, set: &'a Arc<ReplicaSet>, now: Time) -> Self {
+impl<'a, O: ReplicaOwner> ReplicaSetDecision<'a, O> {
+    fn begin(snapshot: &'a Snapshot, owner: &'a Arc<O>, set: &'a ReplicaSet, now: Time) -> Self {
         let mut counts = ReplicaCounts {
             active: Vec::new(),
             created: 0,
@@ -74,7 +77,7 @@ impl<'a> ReplicaSetDecision<'a> {
         };
         let (mut finished, mut evicted, mut unmatched) = (Vec::new(), Vec::new(), Vec::new());
         let mut unconfirmed = 0;
-        let selector = adoption::selector(set);
+        let selector = owner.selector();
         for pod in snapshot.controlled_by::<Pod>(&set.metadata().uid) {
             if !adoption::matches(selector.as_ref(), pod) {
                 unmatched.push(pod);
@@ -91,6 +94,7 @@ impl<'a> ReplicaSetDecision<'a> {
         }
         Self {
             snapshot,
+            owner,
             set,
             now,
             counts,
@@ -107,7 +111,7 @@ impl<'a> ReplicaSetDecision<'a> {
 
     fn release(&mut self) {
         let unmatched = self.unmatched.iter().take(self.plan.room());
-        let writes = unmatched.map(|pod| ownership::release_of(pod, self.set));
+        let writes = unmatched.map(|pod| ownership::release_of(pod, self.owner));
         self.plan.writes.extend(writes);
     }
 
@@ -132,11 +136,11 @@ impl<'a> ReplicaSetDecision<'a> {
     }
 
     fn adopt(&mut self) {
-        for pod in adoption::orphans(self.snapshot, self.set)
+        for pod in adoption::orphans(self.snapshot, self.owner.as_ref())
             .into_iter()
             .take(self.plan.room())
         {
-            self.plan.writes.push(ownership::adoption_of(pod, self.set));
+            self.plan.writes.push(ownership::adoption_of(pod, self.owner));
             self.counts.active.push(pod);
         }
     }
@@ -146,18 +150,18 @@ impl<'a> ReplicaSetDecision<'a> {
             return;
         };
         let metadata = self.set.metadata();
-        let template = match pod_changes::admit_template(self.snapshot, self.set.as_ref(), template) {
+        let template = match pod_changes::admit_template(self.snapshot, self.owner.as_ref(), template) {
             Ok(template) => template,
             Err(reason) => {
                 self.plan
-                    .warn(&self.set.key(), &metadata.uid, "FailedCreate", reason.as_str());
+                    .warn(&self.owner.key(), &metadata.uid, "FailedCreate", reason.as_str());
                 self.counts.obstacle = Some(reason);
                 return self.plan.requeue_at(self.now.plus_seconds(REFUSED_SECONDS));
             }
         };
         let room = waiting_limit::room(self.snapshot, metadata, template.encoded_len());
         if room == 0 && missing > 0 {
-            waiting_limit::tell(&mut self.plan, self.snapshot, self.set.as_ref(), NAME);
+            waiting_limit::tell(&mut self.plan, self.snapshot, self.owner.as_ref(), O::CONTROLLER);
             self.counts.obstacle = Some(waiting_limit::MESSAGE.to_owned());
         }
         let grant = quota_line::grant(self.snapshot, metadata, &template, missing.min(room), self.now);
@@ -171,8 +175,8 @@ impl<'a> ReplicaSetDecision<'a> {
             hold_back(
                 &mut self.plan,
                 self.snapshot,
-                &self.set.clone().into(),
-                NAME,
+                &self.owner.to_object(),
+                O::CONTROLLER,
                 why,
                 self.now,
             );
@@ -255,12 +259,12 @@ impl<'a> ReplicaSetDecision<'a> {
 
     /// Adds the status. The plan fails if the ReplicaSet is no longer at the version it was decided on.
     fn finish(mut self) -> Plan {
-        pod_names::note_changes(&mut self.plan, self.set, &self.created, &self.deleted);
-        let mut counted = self.set.as_ref().clone();
+        pod_names::note_changes(&mut self.plan, self.owner, &self.created, &self.deleted);
+        let mut counted = self.owner.as_ref().clone();
         let mut status = status::of(self.set, &self.counts, self.now, &mut self.plan);
         set_over_quota!(status, ReplicaSetCondition, self.over_quota, self.now);
-        counted.status = Some(status);
-        let set = Object::from(self.set.clone());
+        counted.set_status(status);
+        let set = self.owner.to_object();
         self.plan.conclude(self.snapshot, &set, counted.into());
         self.plan
     }

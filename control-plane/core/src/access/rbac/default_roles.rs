@@ -33,14 +33,16 @@ const READ_AND_WRITE: &[&str] = &[
 /// A rule for resources: verbs, API group, and resources.
 type Row = (&'static [&'static str], &'static str, &'static str);
 
-/// What `view` allows: to read what is in a namespace, except for Secrets, roles and bindings. It includes kinds of Kubernetes that
-/// Bosun does not have, so that programs find that there are no objects. Unlike in Kubernetes, somebody who may view all namespaces
+/// What `view` allows: to read what is in a namespace, except for Secrets, roles and bindings.
+/// Unlike in Kubernetes, somebody who may view all namespaces
 /// also sees the nodes, where the pods run.
 const VIEW: &[Row] = &[
     (READ, "", "configmaps endpoints events limitranges nodes"),
     (READ, "", "namespaces namespaces/status"),
     (READ, "", "persistentvolumeclaims persistentvolumeclaims/status"),
     (READ, "", "pods pods/log pods/status replicationcontrollers"),
+    (READ, "", "replicationcontrollers/scale"),
+    (READ, "", "replicationcontrollers/status"),
     (READ, "", "resourcequotas serviceaccounts services"),
     (READ, "", "resourcequotas/status services/status"),
     (READ, "apps", "controllerrevisions"),
@@ -53,6 +55,7 @@ const VIEW: &[Row] = &[
         "statefulsets statefulsets/scale statefulsets/status",
     ),
     (READ, "autoscaling", "horizontalpodautoscalers"),
+    (READ, "autoscaling", "horizontalpodautoscalers/status"),
     (READ, "batch", "cronjobs cronjobs/status jobs jobs/status"),
     (READ, "bosun.dev", "imageprefetches imageprefetches/status"),
     (READ, "bosun.dev", "loadedimages loadedimages/status"),
@@ -70,9 +73,11 @@ const VIEW: &[Row] = &[
 /// rights of all ServiceAccounts there, because pods can run under them.
 const EDIT: &[Row] = &[
     (READ_AND_WRITE, "", "pods/attach pods/exec pods/portforward"),
+    (READ_AND_WRITE, "", "pods/proxy services/proxy"),
     (READ_AND_WRITE, "", "secrets"),
     (WRITE, "", "configmaps events persistentvolumeclaims pods"),
     (WRITE, "", "replicationcontrollers serviceaccounts services"),
+    (WRITE, "", "replicationcontrollers/scale"),
     (CREATE, "", "pods/eviction serviceaccounts/token"),
     (&["impersonate"], "", "serviceaccounts"),
     (WRITE, "apps", "daemonsets"),

@@ -5,11 +5,14 @@ mod strategic;
 mod string_data;
 mod tolerated;
 
-use bosun_proto::{Key, Object, request_size, schema};
+use bosun_proto::{Key, Kind, Object, request_size, schema};
 use serde_json::Value;
 
+use super::custom;
 use crate::field_error::FieldError;
+use crate::kinds::horizontal_pod_autoscaler::version_1;
 use crate::refusal::Refusal;
+use crate::state::Snapshot;
 use crate::unknown_fields::UnknownFields;
 
 /// The patch formats.
@@ -35,6 +38,8 @@ pub struct Patch<'a> {
     pub unknown_fields: UnknownFields,
     /// Whether a patch for another uid is invalid, as controllers of Kubernetes expect. Otherwise it is a conflict.
     pub other_uid_is_invalid: bool,
+    /// Whether it is written for a HorizontalPodAutoscaler of autoscaling/v1.
+    pub is_for_older_autoscaler: bool,
 }
 
 impl<'a> Patch<'a> {
@@ -45,13 +50,30 @@ impl<'a> Patch<'a> {
             document,
             unknown_fields: UnknownFields::Refuse,
             other_uid_is_invalid: false,
+            is_for_older_autoscaler: false,
         }
     }
+}
+
+/// [`patched`], which also finds the fields that the schema of a custom object lacks.
+pub fn patched_in(
+    snapshot: &Snapshot,
+    stored: &Object,
+    patch: &Patch<'_>,
+) -> Result<(Object, Vec<String>), Refusal> {
+    let (object, mut warnings) = patched(stored, patch)?;
+    let unknown = custom::unknown_fields(snapshot, &object);
+    let of_unknown = patch.unknown_fields.warnings_or_error(&unknown);
+    warnings.extend(of_unknown.map_err(|problem| invalid_patch(&stored.key(), problem))?);
+    Ok((object, warnings))
 }
 
 /// The stored object with a patch applied, to be admitted as an update, and warnings.
 pub fn patched(stored: &Object, patch: &Patch<'_>) -> Result<(Object, Vec<String>), Refusal> {
     let mut document = stored.to_json();
+    if patch.is_for_older_autoscaler {
+        document = version_1::shown(document);
+    }
     let mut warnings = Vec::new();
     match patch.patch_type {
         PatchType::Merge => {
@@ -64,6 +86,10 @@ pub fn patched(stored: &Object, patch: &Patch<'_>) -> Result<(Object, Vec<String
         }
         PatchType::Json => {
             apply_operations(&mut document, patch.document, &stored.key())?;
+        }
+        PatchType::Strategic if stored.kind() == Kind::CustomObject => {
+            let message = "a custom object takes no strategic merge patch: use a merge patch or a JSON patch";
+            return Err(Refusal::BadRequest(message.into()));
         }
         PatchType::Strategic => {
             let Value::Object(patch) = parse(patch.document)? else {
@@ -78,7 +104,10 @@ pub fn patched(stored: &Object, patch: &Patch<'_>) -> Result<(Object, Vec<String
             string_data::remove(&mut document, &removed);
         }
     }
-    let (object, unknown) = Object::from_json(document)
+    if patch.is_for_older_autoscaler {
+        document = version_1::stored(document);
+    }
+    let (object, unknown) = Object::from_json_of(stored.kind(), document)
         .map_err(|error| invalid_patch(&stored.key(), format!("the patched object: {error}")))?;
     let of_unknown = patch.unknown_fields.warnings_or_error(&unknown);
     warnings.extend(of_unknown.map_err(|problem| invalid_patch(&stored.key(), problem))?);
@@ -87,6 +116,10 @@ pub fn patched(stored: &Object, patch: &Patch<'_>) -> Result<(Object, Vec<String
             "a patch cannot change kind, metadata.name or metadata.namespace: create another object instead"
                 .into(),
         ));
+    }
+    if object.api_version() != stored.api_version() {
+        let message = format!("must be {}, the version of the request", stored.api_version());
+        return Err(Refusal::BadField("apiVersion", message));
     }
     let (asked, is) = (&object.metadata().uid, &stored.metadata().uid);
     if patch.other_uid_is_invalid && !asked.is_empty() && asked != is {

@@ -64,6 +64,10 @@ pub(super) fn warnings(object: &Object) -> Vec<String> {
             &mut found,
         ),
     }
+    // Admission sets the overhead of a pod with a RuntimeClass.
+    if matches!(object, Object::Pod(pod) if super::pod::spec(pod).runtime_class_name.is_some()) {
+        found.retain(|(path, _)| path != "spec.overhead");
+    }
     texts(found)
 }
 

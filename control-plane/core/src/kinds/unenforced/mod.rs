@@ -12,6 +12,7 @@ use bosun_proto::core_v1::{
     VolumeProjection,
 };
 use bosun_proto::pod_runtime::{HOST_CLASS, IMAGE_CLASS};
+use bosun_proto::sysctls;
 
 use super::{pod_warnings, tolerated};
 
@@ -44,15 +45,23 @@ const IN_PODS: &[Field<PodSpec>] = &[
         path: "securityContext",
         is_set: |spec| {
             spec.security_context.as_deref().is_some_and(|context| {
-                !context.sysctls.is_empty()
-                    || context.supplemental_groups_policy.as_deref() == Some("Strict")
+                context.supplemental_groups_policy.as_deref() == Some("Strict")
                     || changes_label(
                         context.se_linux_options.as_ref(),
                         context.app_armor_profile.as_ref(),
                     )
             })
         },
-        effect: "is ignored for seLinuxOptions, appArmorProfile, sysctls and supplementalGroupsPolicy",
+        effect: "is ignored for seLinuxOptions, appArmorProfile and supplementalGroupsPolicy",
+    },
+    Field {
+        path: "securityContext.sysctls",
+        is_set: |spec| {
+            sysctls::of(spec)
+                .iter()
+                .any(|sysctl| sysctls::enforced_name(spec, sysctl).is_none())
+        },
+        effect: "has names that are ignored: nodes set only those that the Pod Security level baseline allows, and no net.* with hostNetwork",
     },
     Field {
         path: "hostnameOverride",
@@ -69,20 +78,13 @@ const IN_PODS: &[Field<PodSpec>] = &[
         effect: "is ignored: the hostname of a pod is its short name",
     },
     Field {
-        path: "automountServiceAccountToken",
-        is_set: |spec| {
-            spec.automount_service_account_token == Some(true) && spec.service_account_name.is_empty()
-        },
-        effect: "is ignored without serviceAccountName: pods get the token of the ServiceAccount that they name",
-    },
-    Field {
         path: "runtimeClassName",
         is_set: |spec| {
             spec.runtime_class_name
                 .as_ref()
                 .is_some_and(|name| !["", IMAGE_CLASS, HOST_CLASS].contains(&name.as_str()))
         },
-        effect: "is ignored: the only classes are bosun-image and bosun-host",
+        effect: "is ignored by nodes, which know only bosun-image and bosun-host; a RuntimeClass only adds overhead and scheduling",
     },
     Field {
         path: "shareProcessNamespace",

@@ -1,8 +1,8 @@
 //! Warnings about fields that are not enforced for host processes.
 
-use bosun_proto::Object;
 use bosun_proto::core_v1::{AppArmorProfile, Container, PodSpec, SeccompProfile};
 use bosun_proto::pod_runtime::HOST_CLASS;
+use bosun_proto::{Object, sysctls};
 
 use super::{Field, Warnings, containers};
 use crate::kinds;
@@ -49,6 +49,15 @@ const IN_PODS: &[Field<PodSpec>] = &[
         },
         effect: "needs runAsUser beside it in a host process whose agent runs as root: containers do not start there \
                  without",
+    },
+    Field {
+        path: "securityContext.sysctls",
+        is_set: |spec| {
+            sysctls::of(spec)
+                .iter()
+                .any(|sysctl| sysctls::enforced_name(spec, sysctl).is_some())
+        },
+        effect: "is ignored in a host process, which has the namespaces of the node",
     },
     Field {
         path: "hostname",
@@ -122,6 +131,7 @@ pub fn pod_spec_and_path(object: &Object) -> Option<(&PodSpec, &'static str)> {
     Some(match object {
         Object::Pod(pod) => (pod.spec.as_deref()?, "spec"),
         Object::CronJob(_) => (of_template?, "spec.jobTemplate.spec.template.spec"),
+        Object::PodTemplate(_) => (of_template?, "template.spec"),
         _ => (of_template?, "spec.template.spec"),
     })
 }

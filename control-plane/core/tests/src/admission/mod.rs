@@ -2,6 +2,8 @@
 
 mod admission_tests;
 mod binding_tests;
+mod defaults_tests;
+mod ephemeral_container_tests;
 mod eviction_tests;
 mod job_retry_tests;
 mod missing_account_tests;
@@ -11,3 +13,4 @@ mod node_join_tests;
 mod node_pressure_tests;
 mod pod_security_tests;
 mod priority_tests;
+mod runtime_class_tests;

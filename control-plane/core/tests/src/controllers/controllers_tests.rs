@@ -48,6 +48,16 @@ spec:
     metadata: {labels: {app: web}}
     spec: {containers: [{name: main, image: busybox, command: [sleep]}]}
 ---
+apiVersion: v1
+kind: ReplicationController
+metadata: {name: older}
+spec: {template: {metadata: {labels: {app: older}}, spec: {containers: [{name: main, image: busybox, command: [sleep]}]}}}
+---
+apiVersion: autoscaling/v2
+kind: HorizontalPodAutoscaler
+metadata: {name: older}
+spec: {scaleTargetRef: {apiVersion: v1, kind: ReplicationController, name: older}, minReplicas: 2, maxReplicas: 3}
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: {name: state}
@@ -199,6 +209,10 @@ fn every_controller_is_seen_at_work() {
          {matchLabels: {app: set}}}}",
     );
     let mut seen = at_work(&mut fixture);
+    fixture.apply(
+        "{apiVersion: admissionregistration.k8s.io/v1, kind: ValidatingWebhookConfiguration, metadata: {name: web}, webhooks: [{name: \
+         a.b.c, clientConfig: {service: {namespace: default, name: web}}, sideEffects: None, admissionReviewVersions: [v1]}]}",
+    );
     fixture.let_time_pass(61);
     seen.extend(at_work(&mut fixture));
     for _ in 0..2 {

@@ -1,5 +1,6 @@
 //! Tests of the controllers.
 
+mod autoscaler_tests;
 mod controllers_tests;
 mod cron_job;
 mod deployment;

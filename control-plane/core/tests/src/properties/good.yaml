@@ -262,3 +262,54 @@ apiVersion: networking.k8s.io/v1
 kind: IngressClass
 metadata: {name: proxy}
 spec: {controller: example.com/proxy}
+---
+apiVersion: v1
+kind: ReplicationController
+metadata: {name: older}
+spec: {template: {metadata: {labels: {app: older}}, spec: {containers: [{name: main, image: busybox, command: [sleep]}]}}}
+---
+apiVersion: autoscaling/v2
+kind: HorizontalPodAutoscaler
+metadata: {name: older}
+spec: {scaleTargetRef: {apiVersion: v1, kind: ReplicationController, name: older}, minReplicas: 2, maxReplicas: 3}
+---
+apiVersion: v1
+kind: PodTemplate
+metadata: {name: template}
+template: {spec: {containers: [{name: main, image: busybox}]}}
+---
+apiVersion: node.k8s.io/v1
+kind: RuntimeClass
+metadata: {name: vm}
+handler: kata
+---
+apiVersion: apiregistration.k8s.io/v1
+kind: APIService
+metadata: {name: v1.example.com}
+spec: {group: example.com, version: v1, groupPriorityMinimum: 1, versionPriority: 1, service: {namespace: a, name: b}}
+---
+apiVersion: storage.k8s.io/v1
+kind: CSIStorageCapacity
+metadata: {name: free}
+storageClassName: fast
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata: {name: pools.example.com}
+spec:
+  group: example.com
+  scope: Namespaced
+  names: {kind: Pool, plural: pools}
+  versions: [{name: v1, served: true, storage: true, schema: {openAPIV3Schema: {type: object}}}]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata: {name: policy}
+spec:
+  matchConstraints: {resourceRules: [{apiGroups: [example.com], apiVersions: [v1], operations: [CREATE], resources: [pools]}]}
+  validations: [{expression: 'true'}]
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata: {name: policy}
+spec: {policyName: policy, validationActions: [Deny]}

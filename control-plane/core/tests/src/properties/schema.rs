@@ -10,12 +10,14 @@ use prost_types::{DescriptorProto, FieldDescriptorProto, FileDescriptorSet, Mess
 use serde_json::{Map, Value, json};
 
 /// Fields whose message stands inline in JSON; the descriptors say so in an option that is not read here.
-const INLINE: [&str; 6] = [
+const INLINE: [&str; 8] = [
     "ephemeralContainerCommon",
     "handler",
     "ingressRuleValue",
     "localObjectReference",
     "persistentVolumeSource",
+    "rule",
+    "ruleWithOperations",
     "volumeSource",
 ];
 /// What texts may say where the field is not in [`KNOWN`].
@@ -243,6 +245,7 @@ fn change_value(value: &mut Value, field: &FieldDescriptorProto, choices: &mut C
             "Quantity" => json!(choices.one_of(&QUANTITIES)),
             "IntOrString" if choices.pick(2) == 0 => json!(choices.one_of(&NUMBERS)),
             "IntOrString" => json!(choices.one_of(&["50%", "101%", "web", "99999999999%"])),
+            "JSONSchemaProps" => json!({"type": choices.one_of(&["object", "array", ""])}),
             "FieldsV1" => json!({"f:spec": {}}),
             "RawExtension" => json!(choices.one_of(&["a", "{}"])),
             _ => return change(value, field.type_name(), choices),
@@ -259,7 +262,7 @@ fn fields_of(message: &str) -> Vec<&'static FieldDescriptorProto> {
     let fields = known.field.iter();
     fields
         .flat_map(|field| {
-            if INLINE.contains(&field.name()) {
+            if INLINE.contains(&field.name()) && field.r#type() == Type::Message {
                 fields_of(field.type_name())
             } else {
                 vec![field]

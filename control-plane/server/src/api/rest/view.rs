@@ -1,14 +1,15 @@
 //! Views: the groups and versions under which objects are shown. Every kind has the one in the kind table. Events have
-//! a second one, events.k8s.io/v1, in which some fields have other names.
+//! a second one, events.k8s.io/v1, in which some fields have other names. HorizontalPodAutoscalers also have autoscaling/v1.
 
 use bosun_core::admission::PatchType;
 use bosun_core::field_error::{FieldError, FieldErrorKind};
+use bosun_core::kinds::horizontal_pod_autoscaler::version_1;
 use bosun_core::refusal::Refusal;
 use bosun_proto::core_v1::{self, EventSource};
 use bosun_proto::schema::{self, Described};
 use bosun_proto::selector::FieldSelector;
 use bosun_proto::times::Times;
-use bosun_proto::{Kind, Object, events_v1};
+use bosun_proto::{Kind, Object, autoscaling_v1, events_v1};
 use bytes::Bytes;
 use prost::Message;
 use serde_json::Value;
@@ -23,6 +24,8 @@ pub(crate) enum View {
     Stored(Kind),
     /// An Event as events.k8s.io/v1 shows it.
     NewerEvent,
+    /// A HorizontalPodAutoscaler as autoscaling/v1 shows it.
+    OlderAutoscaler,
 }
 
 /// Fields of an Event: the stored name, and the name in events.k8s.io/v1.
@@ -67,7 +70,7 @@ impl View {
     /// All kinds in all their views.
     pub(crate) fn all() -> impl Iterator<Item = Self> {
         let stored = Kind::ALL.iter().copied().map(Self::Stored);
-        stored.chain([Self::NewerEvent])
+        stored.chain([Self::NewerEvent, Self::OlderAutoscaler])
     }
 
     /// The kind of its objects.
@@ -75,6 +78,7 @@ impl View {
         match self {
             Self::Stored(kind) => kind,
             Self::NewerEvent => Kind::Event,
+            Self::OlderAutoscaler => Kind::HorizontalPodAutoscaler,
         }
     }
 
@@ -83,6 +87,7 @@ impl View {
         match self {
             Self::Stored(kind) => (kind.info().group, kind.info().version),
             Self::NewerEvent => ("events.k8s.io", "v1"),
+            Self::OlderAutoscaler => ("autoscaling", "v1"),
         }
     }
 
@@ -91,6 +96,7 @@ impl View {
         match self {
             Self::Stored(kind) => kind.api_version(),
             Self::NewerEvent => "events.k8s.io/v1",
+            Self::OlderAutoscaler => version_1::API_VERSION,
         }
     }
 
@@ -99,22 +105,25 @@ impl View {
         match self {
             Self::Stored(kind) => schema::of_kind(kind),
             Self::NewerEvent => events_v1::Event::schema(),
+            Self::OlderAutoscaler => autoscaling_v1::HorizontalPodAutoscaler::schema(),
         }
     }
 
     /// An object in this view.
-    pub(super) fn shown(self, object: &Object) -> Value {
+    pub(crate) fn shown(self, object: &Object) -> Value {
         match self {
             Self::Stored(_) => object.to_json(),
             Self::NewerEvent => other_fields(object.to_json(), self.api_version()),
+            Self::OlderAutoscaler => version_1::shown(object.to_json()),
         }
     }
 
     /// Converts a document of this view to the stored form.
-    pub(super) fn stored(self, document: Value) -> Value {
+    pub(crate) fn stored(self, document: Value) -> Value {
         match self {
             Self::Stored(_) => document,
             Self::NewerEvent => other_fields(document, self.kind().api_version()),
+            Self::OlderAutoscaler => version_1::stored(document),
         }
     }
 
@@ -125,15 +134,21 @@ impl View {
                 bosun_proto::with_message_type!(kind, Stored => check_size::<Stored>(bytes))?;
                 Object::from_kubernetes_bytes(kind, bytes).map_err(invalid_body)
             }
-            Self::NewerEvent => {
-                check_size::<events_v1::Event>(bytes)?;
-                let mut event = events_v1::Event::decode(bytes).map_err(invalid_body)?;
-                event.drop_zero_times();
-                let document = typed_document(self.api_version(), self.kind().info().kind, &event);
-                let (object, _) = Object::from_json(self.stored(document)).map_err(invalid_body)?;
-                Ok(object)
-            }
+            Self::NewerEvent => self.decode_as::<events_v1::Event>(bytes),
+            Self::OlderAutoscaler => self.decode_as::<autoscaling_v1::HorizontalPodAutoscaler>(bytes),
         }
+    }
+
+    fn decode_as<M: Message + prost::Name + Default + Times + serde::Serialize>(
+        self,
+        bytes: &[u8],
+    ) -> Result<Object, RestError> {
+        check_size::<M>(bytes)?;
+        let mut message = M::decode(bytes).map_err(invalid_body)?;
+        message.drop_zero_times();
+        let document = typed_document(self.api_version(), self.kind().info().kind, &message);
+        let (object, _) = Object::from_json(self.stored(document)).map_err(invalid_body)?;
+        Ok(object)
     }
 
     /// Checks new objects for requirements that only this view has.
@@ -152,7 +167,7 @@ impl View {
     /// Converts the path of a stored field to this view.
     pub(super) fn shown_path(self, path: &str) -> String {
         match self {
-            Self::Stored(_) => path.to_owned(),
+            Self::Stored(_) | Self::OlderAutoscaler => path.to_owned(),
             Self::NewerEvent => other_path(path, '.'),
         }
     }
@@ -169,9 +184,9 @@ impl View {
         selector.to_string()
     }
 
-    /// Converts a patch of this view to the stored form.
+    /// Converts a patch of this view to the stored form. For an autoscaler, admission converts the object instead.
     pub(super) fn patch(self, patch_type: PatchType, content: &Bytes) -> Bytes {
-        if let Self::Stored(_) = self {
+        if self != Self::NewerEvent {
             return content.clone();
         }
         match (request_body::json(content), patch_type) {

@@ -9,6 +9,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_core::metrics::HeardNode;
+use bosun_core::state::{Measurement, Measurements};
+use bosun_proto::Time;
 use bosun_proto::node::{HeartbeatRequest, NodeUsage, SessionOrigin};
 use bosun_raft::ServerId;
 use parking_lot::{Mutex, MutexGuard};
@@ -45,6 +47,8 @@ struct Session {
     is_newly_heard: bool,
     /// The latest resource usage of the node.
     usage: Option<Arc<NodeUsage>>,
+    /// When it has arrived.
+    measured_at: Option<Instant>,
     /// The server that has the session's stream; `None` until the agent has opened it.
     server: Option<ServerId>,
 }
@@ -186,6 +190,9 @@ impl Sessions {
         session.last_heard = session.last_heard.max(now);
         session.is_newly_heard = true;
         session.server = server.or(session.server);
+        if request.usage.is_some() {
+            session.measured_at = Some(now);
+        }
         let outdated = request
             .usage
             .and_then(|usage| session.usage.replace(Arc::new(usage)));
@@ -221,6 +228,17 @@ impl Sessions {
             .by_node
             .iter()
             .filter_map(|(node, session)| Some((node.clone(), Arc::clone(session.usage.as_ref()?))));
+        known.collect()
+    }
+
+    /// [`Self::usages`] with the times of their arrival. `now` and `wall` are the present on the two clocks.
+    pub(crate) fn measurements(&self, now: Instant, wall: Time) -> Measurements {
+        let table = self.lock();
+        let known = table.by_node.iter().filter_map(|(node, session)| {
+            let age = now.saturating_duration_since(session.measured_at?);
+            let (time, usage) = (wall.plus_millis(-milliseconds(age)), session.usage.clone()?);
+            Some((node.clone(), Measurement { time, usage }))
+        });
         known.collect()
     }
 
@@ -279,6 +297,7 @@ impl SessionTable {
             last_heard: now,
             is_newly_heard: true,
             usage: None,
+            measured_at: None,
             server: None,
         };
         self.lost.remove(node);

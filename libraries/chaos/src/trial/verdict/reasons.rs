@@ -104,6 +104,9 @@ fn obstacle(object: &Object) -> Option<String> {
     match object {
         Object::Pod(pod) => pod::obstacle(pod),
         Object::Job(job) => problem::of_job(job).map(|found| found.message),
+        Object::ReplicationController(set) => {
+            obstacle(&kinds::replication_controller::as_replica_set(set).into())
+        }
         Object::ReplicaSet(set) => {
             let mut conditions = set.status.as_ref()?.conditions.iter();
             Some(

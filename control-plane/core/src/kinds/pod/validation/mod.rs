@@ -2,6 +2,7 @@
 
 mod container;
 mod environment;
+pub(super) mod ephemeral;
 mod placement;
 mod probe;
 mod resources;
@@ -13,7 +14,8 @@ use std::net::IpAddr;
 
 use bosun_proto::core_v1::{Container, PodSpec, PodTemplateSpec};
 
-pub(in crate::kinds) use placement::TAINT_EFFECTS;
+pub(in crate::kinds) use placement::{TAINT_EFFECTS, check_toleration};
+pub(in crate::kinds) use resources::check_amounts;
 
 use crate::kinds::check::Check;
 use crate::kinds::priority_class::PRIORITY_MAX;
@@ -52,7 +54,7 @@ pub(super) fn check_spec(check: &mut Check, spec: &PodSpec) {
     check_identity(check, spec);
     check_network(check, spec);
     check_priority(check, spec);
-    resources::check_amounts(check, "overhead", &spec.overhead);
+    check_amounts(check, "overhead", &spec.overhead);
     if let Some(of_all) = &spec.resources {
         check.at("resources", |check| resources::check_of_pod(check, spec, of_all));
     }
@@ -81,6 +83,7 @@ fn check_policies(check: &mut Check, spec: &PodSpec) {
     check.each("readinessGates", &spec.readiness_gates, |check, gate| {
         check.text("conditionType", names::qualified_name(&gate.condition_type));
     });
+    // Updates of a pod that has some pass, because an update is refused only for errors that the stored object lacks.
     if !spec.ephemeral_containers.is_empty() {
         check.forbidden(
             "ephemeralContainers",
@@ -134,15 +137,19 @@ fn check_host_ports(check: &mut Check, spec: &PodSpec) {
     for (path, container) in sidecars.chain(containers) {
         check.at(&path, |check| {
             check.each("ports", &container.ports, |check, port| {
-                let taken_before =
-                    !taken.insert((port.host_ip.clone(), port.host_port, port.protocol.clone()));
-                if port.host_port != 0 && taken_before {
+                // A template lacks the default that its pods will get.
+                let host_port = match port.host_port {
+                    0 if spec.host_network => port.container_port,
+                    given => given,
+                };
+                let taken_before = !taken.insert((port.host_ip.clone(), host_port, port.protocol.clone()));
+                if host_port != 0 && taken_before {
                     check.duplicate(
                         "hostPort",
-                        format!("port {} of the node is used twice in this pod", port.host_port),
+                        format!("port {host_port} of the node is used twice in this pod"),
                     );
                 }
-                if spec.host_network && port.host_port != port.container_port {
+                if spec.host_network && host_port != port.container_port {
                     check.invalid(
                         "hostPort",
                         "with hostNetwork it must be the same as containerPort, or left out",

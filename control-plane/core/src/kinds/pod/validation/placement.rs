@@ -51,7 +51,7 @@ pub(super) fn check_placement(check: &mut Check, spec: &PodSpec) {
     });
 }
 
-fn check_toleration(check: &mut Check, toleration: &Toleration) {
+pub(in crate::kinds) fn check_toleration(check: &mut Check, toleration: &Toleration) {
     if !toleration.key.is_empty() {
         check.text("key", names::qualified_name(&toleration.key));
     } else if toleration.operator != "Exists" {

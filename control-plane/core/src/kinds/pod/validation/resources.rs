@@ -48,7 +48,7 @@ pub(super) fn check_of_pod(check: &mut Check, spec: &PodSpec, of_all: &ResourceR
 }
 
 /// Names and amounts of resources.
-pub(super) fn check_amounts(check: &mut Check, field: &str, amounts: &BTreeMap<String, Quantity>) {
+pub(in crate::kinds) fn check_amounts(check: &mut Check, field: &str, amounts: &BTreeMap<String, Quantity>) {
     check.at(field, |check| {
         for (name, amount) in amounts {
             let place = format!("[{name}]");

@@ -190,3 +190,28 @@ fn a_new_leader_adds_default_rules_unless_the_role_says_otherwise() {
         None
     );
 }
+
+#[test]
+fn the_roles_of_an_operator_extend_the_default_roles() {
+    let mut fixture = fixture();
+    assert!(!may(
+        &fixture.snapshot(),
+        "admin",
+        "get pools.example.com default/a"
+    ));
+    for (role, verb, expected) in [("view", "get", [true; 3]), ("edit", "patch", [false, true, true])] {
+        fixture.apply(&format!(
+            "
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata: {{name: pools-{role}, labels: {{rbac.authorization.k8s.io/aggregate-to-{role}: 'true'}}}}
+rules: [{{apiGroups: [example.com], resources: [pools], verbs: [{verb}]}}]
+"
+        ));
+        let request = format!("{verb} pools.example.com default/a");
+        assert_eq!(
+            ["view", "edit", "admin"].map(|who| may(&fixture.snapshot(), who, &request)),
+            expected
+        );
+    }
+}

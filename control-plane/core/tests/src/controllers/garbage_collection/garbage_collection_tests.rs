@@ -191,7 +191,7 @@ fn an_owner_is_missing_when_uid_kind_name_or_namespace_differ() {
         (
             "kind",
             OwnerReference {
-                kind: "ReplicationController".into(),
+                kind: "Widget".into(),
                 ..right.clone()
             },
             true,

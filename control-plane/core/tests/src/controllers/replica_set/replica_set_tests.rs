@@ -1,7 +1,7 @@
 //! ReplicaSets with scripted agents: how many pods there are, which go, and what the status says.
 
 use bosun_controllers::Controller;
-use bosun_controllers::replica_set::{ReplicaSetController, replicas};
+use bosun_controllers::replica_set::{REPLICA_SETS, replicas};
 use bosun_core::kinds::controller_of;
 use bosun_core::kinds::{pod, replica_set};
 use bosun_core::plan::Plan;
@@ -198,7 +198,7 @@ fn pods_of_a_leader_that_was_a_year_ahead_are_available_and_replaced() {
     let mut fixture = settled_and_running();
     fixture.finish(&names(&fixture)[0], 1);
     let now = fixture.now().plus_seconds(-365 * 86_400);
-    let plan = ReplicaSetController.reconcile(&fixture.snapshot(), &set_key(), now);
+    let plan = REPLICA_SETS.reconcile(&fixture.snapshot(), &set_key(), now);
     let created = plan
         .writes
         .iter()
@@ -314,7 +314,7 @@ fn a_settled_one_has_nothing_to_do_and_a_new_leader_finds_it_so() {
     fixture.change_leader();
     fixture.advance(600);
     assert_eq!(fixture.snapshot().version(), before);
-    let plan = ReplicaSetController.reconcile(&fixture.snapshot(), &set_key(), fixture.now());
+    let plan = REPLICA_SETS.reconcile(&fixture.snapshot(), &set_key(), fixture.now());
     assert_eq!(plan, Plan::default());
 }
 
@@ -323,7 +323,7 @@ fn the_same_decision_gives_the_same_plan_and_is_void_on_another_version() {
     let mut fixture = Fixture::with_node();
     fixture.apply(WEB);
     let (snapshot, now) = (fixture.snapshot(), fixture.now());
-    let decide = || ReplicaSetController.reconcile(&snapshot, &set_key(), now);
+    let decide = || REPLICA_SETS.reconcile(&snapshot, &set_key(), now);
     assert_eq!(decide(), decide());
     assert!(fixture.execute(decide().writes).is_ok());
     assert!(

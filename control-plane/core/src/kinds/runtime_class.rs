@@ -1,0 +1,55 @@
+//! RuntimeClasses: checks and columns. `admission/runtime_class.rs` applies them to pods.
+
+use bosun_proto::Resource;
+use bosun_proto::k8s::node::v1::RuntimeClass;
+use bosun_proto::scalars::Time;
+
+use super::check::Check;
+use super::pod::validation::{check_amounts, check_toleration};
+use super::{Column, Rules, age, metadata, names};
+use crate::field_error::FieldError;
+
+impl Rules for RuntimeClass {
+    fn validate(&self) -> Vec<FieldError> {
+        Check::collect(|check| {
+            check.required_text(
+                "handler",
+                &self.handler,
+                names::dns_label,
+                "name a runtime, such as runc",
+            );
+            if let Some(overhead) = &self.overhead {
+                check_amounts(check, "overhead.podFixed", &overhead.pod_fixed);
+            }
+            let Some(scheduling) = &self.scheduling else {
+                return;
+            };
+            metadata::check_labels(check, "scheduling.nodeSelector", &scheduling.node_selector);
+            let mut seen = std::collections::BTreeSet::new();
+            check.each("scheduling.tolerations", &scheduling.tolerations, |check, it| {
+                check_toleration(check, it);
+                if !seen.insert([&it.key, &it.operator, &it.value, &it.effect].map(String::clone)) {
+                    check.duplicate("", "an earlier toleration is for the same taints");
+                }
+            });
+        })
+    }
+
+    fn validate_update(&self, old: &Self) -> Vec<FieldError> {
+        let way_out = "delete the RuntimeClass and recreate it";
+        Check::collect(|check| check.unchanged("handler", &old.handler, &self.handler, way_out))
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        vec!["handler is ignored: pods of this class get its overhead and scheduling, but no other runtime or sandbox".into()]
+    }
+
+    const COLUMNS: &'static [Column] = &[Column::new("Handler"), Column::new("Age")];
+
+    fn cells(&self, now: Time) -> Vec<String> {
+        vec![
+            self.handler.clone(),
+            age::since(self.metadata().creation_timestamp, now),
+        ]
+    }
+}

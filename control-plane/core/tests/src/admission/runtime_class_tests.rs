@@ -1,0 +1,65 @@
+//! What pods get from their RuntimeClass.
+
+use bosun_core::kinds::{self, pod};
+
+use crate::Fixture;
+
+const CLASS: &str = "
+apiVersion: node.k8s.io/v1
+kind: RuntimeClass
+metadata: {name: vm}
+handler: kata
+overhead: {podFixed: {cpu: 250m}}
+scheduling: {nodeSelector: {pool: vm}, tolerations: [{key: vm, operator: Exists}]}
+";
+
+#[test]
+fn pods_of_people_and_of_controllers_get_the_settings_of_their_class() {
+    for (fields, expected) in [
+        ("vm", Some(1)),
+        (
+            "vm, overhead: {cpu: '0.25'}, tolerations: [{key: vm, operator: Exists}]",
+            Some(1),
+        ),
+        ("unknown", Some(0)),
+        ("vm, overhead: {cpu: 1}", None),
+        ("vm, nodeSelector: {pool: other}", None),
+    ] {
+        let mut fixture = Fixture::with_node();
+        fixture.apply(CLASS);
+        let spec = format!(
+            "spec: {{restartPolicy: Never, containers: [{{name: a, image: a}}], runtimeClassName: {fields}}}"
+        );
+        fixture.apply(&format!(
+            "{{apiVersion: batch/v1, kind: Job, metadata: {{name: a}}, spec: {{template: {{{spec}}}}}}}"
+        ));
+        let created = fixture.try_apply(&format!(
+            "{{apiVersion: v1, kind: Pod, metadata: {{name: a}}, {spec}}}"
+        ));
+        fixture.settle();
+        let Some(expected) = expected else {
+            assert!(
+                created.unwrap_err().contains("RuntimeClass") && fixture.pods().is_empty(),
+                "{fields}"
+            );
+            continue;
+        };
+        assert_eq!(fixture.pods().len(), 2, "{fields}");
+        for pod in fixture.pods() {
+            let spec = pod::spec(&pod);
+            let tolerations = spec.tolerations.iter().filter(|it| it.key == "vm").count();
+            assert_eq!(
+                [spec.overhead.len(), spec.node_selector.len(), tolerations],
+                [expected; 3],
+                "{fields}"
+            );
+            let pod = pod.into();
+            assert_eq!(kinds::create_warnings(&pod), [""; 0]);
+            assert!(
+                kinds::warnings(&pod)
+                    .concat()
+                    .contains("runtimeClassName is ignored by nodes")
+            );
+        }
+    }
+}

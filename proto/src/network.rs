@@ -14,6 +14,8 @@ pub const CLUSTER_DOMAIN: &str = "cluster.local";
 pub const API_SERVICE: (&str, &str) = ("default", "kubernetes");
 /// The length of the prefix of a node's `spec.podCIDR`.
 pub const NODE_PREFIX_LENGTH: u8 = 24;
+/// The `container` of a server's own stream to the port of a webhook. Agents count such streams apart from those of users.
+pub const WEBHOOK_STREAM: &str = "(webhook)";
 /// The default UDP port of the tunnel between nodes.
 pub const TUNNEL_PORT: u16 = 7691;
 /// The addresses that the built-in runtime gives to pods on nodes outside the network of pods. Every machine has the same ones.

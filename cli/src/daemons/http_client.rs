@@ -17,6 +17,11 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(1);
 /// It follows no redirect. A redirect could lead to an address that is not allowed, or give credentials to another server.
 pub(crate) fn builder(mut certificates: Vec<CertificateDer<'static>>) -> ClientBuilder {
     certificates.extend(rustls_native_certs::load_native_certs().certs);
+    builder_trusting(certificates)
+}
+
+/// Like [`builder`], but trusts only these certificates.
+pub(crate) fn builder_trusting(certificates: Vec<CertificateDer<'static>>) -> ClientBuilder {
     Client::builder()
         .user_agent(concat!("bosun/", env!("CARGO_PKG_VERSION")))
         .tls_backend_preconfigured(bosun_identity::client_trusting(certificates))

@@ -1,11 +1,11 @@
-//! Posts the messages of Notifications and the pings of CronJobs, and decides which addresses they may go to.
+//! Posts the messages of Notifications, the pings of CronJobs and reviews for webhooks, and decides which addresses they may go to.
 //!
 //! Users of the cluster choose these addresses, and a server connects to them. Programs on its own machine may trust programs that connect from
 //! there, and at link-local addresses clouds hand out credentials of the machine. So the server refuses both, unless its operator allows them.
 
 use crate::daemons::http_client::{self, cause};
 use crate::environment::Environment;
-use bosun_control_plane::{WebhookClient, WebhookError};
+use bosun_control_plane::{WebhookCall, WebhookClient, WebhookError};
 use bosun_controllers::notifications::WebhookRequest;
 use clap::Args as ClapArgs;
 use futures::FutureExt as _;
@@ -13,11 +13,12 @@ use futures::future::BoxFuture;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
 use reqwest::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE};
 use reqwest::{Client, StatusCode, Url};
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::OnceCell;
+use tokio::sync::{Mutex, OnceCell};
 use url::Host;
 
 /// Addresses at which clouds (Amazon, Azure, Alibaba) hand out credentials, and which are not link-local.
@@ -29,6 +30,8 @@ const REFUSAL: &str = "servers do not connect to their own machine or to link-lo
 
 /// How much of an answer is read: enough for those of Healthchecks.
 const ANSWER_BYTES_MAX: usize = 64;
+/// The most clients that are kept for reviews. Each new `caBundle` needs another.
+const REVIEW_CLIENTS_MAX: usize = 64;
 
 /// `--allow-local-webhooks`.
 #[derive(Clone, Copy, Debug, ClapArgs)]
@@ -58,6 +61,7 @@ impl WebhooksOption {
         Arc::new(Webhooks {
             resolver: Resolver::new(targets, &environment.proxies),
             client: OnceCell::new(),
+            review_clients: Mutex::default(),
         })
     }
 }
@@ -91,15 +95,61 @@ struct Webhooks {
     resolver: Resolver,
     /// Made for the first request, because the certificates that it reads take memory.
     client: OnceCell<Client>,
+    /// By `caBundle`.
+    review_clients: Mutex<BTreeMap<Vec<u8>, Client>>,
 }
 
 impl WebhookClient for Webhooks {
     fn post<'a>(&'a self, request: &'a WebhookRequest) -> BoxFuture<'a, Result<(), WebhookError>> {
         self.send(request).boxed()
     }
+
+    fn call<'a>(&'a self, call: &'a WebhookCall) -> BoxFuture<'a, Result<Vec<u8>, String>> {
+        self.review(call).boxed()
+    }
 }
 
 impl Webhooks {
+    async fn review(&self, call: &WebhookCall) -> Result<Vec<u8>, String> {
+        let failed = |error: reqwest::Error| bosun_client::innermost_cause(&error.without_url());
+        let url = self.allowed_url(&call.url).await?;
+        let client = self.review_client(&call.ca_bundle).await.map_err(failed)?;
+        let post = client.post(url).header(CONTENT_TYPE, "application/json");
+        let mut answer = post.body(call.body.clone()).send().await.map_err(failed)?;
+        if !answer.status().is_success() {
+            return Err(format!("the webhook has answered {}", answer.status()));
+        }
+        let mut body = Vec::new();
+        while let Some(chunk) = answer.chunk().await.map_err(failed)? {
+            if body.len() + chunk.len() > call.answer_bytes_max {
+                return Err(format!(
+                    "the answer has more than {} bytes",
+                    call.answer_bytes_max
+                ));
+            }
+            body.extend_from_slice(&chunk);
+        }
+        Ok(body)
+    }
+
+    async fn review_client(&self, ca_bundle: &[u8]) -> reqwest::Result<Client> {
+        let mut clients = self.review_clients.lock().await;
+        if let Some(client) = clients.get(ca_bundle) {
+            return Ok(client.clone());
+        }
+        if clients.len() == REVIEW_CLIENTS_MAX {
+            clients.clear();
+        }
+        let builder = if ca_bundle.is_empty() {
+            http_client::builder(Vec::new())
+        } else {
+            http_client::builder_trusting(bosun_identity::certificates_in(ca_bundle))
+        };
+        let client = builder.dns_resolver(self.resolver.clone()).build()?;
+        clients.insert(ca_bundle.to_vec(), client.clone());
+        Ok(client)
+    }
+
     async fn send(&self, request: &WebhookRequest) -> Result<(), WebhookError> {
         let unavailable = |error| WebhookError::Unavailable(cause(error));
         let url = self

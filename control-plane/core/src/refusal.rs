@@ -1,6 +1,7 @@
 //! Why a request is refused, in the terms of the Kubernetes API.
 
 use bosun_proto::Key;
+use bosun_proto::json::ReadJson;
 use bosun_proto::meta_v1::{Status, StatusCause, StatusDetails};
 
 use crate::field_error::FieldError;
@@ -50,6 +51,48 @@ pub struct ManagedField {
     pub field: String,
 }
 
+/// The Status that an admission webhook or policy has chosen, or that says why the review has failed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReviewRefusal {
+    /// From 400 to 599.
+    pub code: u16,
+    /// May be empty.
+    pub reason: String,
+    /// The whole message.
+    pub message: String,
+    /// StatusDetails, or null.
+    pub details: serde_json::Value,
+}
+
+impl ReviewRefusal {
+    /// A refusal without details.
+    pub fn new(code: u16, reason: &str, message: String) -> Self {
+        Self {
+            code,
+            reason: reason.to_owned(),
+            message,
+            details: serde_json::Value::Null,
+        }
+    }
+
+    fn to_status(&self) -> Status {
+        Status {
+            status: "Failure".into(),
+            message: self.message.clone(),
+            reason: self.reason.clone(),
+            details: Option::<StatusDetails>::read(self.details.clone(), &mut Vec::new()).unwrap_or_default(),
+            code: self.code.into(),
+            ..Status::default()
+        }
+    }
+}
+
+impl From<ReviewRefusal> for Refusal {
+    fn from(refusal: ReviewRefusal) -> Self {
+        Self::Reviewed(Box::new(refusal))
+    }
+}
+
 /// Why a request is refused.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Refusal {
@@ -69,6 +112,8 @@ pub enum Refusal {
     NamespaceTerminating(Key),
     /// No role allows it to the one who asks.
     Denied(Denial),
+    /// An admission webhook or policy has refused it, or has failed.
+    Reviewed(Box<ReviewRefusal>),
     /// A PodDisruptionBudget forbids the eviction for now.
     Blocked {
         /// The pod that was to go.
@@ -110,6 +155,7 @@ impl Refusal {
         match self {
             Self::BadRequest(_) | Self::BadField(..) | Self::UnknownKind(_) => 400,
             Self::Forbidden(..) | Self::NamespaceTerminating(_) | Self::Denied(_) => 403,
+            Self::Reviewed(refusal) => refusal.code,
             Self::NotFound(_) => 404,
             Self::AlreadyExists(_) | Self::Conflict(..) | Self::Managed(_) => 409,
             Self::Expired(_) => 410,
@@ -124,7 +170,10 @@ impl Refusal {
     pub fn reason(&self) -> &'static str {
         match self {
             Self::BadRequest(_) | Self::BadField(..) | Self::UnknownKind(_) => "BadRequest",
-            Self::Forbidden(..) | Self::NamespaceTerminating(_) | Self::Denied(_) => "Forbidden",
+            Self::Reviewed(refusal) if refusal.code >= 500 => "InternalError",
+            Self::Forbidden(..) | Self::NamespaceTerminating(_) | Self::Denied(_) | Self::Reviewed(_) => {
+                "Forbidden"
+            }
             Self::NotFound(_) => "NotFound",
             Self::AlreadyExists(_) => "AlreadyExists",
             Self::Conflict(..) | Self::Managed(_) => "Conflict",
@@ -138,6 +187,9 @@ impl Refusal {
 
     /// The Status object clients get.
     pub fn to_status(&self) -> Status {
+        if let Self::Reviewed(refusal) = self {
+            return refusal.to_status();
+        }
         let mut details = self.key().map(details_of).unwrap_or_default();
         if let Self::Denied(denial) = self {
             details.name.clone_from(&denial.name);
@@ -146,7 +198,7 @@ impl Refusal {
         }
         if let Self::Invalid(key, errors) = self {
             // Other refusals have the resource here. Source: apimachinery's errors; kubectl prints it.
-            details.kind = key.kind.info().kind.into();
+            details.kind = key.kind_name().into();
             details.causes = errors.iter().map(cause).collect();
         }
         if let Self::BadField(field, problem) = self {
@@ -202,6 +254,20 @@ impl Refusal {
         }
     }
 
+    /// The Status for a request about a custom kind with this plural, by which Kubernetes names the object.
+    pub fn to_status_of_resource(&self, plural: &str) -> Status {
+        let mut status = self.to_status();
+        if let Some(key) = self
+            .key()
+            .filter(|key| key.kind == bosun_proto::Kind::CustomObject)
+            && !matches!(self, Self::Invalid(..))
+        {
+            status.message = status.message.replacen(key.kind_name(), plural, 1);
+            status.details.get_or_insert_default().kind = plural.into();
+        }
+        status
+    }
+
     fn key(&self) -> Option<&Key> {
         match self {
             Self::NotFound(key)
@@ -213,6 +279,7 @@ impl Refusal {
             | Self::Blocked { pod: key, .. } => Some(key),
             Self::Managed(_)
             | Self::Denied(_)
+            | Self::Reviewed(_)
             | Self::BadRequest(_)
             | Self::BadField(..)
             | Self::UnknownKind(_)
@@ -276,9 +343,10 @@ impl std::fmt::Display for Refusal {
             Self::NamespaceTerminating(key) => {
                 write!(f, "{} is forbidden: {NAMESPACE_TERMINATING}", named(key))
             }
+            Self::Reviewed(refusal) => f.write_str(&refusal.message),
             Self::Denied(denial) => write!(f, "{denial}"),
             Self::Invalid(key, errors) => {
-                write!(f, "{} is invalid: ", named_by(key.kind.info().kind, key))?;
+                write!(f, "{} is invalid: ", named_by(key.kind_name(), key))?;
                 for (position, error) in errors.iter().enumerate() {
                     let comma = if position == 0 { "" } else { "; " };
                     write!(f, "{comma}{error}")?;
@@ -340,22 +408,29 @@ fn managed_cause(owned: &ManagedField) -> StatusCause {
 
 /// As kubectl prints it: `jobs.batch "x"`.
 fn named(key: &Key) -> String {
-    named_by(key.kind.info().plural, key)
+    named_by(resource_of(key), key)
+}
+
+/// The plural. The key of a custom object has only the kind.
+fn resource_of(key: &Key) -> &str {
+    match key.kind {
+        bosun_proto::Kind::CustomObject => key.kind_name(),
+        kind => kind.info().plural,
+    }
 }
 
 /// With another word for the kind.
 fn named_by(word: &str, key: &Key) -> String {
-    let group = key.kind.info().group;
+    let group = key.group();
     let dot = if group.is_empty() { "" } else { "." };
-    format!("{word}{dot}{group} \"{}\"", key.name)
+    format!("{word}{dot}{group} \"{}\"", key.object_name())
 }
 
 fn details_of(key: &Key) -> StatusDetails {
-    let info = key.kind.info();
     StatusDetails {
-        name: key.name.to_string(),
-        group: info.group.into(),
-        kind: info.plural.into(),
+        name: key.object_name().to_owned(),
+        group: key.group().into(),
+        kind: resource_of(key).into(),
         ..StatusDetails::default()
     }
 }

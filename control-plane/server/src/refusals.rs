@@ -17,7 +17,9 @@ pub(crate) fn status_of(refusal: Refusal) -> Status {
         Refusal::Invalid(..) | Refusal::BadRequest(_) | Refusal::BadField(..) | Refusal::UnknownKind(_) => {
             Code::InvalidArgument
         }
-        Refusal::Forbidden(..) | Refusal::NamespaceTerminating(_) => Code::FailedPrecondition,
+        Refusal::Forbidden(..) | Refusal::NamespaceTerminating(_) | Refusal::Reviewed(_) => {
+            Code::FailedPrecondition
+        }
         Refusal::Denied(_) => Code::PermissionDenied,
         Refusal::Blocked { .. } | Refusal::Overloaded(_) => Code::ResourceExhausted,
         Refusal::Expired(_) => Code::OutOfRange,
@@ -36,6 +38,7 @@ pub(crate) fn status_of(refusal: Refusal) -> Status {
         | Refusal::Forbidden(..)
         | Refusal::NamespaceTerminating(_)
         | Refusal::Denied(_)
+        | Refusal::Reviewed(_)
         | Refusal::Blocked { .. }
         | Refusal::BadRequest(_)
         | Refusal::BadField(..)
@@ -48,10 +51,13 @@ pub(crate) fn status_of(refusal: Refusal) -> Status {
     if let Some(mark) = marked {
         metadata.insert(mark, MetadataValue::from_static("true"));
     }
+    // Our clients act on the reason, for example by a retry. So a webhook does not get to choose it.
+    let mut details = refusal.to_status();
+    refusal.reason().clone_into(&mut details.reason);
     Status::with_details_and_metadata(
         code,
         refusal.to_string(),
-        refusal.to_status().encode_to_vec().into(),
+        details.encode_to_vec().into(),
         metadata,
     )
 }

@@ -10,6 +10,7 @@ use bosun_host::{DataDirectory, Host, Listener};
 use bosun_identity::Keyring;
 use bosun_proto::api::cluster_server::ClusterServer;
 use bosun_proto::api::container_runs_server::ContainerRunsServer;
+use bosun_proto::api::custom_kinds_server::CustomKindsServer;
 use bosun_proto::api::images_server::ImagesServer;
 use bosun_proto::api::job_records_server::JobRecordsServer;
 use bosun_proto::api::jobs_server::JobsServer;
@@ -28,10 +29,13 @@ use tonic::service::Routes;
 
 use crate::api::authentication::Authenticator;
 use crate::api::forward::{Forwarder, Forwarding};
-use crate::api::grpc::{ImagesService, JobRecordsService, ObjectsService, RetainedLogsService};
+use crate::api::grpc::{
+    CustomKindsService, ImagesService, JobRecordsService, ObjectsService, RetainedLogsService,
+};
 use crate::api::jobs::JobsService;
 use crate::api::logs::Logs;
 use crate::api::operations::{Api, Parts};
+use crate::api::pod_ports::PodConnector;
 use crate::api::pod_streams::PodStreams;
 use crate::api::rest::{self, RestServer};
 use crate::audit::AuditLog;
@@ -49,6 +53,7 @@ use crate::leader;
 use crate::nodes::{ImageTransfers, PodKeys, Sessions};
 use crate::replica::Replica;
 use crate::retained_logs::PeerServers;
+use crate::reviews::Transport;
 use crate::serving::serve;
 use crate::traces::{Traces, traced};
 use services::{
@@ -133,6 +138,7 @@ impl Server {
         })
         .await?;
         let invitations = invitations(&replica, &host, keyring, &authenticator, &membership_loop);
+        let reviews = api.webhooks();
         let service = with_forwarding(api, routes.add_service(invitations), forwarder, stop.clone());
         let service = traced(service, traces.as_ref());
         let audit_log = AuditLog::start(&host, &config.data_directory, &stop);
@@ -140,7 +146,7 @@ impl Server {
             .with_members(replica.clone())
             .with_audit(audit_log.clone());
         let serving = serve(service, authenticator, listener, serving_host, stop.clone());
-        let (leading, defect) = lead(&config, &replica, sessions, host, from_keyring, &stop);
+        let (leading, defect) = lead(&config, &replica, sessions, host, from_keyring, reviews, &stop);
         tracing::info!(%address, data_directory = %config.data_directory.display(), "serving");
         Ok(Self {
             address,
@@ -302,6 +308,7 @@ fn lead(
     sessions: Sessions,
     host: Host,
     from_keyring: leader::FromKeyring,
+    reviews: Transport,
     stop: &CancellationToken,
 ) -> (BoxFuture<'static, ()>, watch::Receiver<bool>) {
     let (met, defect) = watch::channel(false);
@@ -311,7 +318,7 @@ fn lead(
         host,
         (config.nodes, config.ranges),
         from_keyring,
-        config.webhooks.clone(),
+        (config.webhooks.clone(), reviews),
         stop.clone(),
     );
     (report_panic(leading, met).boxed(), defect)
@@ -359,6 +366,8 @@ async fn routes(
     let (heartbeats, requests) = (Arc::clone(&agents.heartbeats), agents.requests.clone());
     let logs = Logs::new(replica, &requests, &agents.log_relays, &retained_logs);
     let pod_streams = PodStreams::new(replica.clone(), requests.clone(), agents.rendezvous.clone());
+    let pod_connector = PodConnector::new(replica, host, &pod_streams);
+    let ports = pod_connector.clone().for_webhooks();
     let job_records = JobRecords::start(host, replica, &config.data_directory, others, end.clone());
     let api = Api::new(Parts {
         replica: replica.clone(),
@@ -366,6 +375,8 @@ async fn routes(
         logs,
         job_records,
         pod_streams,
+        pod_connector,
+        webhooks: Transport::new(replica, host, ports, config.webhooks.clone()),
         images: ImageTransfers::new(&agents),
     });
     let objects = sized!(ObjectsServer::new(ObjectsService(api.clone())));
@@ -401,6 +412,7 @@ async fn routes(
         .add_service(sized!(RelayedRequestsServer::new(requests)))
         .add_service(TailsServer::from_arc(Arc::clone(&runs)))
         .add_service(ContainerRunsServer::from_arc(runs))
+        .add_service(CustomKindsServer::new(CustomKindsService(api.clone())))
         .add_service(JobRecordsServer::new(JobRecordsService(api.clone())))
         .add_service(replica.raft().service())
         .add_service(health_service().await)

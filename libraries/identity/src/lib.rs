@@ -37,7 +37,7 @@ pub use keyring::{EarlyInvitation, Keyring, KeyringError};
 pub use server_tls::ServerTls;
 pub use tls_network::{Fallback, ServerTrust, TlsClient, TlsNetwork};
 pub use token_key::TokenKey;
-pub use trusted_certificates::{client_trusting, default_provider};
+pub use trusted_certificates::{certificates_in, client_trusting, connect_trusting, default_provider};
 pub use unverified_tls::connect_unverified;
 
 /// Why a key, a certificate or TLS cannot be used.

@@ -1,17 +1,21 @@
 //! TLS to services outside the cluster, such as webhooks and registries: which of their certificates are accepted.
 
+use std::io;
 use std::sync::Arc;
 
+use bosun_host::Connection;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::{
     CryptoProvider, WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature,
 };
+use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, Error, OtherError, RootCertStore, SignatureScheme,
 };
+use tokio_rustls::TlsConnector;
 
 /// The settings of a TLS client that trusts only these certificates. Unlike in the cluster, certificates expire.
 pub fn client_trusting(certificates: Vec<CertificateDer<'static>>) -> ClientConfig {
@@ -23,6 +27,21 @@ pub fn client_trusting(certificates: Vec<CertificateDer<'static>>) -> ClientConf
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier))
         .with_no_client_auth()
+}
+
+/// The readable certificates of a PEM text.
+pub fn certificates_in(pem: &[u8]) -> Vec<CertificateDer<'static>> {
+    CertificateDer::pem_slice_iter(pem)
+        .map_while(Result::ok)
+        .collect()
+}
+
+/// Speaks TLS on `connection` with the server `name`, and trusts only the certificates in `pem`. The caller sets the timeout.
+pub async fn connect_trusting(connection: Connection, name: &str, pem: &[u8]) -> io::Result<Connection> {
+    let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
+    let peer = connection.peer().clone();
+    let connector = TlsConnector::from(Arc::new(client_trusting(certificates_in(pem))));
+    Ok(Connection::new(connector.connect(name, connection).await?, peer))
 }
 
 /// The cryptography for services outside the cluster.

@@ -10,7 +10,7 @@ use bosun_proto::core_v1::{EnvVar, PodSpec, PodTemplateSpec};
 /// It is the version of the state on which the decision was made. Creating pods changes the state, so later pods get
 /// a higher number; pods of one decision share it. (The owner's own version would not do: it stays the same when a
 /// pod is lost before it was ready, and replaced.)
-const VARIABLE: &str = "BOSUN_ATTEMPT";
+pub(crate) const VARIABLE: &str = "BOSUN_ATTEMPT";
 
 /// Adds the number to the template of pods that are about to be created.
 pub(crate) fn number(snapshot: &Snapshot, template: &mut PodTemplateSpec) {

@@ -41,7 +41,17 @@ pub(crate) fn room(snapshot: &Snapshot, owner: &ObjectMeta, bytes_each: usize) -
     } else {
         below(CLUSTER_BYTES_MAX)
     };
-    of_owner.min(of_cluster).max(usize::from(own == 0))
+    of_owner
+        .min(of_cluster)
+        .max(usize::from(own == 0))
+        .min(reviewed_max(snapshot))
+}
+
+/// How many pods admission webhooks have let pass. If none, the admission of the template says why.
+fn reviewed_max(snapshot: &Snapshot) -> usize {
+    snapshot
+        .pod_creation_limit()
+        .map_or(usize::MAX, |limit| limit.count.max(1))
 }
 
 /// [`room`] for a gang that needs `together` more pods before any of them starts: none, or at least so many.
@@ -56,7 +66,11 @@ pub(crate) fn room_for(snapshot: &Snapshot, owner: &ObjectMeta, bytes_each: usiz
         NEW_GANGS_BYTES_MAX
     };
     let bytes = waiting.bytes() + together * bytes_each.max(WaitingPods::OBJECT_BYTES_MIN);
-    if bytes <= limit { together } else { 0 }
+    if bytes <= limit {
+        together.min(reviewed_max(snapshot))
+    } else {
+        0
+    }
 }
 
 /// Warns that the owner is held back, unless an Event of this controller says so already.

@@ -40,12 +40,17 @@ pub(super) fn check(snapshot: &Snapshot, stored: Option<&Object>, object: &Objec
     refused.map_or(Ok(()), |why| Err(Refusal::Forbidden(object.key(), why)))
 }
 
-/// Why a controller cannot carry out these writes: a new claim is out of range, or a quota has no room. The templates of new pods have
-/// been admitted.
+/// Why a controller cannot carry out these writes: a review has refused one, a new claim is out of range, or a quota has no room. The
+/// templates of new pods have been admitted.
 pub fn obstacle<'a>(
     snapshot: &'a Snapshot,
     writes: impl Iterator<Item = &'a Write> + Clone,
 ) -> Option<String> {
+    for limit in snapshot.creation_limits() {
+        if writes.clone().filter(|write| write.creates(limit.kind)).count() > limit.count {
+            return Some(limit.reason.clone());
+        }
+    }
     let of_claim = |write: &Write| {
         let Write::Create(claim @ Object::PersistentVolumeClaim(_)) = write else {
             return None;

@@ -1,9 +1,11 @@
 //! Admission of server-side apply: the request has only the fields that one manager wants to set.
 
-use bosun_proto::Key;
+use bosun_proto::{Key, Object, Time};
 use serde_json::{Map, Value};
 
-use super::{Admitted, create, update, update_status};
+use super::{
+    Admitted, EPHEMERAL_CONTAINERS, create, custom, update, update_ephemeral_containers, update_status,
+};
 use crate::managed_fields::{self, FieldManager, STATUS};
 use crate::refusal::Refusal;
 use crate::stamp::Stamp;
@@ -29,18 +31,43 @@ pub fn server_side_apply(
     request: &ServerSideApply<'_>,
     stamp: &mut Stamp<'_>,
 ) -> Result<Admitted, Refusal> {
+    let object = applied_object(snapshot, request, stamp.now)?;
+    admit_applied(snapshot, request, object, stamp)
+}
+
+/// The first half of [`server_side_apply`]: the merged object, which mutating webhooks may change.
+pub fn applied_object(
+    snapshot: &Snapshot,
+    request: &ServerSideApply<'_>,
+    now: Time,
+) -> Result<Object, Refusal> {
     let ServerSideApply { key, manager, .. } = *request;
     let document = addressed(key, request.document)?;
     let stored = snapshot.get(key);
-    let object = managed_fields::applied(stored, &document, manager, request.force, stamp.now)?;
+    let model = custom::model(snapshot, key, document["apiVersion"].as_str().unwrap_or_default())?;
+    let object = managed_fields::applied(model, stored, &document, manager, request.force, now)?;
     if object.key() != *key {
         return Err(Refusal::BadRequest(format!(
             "the applied object is {}, the request is about {key}",
             object.key()
         )));
     }
-    match stored {
+    Ok(object)
+}
+
+/// The second half of [`server_side_apply`].
+pub fn admit_applied(
+    snapshot: &Snapshot,
+    request: &ServerSideApply<'_>,
+    object: Object,
+    stamp: &mut Stamp<'_>,
+) -> Result<Admitted, Refusal> {
+    let ServerSideApply { key, manager, .. } = *request;
+    match snapshot.get(key) {
         Some(_) if manager.subresource == STATUS => update_status(snapshot, object, stamp.now),
+        Some(_) if manager.subresource == EPHEMERAL_CONTAINERS => {
+            update_ephemeral_containers(snapshot, object, stamp.now)
+        }
         Some(stored) => {
             let updated = update(snapshot, object, stamp.now)?;
             // An applied field that is replaced as a whole lacks its defaults until now, and so has looked like a change.
@@ -81,8 +108,8 @@ fn addressed(key: &Key, document: &Value) -> Result<Value, Refusal> {
         // Kubernetes' words.
         return Err(Refusal::BadRequest("metadata.managedFields must be nil".into()));
     }
-    metadata.entry("name").or_insert_with(|| key.name.as_str().into());
-    if key.kind.info().namespaced {
+    metadata.entry("name").or_insert_with(|| key.object_name().into());
+    if key.is_namespaced() {
         metadata
             .entry("namespace")
             .or_insert_with(|| key.namespace.as_str().into());

@@ -86,6 +86,11 @@ impl Write {
         }
     }
 
+    /// Whether it creates an object of this kind.
+    pub fn creates(&self, kind: Kind) -> bool {
+        matches!(self, Self::Create(object) if object.kind() == kind)
+    }
+
     /// The object this write is about.
     pub fn key(&self) -> Key {
         match self {
@@ -177,7 +182,7 @@ pub enum Reason {
         /// The resource's name.
         resource: String,
     },
-    /// Another object has this address, port or range, or the ranges of the cluster do not allow it.
+    /// Another object has this address, port, range or name of a kind, or the ranges of the cluster do not allow it.
     NotAllocatable {
         /// Which one, in words.
         what: String,

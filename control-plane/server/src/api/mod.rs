@@ -6,6 +6,9 @@
 
 pub(crate) mod authentication;
 pub(crate) mod authorization;
+mod completed_writes;
+pub(crate) mod custom_versions;
+mod decision;
 pub(crate) mod delete_collection;
 mod ended_stream;
 pub(crate) mod forward;
@@ -17,6 +20,7 @@ pub(crate) mod list;
 pub(crate) mod logs;
 pub(crate) mod object_operations;
 pub(crate) mod operations;
+pub(crate) mod pod_ports;
 pub(crate) mod pod_streams;
 mod protocol;
 mod requested_pod;

@@ -1,21 +1,25 @@
 //! The operations on objects: decide on a snapshot, propose the result, and decide again if the state has changed
 //! meanwhile. Whether the requester may do it was decided before, except for what only the result shows.
 
-use bosun_core::admission::{self, Admitted, DeleteRequest, Patch, ServerSideApply};
+use bosun_core::admission::{
+    self, Admitted, DeleteRequest, EPHEMERAL_CONTAINERS, Patch, ServerSideApply, request_key,
+};
 use bosun_core::managed_fields::{FieldManager, STATUS};
 use bosun_core::refusal::Refusal;
 use bosun_core::stamp::Stamp;
-use bosun_core::state::{
-    Change, CompletedRequest, NO_REQUEST, Outcome, Reason, RequestId, Snapshot, USED_KEYS_FORMAT, Write,
-};
+use bosun_core::state::{NO_REQUEST, Outcome, Reason, RequestId, Snapshot, USED_KEYS_FORMAT, Write};
 use bosun_proto::{Key, Object, Time};
+use serde_json::json;
+use tokio::time::Instant;
 
+use super::decision::{Candidate, Steps, WriteRequest};
 use super::operations::Operations;
 use crate::refusals::{refusal_of_proposal, refusal_of_read};
 use crate::replica::Freshness;
 
 /// How often a request is decided again because the state has changed. Each time, another request has succeeded.
 const DECISIONS_MAX: usize = 32;
+const FINALIZE: &str = "finalize";
 
 /// The options of a write.
 #[derive(Clone, Debug, Default)]
@@ -33,6 +37,11 @@ impl WriteOptions {
             dry_run,
             manager: None,
         }
+    }
+
+    /// The subresource that the request is for; empty for the object itself.
+    fn subresource(&self) -> &str {
+        self.manager.as_ref().map_or("", |manager| &manager.subresource)
     }
 
     /// The same options for a write to the status.
@@ -80,7 +89,8 @@ impl Operations {
     pub(crate) async fn get(&self, key: &Key, freshness: Freshness) -> Result<Object, Refusal> {
         let snapshot = self.snapshot(freshness).await?;
         let stored = snapshot.get(key).cloned();
-        stored.ok_or_else(|| Refusal::NotFound(key.clone()))
+        self.shown(stored.ok_or_else(|| Refusal::NotFound(key.clone()))?)
+            .await
     }
 
     /// Creates an object.
@@ -92,30 +102,40 @@ impl Operations {
     ) -> Result<Written, Refusal> {
         let has_generated_name =
             object.metadata().name.is_empty() && !object.metadata().generate_name.is_empty();
-        let decide = |snapshot: &Snapshot, now| {
-            self.admit_creation(snapshot, options.tracked(snapshot, object.clone(), now), now)
+        let write = WriteRequest {
+            key: &request_key(&object),
+            subresource: "",
+            dry_run: options.dry_run,
+            steps: Steps::Create(
+                &|snapshot, now| Ok((options.tracked(snapshot, object.clone(), now), Vec::new())),
+                &|snapshot, object, now| self.admit_creation(snapshot, object, now),
+            ),
         };
         // If a generated name is taken, another one may be free. The retry of a Job also changes its CronJob, which may be stale.
-        self.write(
-            request_id,
-            options.dry_run,
-            |reason| is_stale(reason) || (has_generated_name && *reason == Reason::AlreadyExists),
-            decide,
-        )
-        .await
+        let again = if has_generated_name {
+            is_stale_or_taken
+        } else {
+            is_stale
+        };
+        self.write(request_id, again, write).await
     }
 
     /// Creates the Job that a key starts. Fails with [`Refusal::AlreadyExists`] if the key has started one before.
     pub(crate) async fn create_for_key(&self, job: Object) -> Result<Written, Refusal> {
-        self.write(NO_REQUEST, false, is_stale, |snapshot, now| {
-            let mut admitted = self.admit_creation(snapshot, job.clone(), now)?;
-            if self.replica().raft().entry_format() >= USED_KEYS_FORMAT {
-                let (job, job_uid) = (admitted.object.key(), admitted.object.metadata().uid.clone());
-                admitted.writes.push(Write::UseKey { job, job_uid });
-            }
-            Ok(admitted)
-        })
-        .await
+        let write = WriteRequest {
+            key: &request_key(&job),
+            subresource: "",
+            dry_run: false,
+            steps: Steps::Create(&|_, _| Ok((job.clone(), Vec::new())), &|snapshot, job, now| {
+                let mut admitted = self.admit_creation(snapshot, job, now)?;
+                if self.replica().raft().entry_format() >= USED_KEYS_FORMAT {
+                    let (job, job_uid) = (admitted.object.key(), admitted.object.metadata().uid.clone());
+                    admitted.writes.push(Write::UseKey { job, job_uid });
+                }
+                Ok(admitted)
+            }),
+        };
+        self.write(NO_REQUEST, is_stale, write).await
     }
 
     fn admit_creation(&self, snapshot: &Snapshot, object: Object, now: Time) -> Result<Admitted, Refusal> {
@@ -132,10 +152,15 @@ impl Operations {
         options: &WriteOptions,
     ) -> Result<Written, Refusal> {
         let options = options.at_object();
-        self.write(request_id, options.dry_run, is_stale, |snapshot, now| {
-            let admitted = admission::update(snapshot, options.tracked(snapshot, object.clone(), now), now);
-            self.authorization().check_write(snapshot, admitted?)
-        })
+        let candidate: Candidate<'_> =
+            &|snapshot, now| Ok((options.tracked(snapshot, object.clone(), now), Vec::new()));
+        self.change(
+            request_id,
+            &request_key(&object),
+            options.subresource(),
+            options.dry_run,
+            candidate,
+        )
         .await
     }
 
@@ -147,12 +172,15 @@ impl Operations {
         options: &WriteOptions,
     ) -> Result<Written, Refusal> {
         let options = options.at_status();
-        self.write(request_id, options.dry_run, is_stale, |snapshot, now| {
-            let object = options.tracked(snapshot, object.clone(), now);
-            let admitted = admission::update_status(snapshot, object, now);
-            // It can also change labels, by which a ClusterRole may include others.
-            self.authorization().check_write(snapshot, admitted?)
-        })
+        let candidate: Candidate<'_> =
+            &|snapshot, now| Ok((options.tracked(snapshot, object.clone(), now), Vec::new()));
+        self.change(
+            request_id,
+            &request_key(&object),
+            STATUS,
+            options.dry_run,
+            candidate,
+        )
         .await
     }
 
@@ -163,10 +191,9 @@ impl Operations {
         object: Object,
         dry_run: bool,
     ) -> Result<Written, Refusal> {
-        self.write(request_id, dry_run, is_stale, |snapshot, now| {
-            admission::finalize(snapshot, &object, now)
-        })
-        .await
+        let candidate: Candidate<'_> = &|_, _| Ok((object.clone(), Vec::new()));
+        self.change(request_id, &request_key(&object), FINALIZE, dry_run, candidate)
+            .await
     }
 
     /// Patches an object or its status.
@@ -183,20 +210,42 @@ impl Operations {
         } else {
             options.at_object()
         };
-        let decide = |snapshot: &Snapshot, now| {
+        let candidate: Candidate<'_> = &|snapshot, now| {
             let stored = snapshot.get(key).ok_or_else(|| Refusal::NotFound(key.clone()))?;
-            let (patched, warnings) = admission::patched(stored, patch)?;
-            let patched =
-                admission::with_undo_tracked(snapshot, stored, options.tracked(snapshot, patched, now));
-            let mut admitted = if status {
-                admission::update_status(snapshot, patched, now)
-            } else {
-                admission::update(snapshot, patched, now)
-            }?;
-            admitted.warnings.extend(warnings);
-            self.authorization().check_write(snapshot, admitted)
+            let (patched, warnings) = admission::patched_in(snapshot, stored, patch)?;
+            let patched = options.tracked(snapshot, patched, now);
+            Ok((admission::with_undo_tracked(snapshot, stored, patched), warnings))
         };
-        self.write(request_id, options.dry_run, is_stale, decide).await
+        let subresource = if status { STATUS } else { options.subresource() };
+        self.change(request_id, key, subresource, options.dry_run, candidate)
+            .await
+    }
+
+    /// Replaces the part of an object that belongs to a subresource.
+    async fn change(
+        &self,
+        request_id: RequestId,
+        key: &Key,
+        subresource: &str,
+        dry_run: bool,
+        candidate: Candidate<'_>,
+    ) -> Result<Written, Refusal> {
+        let write = WriteRequest {
+            key,
+            subresource,
+            dry_run,
+            steps: Steps::Update(candidate, &|snapshot, object, now| {
+                let admitted = match subresource {
+                    STATUS => admission::update_status(snapshot, object, now),
+                    EPHEMERAL_CONTAINERS => admission::update_ephemeral_containers(snapshot, object, now),
+                    FINALIZE => return admission::finalize(snapshot, &object, now),
+                    _ => admission::update(snapshot, object, now),
+                };
+                // A write to the status can change labels too, by which a ClusterRole may include others.
+                self.authorization().check_write(snapshot, admitted?)
+            }),
+        };
+        self.write(request_id, is_stale, write).await
     }
 
     /// Merges a manager's fields into an object, and creates it if it does not exist.
@@ -206,20 +255,21 @@ impl Operations {
         request: &ServerSideApply<'_>,
         dry_run: bool,
     ) -> Result<Written, Refusal> {
-        let again = |reason: &Reason| is_stale(reason) || *reason == Reason::AlreadyExists;
-        self.write(request_id, dry_run, again, |snapshot, now| {
-            let mut entropy = || self.host().entropy.next_u64();
-            let admitted = admission::server_side_apply(
-                snapshot,
-                request,
-                &mut Stamp {
-                    now,
-                    entropy: &mut entropy,
+        let write = WriteRequest {
+            key: request.key,
+            subresource: &request.manager.subresource,
+            dry_run,
+            steps: Steps::Apply(
+                &|snapshot, now| Ok((admission::applied_object(snapshot, request, now)?, Vec::new())),
+                &|snapshot, object, now| {
+                    let entropy = &mut || self.host().entropy.next_u64();
+                    let admitted =
+                        admission::admit_applied(snapshot, request, object, &mut Stamp { now, entropy })?;
+                    self.authorization().check_write(snapshot, admitted)
                 },
-            );
-            self.authorization().check_write(snapshot, admitted?)
-        })
-        .await
+            ),
+        };
+        self.write(request_id, is_stale_or_taken, write).await
     }
 
     /// Deletes an object, or begins to.
@@ -228,7 +278,16 @@ impl Operations {
         request_id: RequestId,
         request: &DeleteRequest,
     ) -> Result<Written, Refusal> {
-        self.end(request_id, request, admission::delete).await
+        let write = WriteRequest {
+            key: &request.key,
+            subresource: "",
+            dry_run: is_dry_run(request),
+            steps: Steps::Action(&|| json!(request.options), &|snapshot, now| {
+                admission::delete(snapshot, request, now)
+            }),
+        };
+        let written = self.write(request_id, is_stale, write).await?;
+        Ok(self.shown_if_possible(written).await)
     }
 
     /// Deletes a pod, or begins to, if its disruption budgets allow it.
@@ -237,20 +296,20 @@ impl Operations {
         request_id: RequestId,
         request: &DeleteRequest,
     ) -> Result<Written, Refusal> {
-        self.end(request_id, request, admission::evict).await
-    }
-
-    async fn end(
-        &self,
-        request_id: RequestId,
-        request: &DeleteRequest,
-        admit: fn(&Snapshot, &DeleteRequest, Time) -> Result<Admitted, Refusal>,
-    ) -> Result<Written, Refusal> {
-        let dry_run = request.options.dry_run.iter().any(|stage| stage == "All");
-        self.write(request_id, dry_run, is_stale, |snapshot, now| {
-            admit(snapshot, request, now)
-        })
-        .await
+        let key = &request.key;
+        let eviction = || {
+            let metadata = json!({"name": &*key.name, "namespace": &*key.namespace});
+            json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": metadata, "deleteOptions": request.options})
+        };
+        let write = WriteRequest {
+            key,
+            subresource: "eviction",
+            dry_run: is_dry_run(request),
+            steps: Steps::Action(&eviction, &|snapshot, now| {
+                admission::evict(snapshot, request, now)
+            }),
+        };
+        self.write(request_id, is_stale, write).await
     }
 
     /// Assigns a pod to a node.
@@ -262,84 +321,78 @@ impl Operations {
         node: &str,
         dry_run: bool,
     ) -> Result<Written, Refusal> {
-        self.write(request_id, dry_run, is_stale, |snapshot, now| {
-            let mut entropy = || self.host().entropy.next_u64();
-            let mut stamp = Stamp {
-                now,
-                entropy: &mut entropy,
-            };
-            admission::bind(snapshot, key, uid, node, &mut stamp)
-        })
-        .await
+        let binding = || {
+            let metadata = json!({"name": &*key.name, "namespace": &*key.namespace, "uid": uid});
+            json!({"apiVersion": "v1", "kind": "Binding", "metadata": metadata, "target": {"kind": "Node", "name": node}})
+        };
+        let write = WriteRequest {
+            key,
+            subresource: "binding",
+            dry_run,
+            steps: Steps::Action(&binding, &|snapshot, now| {
+                let entropy = &mut || self.host().entropy.next_u64();
+                admission::bind(snapshot, key, uid, node, &mut Stamp { now, entropy })
+            }),
+        };
+        self.write(request_id, is_stale, write).await
     }
 
-    /// Carries out what `decide` returns. A request with the same id is carried out only once.
+    /// Decides a request, and carries it out. A request with the same id is carried out only once.
     async fn write(
         &self,
         request_id: RequestId,
-        dry_run: bool,
-        again: impl Fn(&Reason) -> bool,
-        decide: impl Fn(&Snapshot, Time) -> Result<Admitted, Refusal>,
+        again: fn(&Reason) -> bool,
+        write: WriteRequest<'_>,
     ) -> Result<Written, Refusal> {
+        let (begin, dry_run) = (Instant::now(), write.dry_run);
         let mut decisions = 0;
         let mut snapshot = self.replica().snapshot();
         let mut is_current = false;
         loop {
             if let Some(done) = snapshot.done(&request_id) {
-                return self.answer_again(&snapshot, done);
+                return Box::pin(self.answer_again(&snapshot, done)).await;
             }
-            // Stored times have whole seconds, and the answer shows the object as stored.
-            let decided = decide(&snapshot, self.replica().now().whole_seconds());
-            let proposes = decided
-                .as_ref()
-                .is_ok_and(|admitted| !dry_run && !admitted.writes.is_empty());
+            let decided = match self.to_review(&snapshot, &write)? {
+                // A review begins on the current state, or each refusal and each timeout would happen twice.
+                Some(_) if !is_current => None,
+                review => Some(self.decide(&snapshot, &write, review, begin).await),
+            };
+            let proposes = matches!(&decided, Some(Ok(admitted)) if !dry_run && !admitted.writes.is_empty());
             // `apply` checks what is proposed. Any other answer depends on this snapshot alone, which may be outdated:
             // another server may have become the leader.
-            if !proposes && !is_current {
+            let Some(decided) = decided.filter(|_| proposes || is_current) else {
                 snapshot = self.replica().current().await.map_err(refusal_of_read)?;
                 is_current = true;
                 continue;
-            }
+            };
             let Admitted {
                 writes,
                 object,
                 warnings,
             } = decided?;
             self.audited().writes(&snapshot, &object, dry_run);
-            let gone = removes(&writes, &object.key());
-            let created = creates(&writes, &object.key());
+            let key = object.key();
+            let mut written = Written {
+                object,
+                created: creates(&writes, &key),
+                changed: !writes.is_empty(),
+                gone: removes(&writes, &key),
+                warnings,
+            };
             if !proposes {
-                return Ok(Written {
-                    object,
-                    created,
-                    changed: !writes.is_empty(),
-                    gone,
-                    warnings,
-                });
+                return Ok(written);
             }
             if self.replica().is_overloaded() {
                 return Err(overloaded(self.replica().raft().sync_time()));
             }
-            let position = writes.iter().position(|write| write.key() == object.key());
+            let position = writes.iter().position(|write| write.key() == key);
             decisions += 1;
-            match self
-                .replica()
-                .propose_for(request_id, writes)
-                .await
-                .map_err(refusal_of_proposal)?
-            {
+            let outcome = self.replica().propose_for(request_id, writes).await;
+            match outcome.map_err(refusal_of_proposal)? {
                 Outcome::Applied(versions) => {
-                    let version = position
-                        .and_then(|position| versions.get(position))
-                        .copied()
-                        .unwrap_or(0);
-                    return Ok(Written {
-                        object: at_version(object, version),
-                        created,
-                        changed: true,
-                        gone,
-                        warnings,
-                    });
+                    let version = position.and_then(|position| versions.get(position));
+                    written.object = at_version(written.object, version.copied().unwrap_or(0));
+                    return Ok(written);
                 }
                 Outcome::Rejected(rejection)
                     if decisions < DECISIONS_MAX
@@ -350,16 +403,6 @@ impl Operations {
                 Outcome::Rejected(rejection) => return Err(rejection.into()),
             }
         }
-    }
-
-    /// The answer to a request that was already carried out. The id does not prove that the requester has sent it, so they see
-    /// only the name of an object that they may not see.
-    fn answer_again(&self, snapshot: &Snapshot, done: &CompletedRequest) -> Result<Written, Refusal> {
-        let mut written = repeated(snapshot, done)?;
-        if !self.authorization().may_see(snapshot, &done.key) {
-            written.object = named(done)?;
-        }
-        Ok(written)
     }
 }
 
@@ -375,40 +418,6 @@ fn overloaded(sync_time: std::time::Duration) -> Refusal {
     Refusal::Overloaded(message)
 }
 
-/// The answer to a request that was already carried out: the object as that write left it or, if the history no longer
-/// has the change, as it is now.
-fn repeated(snapshot: &Snapshot, done: &CompletedRequest) -> Result<Written, Refusal> {
-    let stored = snapshot
-        .get(&done.key)
-        .filter(|object| !done.removed && object.metadata().uid == done.uid);
-    let since = snapshot.history().since(done.version.saturating_sub(1));
-    let change = since.ok().and_then(|mut changes| changes.next());
-    let change = change.filter(|change| change.key == done.key);
-    let object = match change.map(Change::object).or(stored) {
-        Some(object) => object.clone(),
-        None => named(done)?,
-    };
-    Ok(Written {
-        object,
-        created: change.is_some_and(|change| change.old.is_none()),
-        changed: true,
-        gone: stored.is_none(),
-        warnings: Vec::new(),
-    })
-}
-
-/// An object of which only the name is known.
-fn named(done: &CompletedRequest) -> Result<Object, Refusal> {
-    let mut object = Object::from_kubernetes_bytes(done.key.kind, &[])
-        .map_err(|error| Refusal::Unavailable(format!("{} is gone: {error}", done.key)))?;
-    let metadata = object.metadata_mut();
-    metadata.name = done.key.name.to_string();
-    metadata.namespace = done.key.namespace.to_string();
-    metadata.uid.clone_from(&done.uid);
-    metadata.resource_version = done.version.to_string();
-    Ok(object)
-}
-
 /// Admission may have read an older state than `apply`. What the client wants may still be possible. If its own
 /// preconditions no longer hold, the next decision says so.
 fn is_stale(reason: &Reason) -> bool {
@@ -416,6 +425,14 @@ fn is_stale(reason: &Reason) -> bool {
         reason,
         Reason::Conflict { .. } | Reason::NotFound | Reason::NotAllocatable { .. }
     )
+}
+
+fn is_stale_or_taken(reason: &Reason) -> bool {
+    is_stale(reason) || *reason == Reason::AlreadyExists
+}
+
+fn is_dry_run(request: &DeleteRequest) -> bool {
+    request.options.dry_run.iter().any(|stage| stage == "All")
 }
 
 fn removes(writes: &[Write], key: &Key) -> bool {

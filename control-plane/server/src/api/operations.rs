@@ -3,7 +3,7 @@
 use bosun_core::access::rbac::AccessRequest;
 use bosun_core::refusal::Refusal;
 use bosun_core::state::Snapshot;
-use bosun_host::Host;
+use bosun_host::{Connection, Host};
 use bosun_proto::api::{
     DialogueInput as StreamInput, DialogueOutput as StreamOutput, DialogueStart as StreamStart,
     FindJobRecordsRequest, FindJobRecordsResponse,
@@ -15,9 +15,12 @@ use futures::stream::BoxStream;
 use tonic::Status;
 
 use super::authorization::Authorization;
+use super::custom_versions::CustomVersion;
 use super::list::Selection;
 use super::logs::{Chunks, Logs};
+use super::pod_ports::PodConnector;
 use super::pod_streams::{PodStreams, StreamKind};
+use super::requested_pod::pod_key;
 use super::watch::Watch;
 use crate::audit::AuditedRequest;
 use crate::caller::Requester;
@@ -25,6 +28,7 @@ use crate::job_records::JobRecords;
 use crate::nodes::ImageTransfers;
 use crate::refusals::status_of;
 use crate::replica::{Freshness, Replica};
+use crate::reviews::Transport;
 use crate::shared_value::SharedValue;
 
 /// What the operations of a server need.
@@ -34,6 +38,8 @@ pub(crate) struct Parts {
     pub(crate) logs: Logs,
     pub(crate) job_records: JobRecords,
     pub(crate) pod_streams: PodStreams,
+    pub(crate) pod_connector: PodConnector,
+    pub(crate) webhooks: Transport,
     pub(crate) images: ImageTransfers,
 }
 
@@ -46,12 +52,49 @@ pub(crate) struct Api(SharedValue<Parts>);
 pub(crate) struct Operations {
     parts: SharedValue<Parts>,
     authorization: Authorization,
-    audited: AuditedRequest,
+    requester: Requester,
+    /// The version that a request about custom objects names.
+    custom: Option<CustomVersion>,
 }
 
 impl Api {
     pub(crate) fn new(parts: Parts) -> Self {
         Self(SharedValue::new(parts))
+    }
+
+    /// [`CustomVersion::find`]. Needs no authorization, because discovery tells the same to everybody.
+    pub(crate) async fn custom_version(
+        &self,
+        group: &str,
+        plural: &str,
+        version: &str,
+    ) -> Result<Option<CustomVersion>, Refusal> {
+        CustomVersion::find(&self.0.replica, group, plural, version).await
+    }
+
+    /// [`Api::custom_version`] by the name of the kind.
+    pub(super) async fn custom_version_of_kind(
+        &self,
+        group: &str,
+        kind: &str,
+        version: &str,
+    ) -> Result<Option<CustomVersion>, Refusal> {
+        let plural_in = |snapshot: SharedValue<Snapshot>| {
+            Some(snapshot.definition_of_kind(group, kind)?.names().plural.clone())
+        };
+        let mut plural = plural_in(self.0.replica.snapshot());
+        if plural.is_none() {
+            plural = plural_in(Freshness::MostRecent.snapshot(&self.0.replica).await?);
+        }
+        match plural {
+            Some(plural) => self.custom_version(group, &plural, version).await,
+            None => Ok(None),
+        }
+    }
+
+    /// The connections to webhooks, which the leader's controllers share with requests.
+    pub(crate) fn webhooks(&self) -> Transport {
+        self.0.webhooks.clone()
     }
 
     /// The operations for a request, if the roles of its requester allow it.
@@ -60,12 +103,12 @@ impl Api {
         requester: Requester,
         request: &AccessRequest<'_>,
     ) -> Result<Operations, Refusal> {
-        let audited = requester.audited().clone();
-        let authorization = Authorization::for_request(&self.0.replica, requester, request).await?;
+        let authorization = Authorization::for_request(&self.0.replica, requester.clone(), request).await?;
         Ok(Operations {
             parts: self.0.clone(),
             authorization,
-            audited,
+            requester,
+            custom: None,
         })
     }
 }
@@ -73,6 +116,17 @@ impl Api {
 impl Operations {
     pub(crate) fn replica(&self) -> &Replica {
         &self.parts.replica
+    }
+
+    /// The same operations, which take and return custom objects in this version.
+    pub(crate) fn in_version(mut self, custom: CustomVersion) -> Self {
+        self.custom = Some(custom);
+        self
+    }
+
+    /// The version of a request about custom objects.
+    pub(crate) fn custom(&self) -> Option<&CustomVersion> {
+        self.custom.as_ref()
     }
 
     pub(super) fn host(&self) -> &Host {
@@ -85,7 +139,15 @@ impl Operations {
 
     /// The record of the request for the audit log.
     pub(super) fn audited(&self) -> &AuditedRequest {
-        &self.audited
+        self.requester.audited()
+    }
+
+    pub(super) fn requester(&self) -> &Requester {
+        &self.requester
+    }
+
+    pub(super) fn webhooks(&self) -> &Transport {
+        &self.parts.webhooks
     }
 
     /// A state for reads that is as recent as this. Fails if the requester may not read any more by it: this server may have been far
@@ -101,7 +163,7 @@ impl Operations {
         let revocation = self.authorization.revocation();
         let watch = Watch::open(selection, freshness, self.replica(), revocation).await?;
         self.authorization.check_read(&self.replica().snapshot())?;
-        Ok(watch)
+        Ok(watch.converted_by(self))
     }
 
     /// The output of a container.
@@ -181,17 +243,53 @@ impl Operations {
 
     /// Refuses requests for streams that would fail, without opening anything. Any server can do this.
     pub(crate) async fn check_stream(&self, kind: StreamKind, start: &StreamStart) -> Result<(), Refusal> {
-        self.parts.pod_streams.check(kind, start).await
+        self.parts.pod_streams.check(kind, start).await?;
+        // Clients of SPDY name their ports later, and each is reviewed when its stream opens.
+        self.review_stream(
+            kind,
+            &StreamStart {
+                port: 0,
+                ..start.clone()
+            },
+        )
+        .await
+    }
+
+    async fn review_stream(&self, kind: StreamKind, start: &StreamStart) -> Result<(), Refusal> {
+        let pod = pod_key(&start.namespace, &start.pod);
+        self.review_connect(&pod, kind.subresource(), kind.options(start))
+            .await
+    }
+
+    /// A connection of this server to a port of a pod. The caller has authorized and reviewed the request.
+    pub(crate) async fn connect_to_pod(
+        &self,
+        namespace: &str,
+        pod: &str,
+        port: u16,
+    ) -> Result<Connection, Refusal> {
+        let start = StreamStart {
+            namespace: namespace.to_owned(),
+            pod: pod.to_owned(),
+            port: port.into(),
+            ..StreamStart::default()
+        };
+        self.parts.pod_connector.clone().connect(start).await
     }
 
     /// Opens a stream to a pod, and returns the pod's output.
     pub(crate) async fn open_stream(
         &self,
         kind: StreamKind,
-        start: StreamStart,
+        mut start: StreamStart,
         input: BoxStream<'static, Result<StreamInput, Status>>,
     ) -> Result<BoxStream<'static, Result<StreamOutput, Status>>, Refusal> {
-        self.audited.runs(&start);
+        // Only a server may ask for the streams that agents reserve for webhooks.
+        if kind == StreamKind::PortForward && !self.requester.is_server() {
+            start.container.clear();
+        }
+        self.audited().runs(&start);
+        self.review_stream(kind, &start).await?;
         // This one notices the end of the right first, and only the output can tell the client.
         let of_output = self.authorization.revocation();
         // A client that does not read holds up the output, and with it that check. It must not send commands any more either.

@@ -11,6 +11,7 @@ use bosun_proto::node::OpenDialogue;
 use bosun_proto::node::session_event::Event;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt};
+use serde_json::{Value, json};
 use tonic::Status;
 
 use super::requested_pod::RequestedPod;
@@ -36,6 +37,31 @@ impl StreamKind {
             Self::Attach => "attach",
             Self::PortForward => "portforward",
         }
+    }
+
+    /// The request as admission webhooks get it. Like Kubernetes, this leaves out what is false or empty.
+    pub(super) fn options(self, start: &StreamStart) -> Value {
+        let words = start.words();
+        let command: Vec<_> = words.iter().map(|word| String::from_utf8_lossy(word)).collect();
+        let mut options = match self {
+            Self::PortForward => {
+                json!({"apiVersion": "v1", "kind": "PodPortForwardOptions", "ports": Vec::from_iter((start.port > 0).then_some(start.port))})
+            }
+            Self::Exec | Self::Attach => json!({
+                "apiVersion": "v1",
+                "kind": if self == Self::Exec { "PodExecOptions" } else { "PodAttachOptions" },
+                "container": start.container,
+                "command": command,
+                "stdin": start.stdin,
+                "stdout": true,
+                "stderr": !start.tty,
+                "tty": start.tty,
+            }),
+        };
+        if let Some(fields) = options.as_object_mut() {
+            fields.retain(|_, value| ![json!(false), json!(""), json!([])].contains(value));
+        }
+        options
     }
 }
 
@@ -71,7 +97,9 @@ impl PodStreams {
     ) -> Result<impl Stream<Item = Result<StreamOutput, Status>> + use<>, Refusal> {
         let snapshot = self.replica.snapshot();
         let (requested, container, node) = find(&snapshot, kind, &start)?;
-        start.container = container;
+        if kind != StreamKind::PortForward {
+            start.container = container;
+        }
         let (relay_id, waiting) = self.rendezvous.wait_for_agent(&node, input);
         let open = OpenDialogue {
             relay_id,

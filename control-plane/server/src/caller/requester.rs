@@ -125,6 +125,11 @@ impl Requester {
         self.impersonation.is_empty() && self.caller.may_do_everything()
     }
 
+    /// Whether a server of the cluster sends the request for itself.
+    pub(crate) fn is_server(&self) -> bool {
+        matches!(self.caller, Caller::Server(_))
+    }
+
     /// Whether a program sends the request, by the token of a ServiceAccount.
     pub(crate) fn is_program(&self) -> bool {
         matches!(self.caller, Caller::ServiceAccount(_))

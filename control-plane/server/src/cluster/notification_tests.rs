@@ -23,6 +23,13 @@ struct PlayedReceivers {
 }
 
 impl WebhookClient for PlayedReceivers {
+    fn call<'a>(
+        &'a self,
+        _: &'a crate::notifications::WebhookCall,
+    ) -> BoxFuture<'a, Result<Vec<u8>, String>> {
+        unreachable!("these tests have no admission webhooks")
+    }
+
     fn post<'a>(&'a self, request: &'a WebhookRequest) -> BoxFuture<'a, Result<(), WebhookError>> {
         self.requests.lock().push((Instant::now(), request.clone()));
         std::future::ready((self.answer)(request)).boxed()

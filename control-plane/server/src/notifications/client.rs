@@ -4,12 +4,29 @@ use std::fmt;
 use std::time::Duration;
 
 use bosun_controllers::notifications::WebhookRequest;
+use bytes::Bytes;
 use futures::future::BoxFuture;
 
-/// Posts messages and pings to addresses that users have chosen. It decides which addresses are allowed.
+/// Posts messages, pings and reviews to addresses that users have chosen. It decides which addresses are allowed.
 pub trait WebhookClient: fmt::Debug + Send + Sync {
     /// Posts a request. The caller limits the time.
     fn post<'a>(&'a self, request: &'a WebhookRequest) -> BoxFuture<'a, Result<(), WebhookError>>;
+
+    /// Posts a review to an admission or conversion webhook, and returns the body of a successful answer. The caller limits the time.
+    fn call<'a>(&'a self, call: &'a WebhookCall) -> BoxFuture<'a, Result<Vec<u8>, String>>;
+}
+
+/// A request to an admission or conversion webhook.
+#[derive(Clone, Debug)]
+pub struct WebhookCall {
+    /// Begins with `https://`.
+    pub url: String,
+    /// The only trusted certificates, in PEM. If empty, those of the machine count.
+    pub ca_bundle: Vec<u8>,
+    /// JSON.
+    pub body: Bytes,
+    /// A larger answer is an error.
+    pub answer_bytes_max: usize,
 }
 
 /// Why a receiver has not taken a request.

@@ -18,7 +18,7 @@ use bosun_host::Host;
 use bosun_proto::notifications_v1::Notification;
 use tokio::time::sleep;
 
-pub use client::{WebhookClient, WebhookError};
+pub use client::{WebhookCall, WebhookClient, WebhookError};
 use sender::Sender;
 
 use crate::replica::Replica;

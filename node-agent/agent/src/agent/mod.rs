@@ -79,6 +79,8 @@ struct Agent<R> {
     requeue: RequeueTimes,
     log_readers: Arc<Semaphore>,
     open_streams: Arc<Semaphore>,
+    /// Apart from `open_streams`, so that users' streams cannot cut the servers off from a webhook.
+    webhook_streams: Arc<Semaphore>,
     /// The tasks that serve logs and streams, and those that report the end of a deleted pod after its output.
     request_tasks: JoinSet<()>,
     lease: watch::Receiver<Option<Lease>>,
@@ -333,7 +335,14 @@ impl<R: Runtime> Agent<R> {
         };
         let has_sandbox = matches!(result, TaskResult::Prepared { result: Ok(_), .. });
         let note = match result {
-            TaskResult::Prepared { id, result } => record.prepared(&id, result, now),
+            TaskResult::Prepared { id, result } => {
+                if let Ok(prepared) = &result
+                    && let Some(note) = crate::pod::sysctls::ignored(&prepared.ignored_sysctls)
+                {
+                    report_event(&self.outbox, record, note, now);
+                }
+                record.prepared(&id, result, now)
+            }
             TaskResult::Pulling { id } => record.pulling(&id),
             TaskResult::PullProgressed { id, bytes } => {
                 record.pull_progressed(&id, bytes);
@@ -414,6 +423,10 @@ impl<R: Runtime> Agent<R> {
             self.pods.records.get(open.pod_uid.as_str()),
             &self.data_directory,
         );
+        let permits = match &open.start {
+            Some(start) if start.container == bosun_proto::network::WEBHOOK_STREAM => &self.webhook_streams,
+            Some(_) | None => &self.open_streams,
+        };
         bosun_host::spawn_in(
             &mut self.request_tasks,
             streams::serve(
@@ -423,7 +436,7 @@ impl<R: Runtime> Agent<R> {
                 open.relay_id,
                 target,
                 Arc::clone(&self.runtime),
-                Arc::clone(&self.open_streams),
+                Arc::clone(permits),
             ),
         );
     }

@@ -146,6 +146,7 @@ pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(
         requeue: RequeueTimes::default(),
         log_readers: Arc::new(Semaphore::new(LOG_READERS_MAX)),
         open_streams: Arc::new(Semaphore::new(STREAMS_MAX)),
+        webhook_streams: Arc::new(Semaphore::new(STREAMS_MAX)),
         request_tasks: JoinSet::new(),
         lease: lease.subscribe(),
         is_lease_needed: lease.needed_flag(),

@@ -1,7 +1,7 @@
 //! Creates the Job for one due time of a CronJob, or the Jobs of all steps of a pipeline.
 
 use bosun_core::admission::pod_template::REFUSED_SECONDS;
-use bosun_core::admission::{Propagation, deletion};
+use bosun_core::admission::{Propagation, deletion, limits};
 use bosun_core::cron::{Schedule, Zone};
 use bosun_core::kinds::cron_job::{REPLACED_MESSAGE, REPLACED_REASON, SCHEDULED_ANNOTATION, active_job};
 use bosun_core::kinds::job::retry::INSTANTIATE;
@@ -243,10 +243,7 @@ pub(super) fn new_jobs(
         jobs.push(object);
     }
     let creates: Vec<Write> = jobs.iter().cloned().map(Write::Create).collect();
-    if let Some(why) = context
-        .snapshot
-        .exceeded_quota(context.plan.writes.iter().chain(&creates))
-    {
+    if let Some(why) = limits::obstacle(context.snapshot, context.plan.writes.iter().chain(&creates)) {
         let what = match jobs.len() {
             1 => format!("job {run}"),
             count => format!("one of the {count} jobs of run {run}, so none is created"),

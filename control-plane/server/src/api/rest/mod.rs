@@ -32,7 +32,7 @@ mod scale;
 mod server_info;
 mod table;
 mod tokens;
-mod view;
+pub(super) mod view;
 mod watch;
 mod write;
 

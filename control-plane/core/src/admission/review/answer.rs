@@ -1,0 +1,138 @@
+//! Reads the answer of a webhook. The error texts begin as those of Kubernetes do, because programs match on them.
+
+use bosun_proto::json::ReadJson;
+use bosun_proto::{Key, Kind, Object, request_size};
+use bytes::Bytes;
+use serde_json::Value;
+
+use super::Webhook;
+use crate::admission::apply_operations;
+use crate::kinds;
+use crate::refusal::{Refusal, ReviewRefusal};
+
+/// Messages and warnings travel in headers, whose size clients limit.
+const MESSAGE_BYTES_MAX: usize = 2_048;
+const WARNING_BYTES_MAX: usize = 512;
+const WARNINGS_MAX: usize = 8;
+
+/// What a webhook has decided.
+#[derive(Debug, Default)]
+pub struct Answer {
+    /// `None` if it allows the request.
+    pub refusal: Option<Refusal>,
+    /// A JSON patch, or nothing.
+    pub patch: Bytes,
+    /// For the client.
+    pub warnings: Vec<String>,
+}
+
+impl Answer {
+    /// The largest answer: room for a patch in base64 that replaces the largest object.
+    pub const BYTES_MAX: usize = 3 << 20;
+
+    /// Reads the answer to the review with this uid. An error counts as a failed call.
+    pub fn read(webhook: &Webhook<'_>, uid: &str, body: &[u8]) -> Result<Self, String> {
+        request_size::check_json(body).map_err(|error| format!("the answer is too large: {error}"))?;
+        let review: Value =
+            serde_json::from_slice(body).map_err(|error| format!("the answer is no JSON: {error}"))?;
+        let response = &review["response"];
+        if !response.is_object() {
+            return Err("the answer has no response".into());
+        }
+        let patch = Bytes::read(response["patch"].clone(), &mut Vec::new());
+        let patch = patch.map_err(|_| "response.patch is no base64")?;
+        // v1beta1 has none of these rules.
+        if webhook.review_version() == Some("v1") {
+            if review["apiVersion"] != "admission.k8s.io/v1" || review["kind"] != "AdmissionReview" {
+                return Err(
+                    "the answer must have apiVersion admission.k8s.io/v1 and kind AdmissionReview".into(),
+                );
+            }
+            if response["uid"] != uid {
+                return Err("response.uid must repeat request.uid".into());
+            }
+            if !patch.is_empty() && !webhook.is_mutating() {
+                return Err("a validating webhook must not send response.patch".into());
+            }
+            if !patch.is_empty() && response["patchType"] != "JSONPatch" {
+                return Err("response.patchType must be JSONPatch".into());
+            }
+        }
+        let warnings = response["warnings"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .take(WARNINGS_MAX);
+        Ok(Self {
+            refusal: (response["allowed"].as_bool() != Some(true))
+                .then(|| denial(webhook, &response["status"])),
+            patch,
+            warnings: warnings
+                .map(|warning| text(warning, WARNING_BYTES_MAX).replace(char::is_control, " "))
+                .collect(),
+        })
+    }
+}
+
+fn denial(webhook: &Webhook<'_>, status: &Value) -> Refusal {
+    let [message, reason] = ["message", "reason"].map(|field| text(&status[field], MESSAGE_BYTES_MAX));
+    let why = match (message, reason) {
+        ("", "") => " without explanation".to_owned(),
+        ("", why) | (why, _) => format!(": {why}"),
+    };
+    let code = status["code"].as_u64().and_then(|code| u16::try_from(code).ok());
+    let code = code.filter(|code| (400..600).contains(code)).unwrap_or(400);
+    let message = format!("admission webhook {:?} denied the request{why}", webhook.name);
+    let mut refusal = ReviewRefusal::new(code, reason, message);
+    if status["details"].to_string().len() <= MESSAGE_BYTES_MAX {
+        refusal.details = status["details"].clone();
+    }
+    refusal.into()
+}
+
+fn text(value: &Value, bytes_max: usize) -> &str {
+    let text = value.as_str().unwrap_or_default();
+    &text[..text.floor_char_boundary(bytes_max)]
+}
+
+/// The refusal of a request whose review has failed.
+pub fn internal_error(why: &str) -> Refusal {
+    let why = &why[..why.floor_char_boundary(MESSAGE_BYTES_MAX)];
+    ReviewRefusal::new(500, "InternalError", format!("Internal error occurred: {why}")).into()
+}
+
+/// The document after a webhook's patch. A built-in object gets its defaults again, because the next webhook relies on them.
+pub fn patched(webhook: &Webhook<'_>, mut document: Value, patch: &[u8]) -> Result<Value, Refusal> {
+    // Webhooks in Go write an empty list like this.
+    if patch.trim_ascii() == b"null" {
+        return Ok(document);
+    }
+    let failed = |why: &str| {
+        internal_error(&format!(
+            "the patch of admission webhook {:?} is wrong: {why}",
+            webhook.name
+        ))
+    };
+    match apply_operations(
+        &mut document,
+        patch,
+        &Key::new(Kind::MutatingWebhookConfiguration, "", ""),
+    ) {
+        Ok(()) => {}
+        Err(Refusal::Invalid(_, errors)) => {
+            return Err(failed(errors.first().map_or("", |error| &error.message)));
+        }
+        Err(other) => return Err(failed(&other.to_string())),
+    }
+    if document.to_string().len() > Answer::BYTES_MAX {
+        return Err(failed(&format!(
+            "the object would have more than {} bytes",
+            Answer::BYTES_MAX
+        )));
+    }
+    let Ok((mut object, _)) = Object::from_json(document.clone()) else {
+        return Ok(document);
+    };
+    kinds::fill_defaults(&mut object);
+    Ok(object.to_json())
+}

@@ -9,6 +9,7 @@ mod backoff;
 mod codec;
 mod command;
 pub mod custom;
+mod ephemeral_containers;
 pub mod images;
 pub mod json;
 pub mod key;
@@ -29,10 +30,12 @@ pub mod shared;
 mod sidecar;
 #[cfg(feature = "spdy")]
 pub mod spdy;
+pub mod sysctls;
 pub mod times;
 pub mod volumes;
 
 pub use backoff::Backoff;
+pub use ephemeral_containers::RUNS_EPHEMERAL_CONTAINERS;
 pub use json::SchemaError;
 pub use key::{Key, Name};
 pub use kind::{Kind, KindInfo};

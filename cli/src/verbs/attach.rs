@@ -48,5 +48,7 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
 fn has_terminal(pod: &Pod, container: Option<&str>) -> bool {
     let spec = kinds::pod::spec(pod);
     let mut all = spec.containers.iter().chain(&spec.init_containers);
+    let mut ephemeral = spec.ephemeral_containers.iter();
     all.any(|found| found.tty && container.is_none_or(|name| name == found.name))
+        || ephemeral.any(|found| container == Some(found.name()) && found.to_container().tty)
 }

@@ -58,6 +58,8 @@ pub struct Container {
     pub read_only_root: bool,
     /// It has all devices of the node, and may write to /proc and /sys.
     pub privileged: bool,
+    /// Among the namespaces to join is the PID namespace of another container.
+    pub has_target: bool,
 }
 
 /// The layers of a root file system.

@@ -89,7 +89,11 @@ fn ask(channel: &Channel, report: &Report, descriptors: Vec<OwnedFd>) -> Result<
 /// The `shared` namespaces are those of the pod, and replace new ones.
 fn create_namespaces(plan: &Plan, container: &Container, shared: Vec<OwnedFd>) -> io::Result<()> {
     let mut new = UnshareFlags::NEWNS | UnshareFlags::NEWIPC | UnshareFlags::NEWUTS | UnshareFlags::NEWCGROUP;
-    new.set(UnshareFlags::NEWPID, !plan.host_pid);
+    new.set(UnshareFlags::NEWPID, !plan.host_pid && !container.has_target);
+    // As in `enter_namespaces`. A target in a user namespace can trace nothing outside of it.
+    if container.has_target && plan.ids == IdMapping::Same {
+        set_dumpable_behavior(DumpableBehavior::NotDumpable)?;
+    }
     unshare(new)?;
     for namespace in shared {
         move_into_link_name_space(namespace.as_fd(), None)?;

@@ -53,6 +53,8 @@ pub struct ContainerSpec {
     pub host_network: bool,
     /// It sees the processes of the node.
     pub host_pid: bool,
+    /// The running container whose PID namespace it joins. Only with an image, and without `host_pid`.
+    pub target: Option<ContainerId>,
     /// All environment variables of the pod's spec, in order. If a name occurs twice, the later value wins.
     pub environment: Vec<(String, OsString)>,
     /// Its working directory; the runtime's default if absent.

@@ -24,10 +24,11 @@ pub(crate) fn of_node(disk: &dyn Disk) -> String {
     String::from_utf8_lossy(&disk.read(Path::new(HOSTS)).unwrap_or_default()).into_owned()
 }
 
-/// The content of /etc/hosts in a pod, as the kubelet writes it.
+/// The content of /etc/hosts in a pod, as the kubelet writes it. Scripts in images recognise a pod by the first line.
 pub fn own_hosts(address: &str, hostname: &str) -> String {
     format!(
-        "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\nfe00::\tip6-localnet\nfe00::\tip6-mcastprefix\n\
+        "# Kubernetes-managed hosts file.\n\
+         127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\nfe00::\tip6-localnet\nfe00::\tip6-mcastprefix\n\
          fe00::1\tip6-allnodes\nfe00::2\tip6-allrouters\n{address}\t{hostname}\n"
     )
 }
@@ -58,4 +59,16 @@ pub fn write_in_place(disk: &dyn Disk, path: &Path, text: &str) -> io::Result<()
     file.write_at(0, text.as_bytes())?;
     file.set_length(text.len() as u64)?;
     file.let_everyone_read()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_first_line_marks_the_file_of_a_pod() {
+        let text = super::own_hosts("10.0.0.5", "p");
+        assert!(
+            text.starts_with("# Kubernetes-managed hosts file.\n127.0.0.1\t"),
+            "{text}"
+        );
+    }
 }

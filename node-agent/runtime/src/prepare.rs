@@ -1,10 +1,12 @@
 //! What must exist before a container with an image can start: the image, and the sandbox that it shares with the
 //! other containers of its pod.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub use bosun_images::{Credential, PullPolicy};
 use bosun_proto::network::Ipv4Net;
+use bosun_proto::sysctls::is_of_network;
 
 use crate::container::ContainerId;
 use crate::hosts_file::HostAlias;
@@ -62,6 +64,36 @@ pub struct SandboxSpec {
     pub ports: Vec<PortMapping>,
     /// Where the pod gets its address. `None` leaves that to the engine.
     pub bridge: Option<PodBridge>,
+    /// The values of [safe](bosun_proto::sysctls::SAFE) sysctls, by name.
+    pub sysctls: BTreeMap<String, String>,
+}
+
+impl SandboxSpec {
+    /// Whether the pod needs an IPC namespace before its containers. Otherwise its only container creates one.
+    pub(crate) fn needs_ipc_namespace(&self) -> bool {
+        self.several_containers || !self.sysctls.is_empty()
+    }
+
+    /// Leaves out the sysctls that would change the node's network. Returns them for [`Prepared::ignored_sysctls`].
+    pub(crate) fn drop_network_sysctls(&mut self) -> Vec<String> {
+        let names = self.sysctls.keys().filter(|name| is_of_network(name));
+        let ignored = names
+            .map(|name| format!("{name}: the pod uses the network of the node"))
+            .collect();
+        self.sysctls.retain(|name, _| !is_of_network(name));
+        ignored
+    }
+
+    /// Leaves out all sysctls. Returns them for [`Prepared::ignored_sysctls`].
+    pub(crate) fn drop_sysctls(&mut self, reason: &str) -> Option<String> {
+        let names: Vec<String> = std::mem::take(&mut self.sysctls).into_keys().collect();
+        (!names.is_empty()).then(|| format!("{}: {reason}", names.join(", ")))
+    }
+
+    /// Whether an engine's refusal to create this sandbox is about its sysctls.
+    pub(crate) fn is_refused_for_sysctls(&self, refusal: &str) -> bool {
+        !self.sysctls.is_empty() && (refusal.contains("sysctl") || refusal.contains("/proc/sys/"))
+    }
 }
 
 /// The node's [bridge](bosun_network::BRIDGE) in the network of pods.
@@ -107,6 +139,8 @@ pub struct Prepared {
     pub image_user: String,
     /// How long it took to pull the image, if it was pulled.
     pub pulled_in: Option<Duration>,
+    /// The sysctls that the pod runs without, each with the reason.
+    pub ignored_sysctls: Vec<String>,
 }
 
 /// Why a container cannot start yet. The text is shown to users.

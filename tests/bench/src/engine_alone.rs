@@ -186,6 +186,7 @@ fn sandbox(number: i32) -> PodSandboxConfig {
         network: NamespaceMode::Node.into(),
         pid: NamespaceMode::Container.into(),
         ipc: NamespaceMode::Pod.into(),
+        target_id: String::new(),
     };
     let name = name(number);
     PodSandboxConfig {

@@ -15,7 +15,7 @@ use crate::output::terminal::{Colour, print_bytes};
 use anyhow::{Result, bail};
 use bosun_client::{ApiError, ChangeKind, Client, LogOptions, Query, Step};
 use bosun_core::kinds;
-use bosun_proto::core_v1::Pod;
+use bosun_proto::core_v1::{EphemeralContainer, Pod};
 use bosun_proto::{Key, Kind, Object, Resource as _};
 use bytes::Bytes;
 use clap::Args as ClapArgs;
@@ -259,6 +259,7 @@ fn containers(context: &CommandContext, pod: &Pod, args: &Args, quiet: bool) -> 
             .iter()
             .map(|container| container.name.as_str())
             .chain(main.iter().copied())
+            .chain(spec.ephemeral_containers.iter().map(EphemeralContainer::name))
     };
     if args.all_containers {
         return Ok(all().map(str::to_owned).collect());

@@ -67,7 +67,7 @@ pub(super) fn check(snapshot: &Snapshot, old: Option<&Object>, new: &Object) -> 
 fn check_pod(snapshot: &Snapshot, old: Option<&Pod>, new: &Pod) -> Result<Vec<String>, Refusal> {
     let (metadata, spec) = (new.metadata(), pod::spec(new));
     // An update can change nothing else that levels are about. Source: Kubernetes' admission.
-    if old.is_some_and(|old| images(pod::spec(old)).eq(images(spec))) {
+    if old.is_some_and(|old| pod::images(pod::spec(old)).eq(pod::images(spec))) {
         return Ok(Vec::new());
     }
     if let Some(reason) = why_refused(snapshot, &metadata.namespace, Some(metadata), spec) {
@@ -79,11 +79,6 @@ fn check_pod(snapshot: &Snapshot, old: Option<&Pod>, new: &Pod) -> Result<Vec<St
         .map(|excess| format!("would violate {excess}"))
         .into_iter()
         .collect())
-}
-
-fn images(spec: &PodSpec) -> impl Iterator<Item = &str> {
-    let containers = spec.init_containers.iter().chain(&spec.containers);
-    containers.map(|container| container.image.as_str())
 }
 
 /// Objects with a pod template are not refused, because only their pods matter. Their author does not see that the pods

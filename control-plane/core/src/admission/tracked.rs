@@ -3,6 +3,8 @@
 use bosun_proto::apps_v1::{ControllerRevision, ReplicaSet};
 use bosun_proto::{Object, Time};
 
+use super::custom;
+use super::ephemeral_containers::{EPHEMERAL_CONTAINERS, with_ephemeral_containers_of};
 use super::update::{completed, request_key, with_status_of};
 use crate::kinds::deployment::revision;
 use crate::kinds::{self, controller_revision, template};
@@ -11,17 +13,26 @@ use crate::state::Snapshot;
 
 /// The object of a create, an update or an update of the status, with the record added.
 pub fn tracked(snapshot: &Snapshot, mut object: Object, manager: &FieldManager, now: Time) -> Object {
-    let stored = snapshot.get(&request_key(&object));
-    let mut complete = match stored {
+    let key = request_key(&object);
+    let stored = snapshot.get(&key);
+    let complete = match stored {
         Some(stored) if manager.subresource == STATUS => with_status_of(stored, &object),
-        Some(stored) => completed(stored, object.clone()),
+        Some(stored) if manager.subresource == EPHEMERAL_CONTAINERS => {
+            with_ephemeral_containers_of(stored, &object)
+        }
+        Some(stored) => completed(snapshot, stored, object.clone()),
         None => {
             let mut object = object.clone();
             kinds::fill_defaults(&mut object);
             object
         }
     };
-    managed_fields::track(stored, &mut complete, manager, now);
+    let model = custom::model(snapshot, &key, object.api_version());
+    let (Ok(model), Ok(mut complete)) = (model, custom::defaulted(snapshot, complete)) else {
+        // Admission refuses the object for the same reason.
+        return object;
+    };
+    managed_fields::track(model, stored, &mut complete, manager, now);
     let managed_fields = std::mem::take(&mut complete.metadata_mut().managed_fields);
     object.metadata_mut().managed_fields = managed_fields;
     object

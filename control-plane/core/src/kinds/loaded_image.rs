@@ -79,7 +79,5 @@ pub fn spec(image: &LoadedImage) -> &LoadedImageSpec {
 
 /// The keys of the LoadedImages that the pod's containers get, if these objects exist.
 pub fn keys_named_by(pod: &Pod) -> impl Iterator<Item = Key> {
-    let spec = pod::spec(pod);
-    let containers = spec.init_containers.iter().chain(spec.containers.iter());
-    containers.map(move |container| loaded_key(&pod.metadata().namespace, &container.image))
+    pod::images(pod::spec(pod)).map(move |image| loaded_key(&pod.metadata().namespace, image))
 }

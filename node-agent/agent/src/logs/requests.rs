@@ -67,6 +67,9 @@ fn last_run(record: &PodRecord, container: &ContainerRecord) -> Result<u32, Stri
                 _ if container.role == Role::App && !record.is_initialized() => {
                     "the init containers have not finished"
                 }
+                _ if record.awaited_by(container).is_some() => {
+                    "an earlier container is starting, or runs its postStart hook"
+                }
                 _ => "it is being prepared",
             };
             format!("container {:?} is waiting to start: {why}", container.name)

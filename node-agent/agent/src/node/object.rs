@@ -10,7 +10,7 @@ use bosun_proto::node_loss::{CANNOT_PAUSE, DATA_DIRECTORY_ANNOTATION, NODE_LOSS_
 use bosun_proto::pod_runtime::{BUILTIN_RUNTIME, IMAGE_ISOLATION, MIXED_RUNTIME};
 use bosun_proto::scalars::{Amount, Quantity};
 use bosun_proto::volumes::CLAIMED_VOLUMES;
-use bosun_proto::{KUBERNETES_RELEASE, POD_ISOLATION};
+use bosun_proto::{KUBERNETES_RELEASE, POD_ISOLATION, RUNS_EPHEMERAL_CONTAINERS};
 use bosun_runtime::linux::machine::{kernel_release, memory, possible_processes};
 use bosun_runtime::linux::proc::{boot_id, read_proc};
 use bosun_runtime::{BuiltinImages, Recovery};
@@ -230,7 +230,7 @@ fn features(runtime: &Recovery, isolates_pods: bool) -> Vec<String> {
         Some(BuiltinImages::IfNeeded) => (Some(MIXED_RUNTIME), IMAGE_ISOLATION),
         Some(BuiltinImages::ByDefault) => (Some(BUILTIN_RUNTIME), IMAGE_ISOLATION),
     };
-    [CLAIMED_VOLUMES, NODE_LOSS_POLICIES]
+    [CLAIMED_VOLUMES, NODE_LOSS_POLICIES, RUNS_EPHEMERAL_CONTAINERS]
         .into_iter()
         .chain(images)
         .chain(isolates_pods.then_some(isolation))
@@ -263,7 +263,7 @@ mod tests {
             let node = node_object(&config, &machine, &runtime("docker://9"), isolates_pods);
             node.status.unwrap().declared_features
         };
-        assert_eq!((features(true).len(), features(false).len()), (3, 2));
+        assert_eq!((features(true).len(), features(false).len()), (4, 3));
         let mut node = node_object(&config, &machine, &runtime("process://9"), false);
         set_address(&mut node, "10.0.0.9".parse().unwrap());
         let labels = node.metadata.unwrap().labels;

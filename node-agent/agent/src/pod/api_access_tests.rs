@@ -119,7 +119,8 @@ fn an_event_says_why_there_is_no_token() {
     };
     let mut life = life("Never", &[], &[container("a"), container("b")], ACCOUNT);
     tell(&mut life.node, refused);
-    assert_eq!(life.step(), "start a/0, start b/0");
+    assert_eq!(life.step(), "start a/0");
+    assert_eq!(life.started("a"), "start b/0");
     assert_eq!(life.notes, ["NoApiAccess: no keyring"]);
 }
 

@@ -14,7 +14,7 @@ use super::images::{uses_host_network, uses_host_pid};
 use super::security_context::Contexts;
 use super::status::CONTAINER_CREATING;
 use super::volumes::mounts;
-use super::{ContainerRecord, NodeFacts, PodRecord, enforcement};
+use super::{ContainerRecord, NodeFacts, PodRecord, enforcement, ephemeral};
 
 /// The default path for termination messages. Source: Kubernetes.
 const MESSAGE_PATH: &str = "/dev/termination-log";
@@ -95,6 +95,7 @@ pub(super) fn container_spec(
         image_entrypoint: spec.command.is_empty() && has_image,
         host_network: uses_host_network(&record.pod),
         host_pid: uses_host_pid(&record.pod),
+        target: ephemeral::target(record, container, node)?,
         environment,
         working_directory: (!spec.working_dir.is_empty()).then(|| spec.working_dir.clone()),
         hostname: hostname(&record.pod),
@@ -115,19 +116,23 @@ pub(super) fn container_spec(
         user: contexts.user(container.image.as_ref(), node)?,
         security: if has_image {
             contexts.options()?
-        } else if enforcement::applies(&record.pod) {
-            SecurityOptions {
-                groups: contexts.groups()?,
-                ..SecurityOptions::default()
-            }
         } else {
-            SecurityOptions::default()
+            security_of_process(&record.pod, &contexts)?
         },
         stdin: spec.stdin,
         stdin_once: spec.stdin_once,
         tty: spec.tty,
         command,
     })
+}
+
+/// A host process only gets its groups.
+fn security_of_process(pod: &Pod, contexts: &Contexts<'_>) -> Result<SecurityOptions, SpecError> {
+    let mut security = SecurityOptions::default();
+    if enforcement::applies(pod) {
+        security.groups = contexts.groups()?;
+    }
+    Ok(security)
 }
 
 /// Where the termination message comes from. Its file has to be created and mounted. To avoid that cost for

@@ -121,7 +121,7 @@ impl PodRecord {
         let was_stopped = self
             .ending
             .is_some_and(|ending| !matches!(ending.cause, Cause::Completed | Cause::InitFailed));
-        if was_stopped || node.runs_image(&self.pod) || !self.containers.iter().any(has_failed) {
+        if was_stopped || node.runs_image(&self.pod) || !self.regular_containers().any(has_failed) {
             return None;
         }
         let could_have_image = matches!(self.image_need(), ImageNeed::Entrypoint | ImageNeed::Optional);
@@ -159,8 +159,7 @@ impl PodRecord {
     }
 
     fn names_image(&self) -> bool {
-        self.containers
-            .iter()
+        self.regular_containers()
             .filter_map(|container| self.spec_of(container))
             .any(|spec| !spec.image.is_empty())
     }

@@ -129,10 +129,8 @@ fn lacking_second_program() -> Life {
 #[test]
 fn only_the_first_pull_for_a_missing_program_can_lead_back_to_the_host() {
     let mut life = lacking_second_program();
-    assert_eq!(
-        life.pull_fails("b"),
-        "start a/0, start b/0: False ImageUnavailable"
-    );
+    assert_eq!(life.pull_fails("b"), "start a/0: False ImageUnavailable");
+    assert_eq!(life.started("a"), "start b/0");
     life.ended("b", 128);
     let end = life.container_status("b").state.unwrap().terminated.unwrap();
     assert!(end.message.ends_with("cannot be pulled: offline"), "{end:?}");
@@ -140,8 +138,8 @@ fn only_the_first_pull_for_a_missing_program_can_lead_back_to_the_host() {
     let mut life = lacking_second_program();
     life.record
         .prepared(&life.id("b"), Ok(Prepared::default()), at(0));
-    assert_eq!(life.turn(), "prepare a/0, start b/0: True CommandNotOnNode");
-    assert_eq!(life.pull_fails("a"), ": True CommandNotOnNode");
+    assert_eq!(life.turn(), "prepare a/0: True CommandNotOnNode");
+    assert_eq!(life.pull_fails("a"), "start b/0: True CommandNotOnNode");
     assert_eq!(life.image_for_runtime(), "i");
 }
 

@@ -92,6 +92,7 @@ fn sandbox(pod: &Pod, node: &NodeFacts) -> SandboxSpec {
         privileged: containers().any(|container| is_privileged(container.security_context.as_deref())),
         several_containers: containers().count() > 1,
         host_aliases: host_aliases(pod),
+        sysctls: super::sysctls::wanted(pod),
         bridge: super::network::bridge_for(pod, node),
         uses_api: api_access::is_wanted(pod),
         ports: containers()
@@ -221,6 +222,7 @@ impl PodRecord {
             image_id,
             image_user,
             pulled_in,
+            ..
         } = prepared;
         self.image_choice = ImageChoice::Made;
         if let Some(address) = address {

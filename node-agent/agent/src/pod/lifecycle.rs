@@ -1,7 +1,7 @@
 //! Decides what to do next for a pod: which containers to start or restart, when to check again, and its phase.
 //!
-//! Init containers run one after the other; of sidecars among them, only the start is awaited. Then the other
-//! containers run at the same time. Containers are restarted in place, depending on their policy and after a
+//! Init containers run one after the other; of sidecars among them, only the start is awaited. Then the app
+//! containers start in order, each after the postStart hook of the one before. Containers are restarted in place, depending on their policy and after a
 //! back-off: only the one that ended or, if a rule says so, all. [`super::termination`] stops them.
 
 use bosun_host::WallTime;
@@ -125,8 +125,15 @@ fn start_due_containers(record: &mut PodRecord, node: &NodeFacts, now: WallTime,
     if restart_all(record, node, now, advance) {
         return;
     }
+    let regular = record.regular_containers().count();
+    // They do not wait for init containers, which may be what somebody wants to debug.
+    if !record.is_undecided(node) {
+        for index in regular..record.containers.len() {
+            run_container(record, index, node, now, advance);
+        }
+    }
     let mut over = true;
-    for index in 0..record.containers.len() {
+    for index in 0..regular {
         let role = record.containers[index].role;
         if role == Role::App && !record.is_initialized() {
             // An earlier init container has not finished.
@@ -183,7 +190,7 @@ fn run_container(
                 }
             }
             ContainerState::Running { .. } => {
-                let has_other_image = record.containers[index].role != Role::Init
+                let has_other_image = matches!(record.containers[index].role, Role::Sidecar | Role::App)
                     && record.has_other_image(&record.containers[index]);
                 match record.containers[index].progress.stop_by {
                     None if has_other_image => stop_for_new_image(record, index, node, now, advance),
@@ -325,7 +332,9 @@ fn restart_all(record: &mut PodRecord, node: &NodeFacts, now: WallTime, advance:
     }
     for container in &mut record.containers {
         container.has_started = false;
-        if let ContainerState::Ended(ended) = &container.state {
+        if let ContainerState::Ended(ended) = &container.state
+            && container.role != Role::Ephemeral
+        {
             let ended = ended.clone();
             next_run(container, ended);
         }

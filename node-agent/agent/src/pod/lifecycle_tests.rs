@@ -72,7 +72,7 @@ fn restarts_are_in_place_at_once_first_and_then_put_off() {
     life.step();
     life.started("a");
     assert_eq!(life.at(5).ended("a", 1), "start a/1");
-    assert_eq!(life.told("a"), "waiting CrashLoopBackOff x1 | 1");
+    assert_eq!(life.told("a"), "waiting CrashLoopBackOff x0 | 1");
     life.started("a");
     assert_eq!(life.told("a"), "running x1 | 1");
     assert_eq!(life.at(8).ended("a", 2), "");
@@ -114,10 +114,10 @@ fn always_restarts_after_success_too() {
 }
 
 #[test]
-fn several_containers_start_together_and_all_count() {
+fn several_containers_start_in_order_and_all_count() {
     let mut life = life("Never", &[], &[container("a"), container("b")], "");
-    assert_eq!(life.step(), "start a/0, start b/0");
-    life.started("a");
+    assert_eq!(life.step(), "start a/0");
+    assert_eq!(life.started("a"), "start b/0");
     assert_eq!(life.phase(), (Phase::Pending, false));
     life.started("b");
     life.ended("a", 1);
@@ -320,8 +320,8 @@ fn a_removed_pod_is_killed_without_grace() {
 fn the_messages_of_a_pod_are_cut_to_what_they_may_hold_together() {
     let names = ["a", "b", "c", "d"];
     let mut life = life("Never", &[], &names.map(container), "");
-    life.step();
     for name in names {
+        life.step();
         let long = Ended {
             message: format!("x{}", "ä".repeat(2000)),
             ..ended(1, "Error")
@@ -345,7 +345,7 @@ fn old_events_change_nothing() {
     life.ended("a", 1);
     life.record
         .observe(&RuntimeEvent::Started { id: stale, at: at(9) }, at(0));
-    assert_eq!(life.told("a"), "waiting CrashLoopBackOff x1 | 1");
+    assert_eq!(life.told("a"), "waiting CrashLoopBackOff x0 | 1");
     life.started("a");
     life.ended("a", 0);
     assert_eq!(life.started("a"), "", "an ended run does not run again");

@@ -9,6 +9,7 @@ mod container_spec;
 pub mod disk_limits;
 mod enforcement;
 mod environment;
+mod ephemeral;
 pub mod eviction;
 mod image_choice;
 mod image_name;
@@ -29,6 +30,7 @@ pub mod settings;
 pub mod shutdown;
 mod starting;
 pub mod status;
+pub mod sysctls;
 mod termination;
 pub mod volumes;
 
@@ -137,6 +139,8 @@ pub enum Role {
     Sidecar,
     /// An ordinary container.
     App,
+    /// Added for debugging. It runs once, and affects neither phase nor readiness.
+    Ephemeral,
 }
 
 /// The state of a container.
@@ -173,9 +177,9 @@ pub struct ContainerRecord {
     pub name: Arc<str>,
     /// Its role.
     pub role: Role,
-    /// Its index in the pod's list of containers or init containers.
+    /// Its index in the pod's list of containers or init containers. Ephemeral containers go by name.
     pub index: usize,
-    /// The number of the current run, which is the restart count.
+    /// The number of the current run, which is the restart count once that run has begun.
     pub run: u32,
     /// The current run.
     pub state: ContainerState,
@@ -316,8 +320,10 @@ pub struct PodRecord {
     pub exceeded_limit: String,
     /// All containers have ended, and none will be started.
     pub stopped: bool,
-    /// The init containers in order, then the others.
+    /// The init containers in order, then the app containers, then the ephemeral ones.
     pub containers: Vec<ContainerRecord>,
+    /// The specs of the ephemeral containers.
+    pub ephemeral: Vec<Container>,
     /// The conditions as last reported. They keep the times of transitions.
     pub conditions: Vec<PodCondition>,
     /// The grace period of the deletion as last seen, in seconds.
@@ -369,6 +375,7 @@ impl PodRecord {
         match container.role {
             Role::Init | Role::Sidecar => spec.init_containers.get(container.index),
             Role::App => spec.containers.get(container.index),
+            Role::Ephemeral => self.ephemeral.iter().find(|spec| spec.name == *container.name),
         }
     }
 
@@ -379,7 +386,7 @@ impl PodRecord {
                 matches!(&container.state, ContainerState::Ended(ended) if ended.exit_code == 0)
             }
             Role::Sidecar => container.has_started,
-            Role::App => true,
+            Role::App | Role::Ephemeral => true,
         })
     }
 
@@ -389,6 +396,7 @@ impl PodRecord {
         pod.status = self.pod.status.take();
         self.pod = pod;
         self.files_due = true;
+        self.add_ephemeral_containers(&[]);
         for index in 0..self.containers.len() {
             if !self.has_other_image(&self.containers[index]) {
                 continue;
@@ -429,7 +437,8 @@ impl PodRecord {
                 }
             }
             RuntimeEvent::Ended { ended, .. } => {
-                if ended.reason == LEASE_EXPIRED && ended.started_at.is_some() {
+                let is_needed = self.containers[index].role != Role::Ephemeral;
+                if is_needed && ended.reason == LEASE_EXPIRED && ended.started_at.is_some() {
                     termination::fence(self, now);
                 }
                 // The exit can overtake the news that the container goes on. While it is paused, it can only be killed.

@@ -5,8 +5,7 @@ use std::sync::Arc;
 
 use bosun_host::WallTime;
 use bosun_proto::core_v1::{
-    Container, ContainerState as ReportedState, ContainerStateTerminated, ContainerStatus, Pod, PodCondition,
-    PodStatus,
+    ContainerState as ReportedState, ContainerStateTerminated, ContainerStatus, Pod, PodCondition, PodStatus,
 };
 use bosun_proto::pod_runtime::FROM_IMAGE;
 use bosun_runtime::{ContainerId, Ended, RunState};
@@ -38,12 +37,10 @@ pub fn new_record(mut pod: Pod, found: &[(ContainerId, RunState)], now: WallTime
             } else {
                 Role::Init
             };
-            let status = reported.init_container_statuses.as_slice();
-            containers.push(new_container(container, role, index, found, status, now));
+            containers.push(new_container(&container.name, role, index));
         }
         for (index, container) in spec.containers.iter().enumerate() {
-            let status = reported.container_statuses.as_slice();
-            containers.push(new_container(container, Role::App, index, found, status, now));
+            containers.push(new_container(&container.name, Role::App, index));
         }
     }
     let initialized =
@@ -67,6 +64,7 @@ pub fn new_record(mut pod: Pod, found: &[(ContainerId, RunState)], now: WallTime
         drained_at: None,
         stopped: false,
         containers,
+        ephemeral: Vec::new(),
         conditions: reported
             .conditions
             .into_iter()
@@ -78,7 +76,14 @@ pub fn new_record(mut pod: Pod, found: &[(ContainerId, RunState)], now: WallTime
         last_pause: None,
         files_due: true,
     };
+    record.add_ephemeral_containers(found);
     for index in 0..record.containers.len() {
+        let statuses = match record.containers[index].role {
+            Role::Init | Role::Sidecar => &reported.init_container_statuses,
+            Role::App => &reported.container_statuses,
+            Role::Ephemeral => &reported.ephemeral_container_statuses,
+        };
+        recover(&mut record.containers[index], found, statuses, now);
         record.update_health(index);
     }
     record
@@ -128,16 +133,10 @@ fn phase(reported: &PodStatus) -> Phase {
     }
 }
 
-fn new_container(
-    container: &Container,
-    role: Role,
-    index: usize,
-    found: &[(ContainerId, RunState)],
-    reported: &[ContainerStatus],
-    now: WallTime,
-) -> ContainerRecord {
-    let mut record = ContainerRecord {
-        name: container.name.as_str().into(),
+/// The record of a container that was never started.
+pub(super) fn new_container(name: &str, role: Role, index: usize) -> ContainerRecord {
+    ContainerRecord {
+        name: name.into(),
         role,
         index,
         run: 0,
@@ -151,15 +150,25 @@ fn new_container(
         progress: RunProgress::default(),
         back_off_reported: false,
         problem_reported: String::new(),
-    };
-    if let Some(status) = reported.iter().find(|status| status.name == container.name) {
-        apply_reported(&mut record, status, now);
     }
-    for (id, found) in found.iter().filter(|(id, _)| *id.container == container.name) {
-        apply_found(&mut record, id.run, found);
+}
+
+/// Adds what the previous agent has reported of a container, and what the runtime has.
+fn recover(
+    record: &mut ContainerRecord,
+    found: &[(ContainerId, RunState)],
+    reported: &[ContainerStatus],
+    now: WallTime,
+) {
+    if let Some(status) = reported.iter().find(|status| status.name == *record.name) {
+        apply_reported(record, status, now);
+    }
+    for (id, found) in found {
+        if id.container == record.name {
+            apply_found(record, id.run, found);
+        }
     }
     record.crash_loop = CrashLoop::after_runs(record.run);
-    record
 }
 
 fn apply_reported(record: &mut ContainerRecord, status: &ContainerStatus, now: WallTime) {

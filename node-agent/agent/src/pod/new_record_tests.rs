@@ -34,7 +34,7 @@ fn a_restarted_agent_continues_with_the_runtimes_record() {
     assert_eq!(life.told("a"), "terminated 137 ContainerStatusUnknown x0");
     let mut life = fresh("Always", &[(run(0), lost.clone())]);
     assert_eq!(life.step(), "start a/1");
-    assert_eq!(life.told("a"), "waiting CrashLoopBackOff x1 | 137");
+    assert_eq!(life.told("a"), "waiting CrashLoopBackOff x0 | 137");
     // Two runs: the back-off continues as well.
     let mut life = fresh(
         "Always",

@@ -268,11 +268,11 @@ fn a_rule_may_restart_all_containers() {
     assert_eq!(life.ended("b", 0), "", "what has ended well begins again, too");
     assert_eq!(life.at(6).ended("s", 143), "start i/1");
     assert_eq!(life.phase(), (Phase::Running, false));
-    assert_eq!(life.told("b"), "waiting PodInitializing x1 | 0");
+    assert_eq!(life.told("b"), "waiting PodInitializing x0 | 0");
     life.started("i");
     assert_eq!(life.ended("i", 0), "start s/1");
-    assert_eq!(life.started("s"), "start a/1, start b/1");
-    life.started("a");
+    assert_eq!(life.started("s"), "start a/1");
+    assert_eq!(life.started("a"), "start b/1");
     life.started("b");
     life.ended("b", 0);
     assert_eq!(
@@ -280,4 +280,16 @@ fn a_rule_may_restart_all_containers() {
         "term s/1",
         "another code is an end like any other"
     );
+}
+
+#[test]
+fn a_container_starts_after_the_post_start_hook_of_the_one_before() {
+    for (result, steps) in [(Ok(()), "start b/0"), (Err("no"), "term a/0, start b/0")] {
+        let proxy = with("a", &format!(r#""lifecycle": {{"postStart": {HOOK}}}"#));
+        let mut life = life("Never", &[], &[proxy, container("b")], "");
+        assert_eq!(life.step(), "start a/0");
+        assert_eq!(life.started("a"), "PostStart a/0");
+        assert_eq!(life.told("b"), "waiting ContainerCreating x0");
+        assert_eq!(life.hook_over("a", PostStart, result), steps);
+    }
 }

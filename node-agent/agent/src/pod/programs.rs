@@ -27,12 +27,10 @@ pub struct NeededProgram {
 /// The programs that neither a volume nor an earlier container could bring. An init container can install anything on the node.
 pub(super) fn needed_programs(record: &PodRecord, node: &NodeFacts) -> Vec<NeededProgram> {
     let has_init = record
-        .containers
-        .iter()
+        .regular_containers()
         .any(|container| container.role != Role::App);
     let first = record
-        .containers
-        .iter()
+        .regular_containers()
         .take(if has_init { 1 } else { usize::MAX });
     first
         .filter(|container| !matches!(container.state, ContainerState::Ended(_)))

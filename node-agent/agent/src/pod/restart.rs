@@ -96,7 +96,7 @@ pub(super) fn decide(role: Role, container: &Container, pod_policy: &str, exit_c
     let policy = container.restart_policy.as_deref().unwrap_or(pod_policy);
     let again = match (role, policy) {
         (Role::Sidecar, _) => true,
-        (_, "Never") => false,
+        (Role::Ephemeral, _) | (_, "Never") => false,
         (Role::Init, _) | (_, "OnFailure") => failed,
         // Always, which is also the default.
         (Role::App, _) => true,

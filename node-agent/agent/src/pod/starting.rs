@@ -10,7 +10,8 @@ use super::lifecycle::{Advance, Note, Step};
 use super::status::CONTAINER_CREATING;
 use super::volumes::files;
 use super::{
-    ContainerRecord, ContainerState, NodeFacts, PodRecord, api_access, enforcement, image_choice, images,
+    ContainerRecord, ContainerState, HookState, NodeFacts, PodRecord, Role, api_access, enforcement,
+    image_choice, images, sysctls,
 };
 
 /// The pause before a container that could not be prepared is tried again.
@@ -36,6 +37,9 @@ pub(super) fn start(
     } else if let Some(spec) = record.spec_of(&record.containers[index]) {
         record.containers[index].run_image = spec.image.clone();
     }
+    if record.awaited_by(&record.containers[index]).is_some() {
+        return;
+    }
     if let Some(retry_at) = api_access::account_check(record, node, now) {
         advance.requeue_no_later_than(retry_at);
         record.containers[index].state = ContainerState::Blocked {
@@ -59,6 +63,7 @@ pub(super) fn start(
             if !record.has_begun() {
                 advance.notes.extend(api_access::obstacle(&record.pod, node));
                 advance.notes.extend(enforcement::obstacles(&record.pod, node));
+                advance.notes.extend(sysctls::obstacle(&record.pod, node));
             }
             record.containers[index].state = ContainerState::Starting;
             advance.steps.push(Step::Start(Box::new(spec)));
@@ -100,6 +105,24 @@ fn unchecked_paths(container: &ContainerRecord, spec: &ContainerSpec) -> Vec<Mou
 }
 
 impl PodRecord {
+    /// The earlier app container whose start or postStart hook this one has to wait for. A container that lacks its image or its
+    /// ConfigMap holds up no other. Source: the kubelet.
+    pub(crate) fn awaited_by(&self, container: &ContainerRecord) -> Option<&ContainerRecord> {
+        if container.role != Role::App {
+            return None;
+        }
+        let apps = self.containers.iter().filter(|other| other.role == Role::App);
+        apps.take(container.index).find(|earlier| match &earlier.state {
+            ContainerState::Preparing | ContainerState::Starting => true,
+            ContainerState::Running { .. } => earlier.progress.post_start == HookState::Running,
+            // The sandbox or a volume is not ready yet.
+            ContainerState::Blocked { reason, retry_at, .. } => {
+                *reason == CONTAINER_CREATING && retry_at.is_some() && container.run == 0
+            }
+            ContainerState::Waiting | ContainerState::Ended(_) => false,
+        })
+    }
+
     /// Handles the result of a check of what a container mounts from the node. Returns what should be reported by an Event.
     pub fn paths_checked(
         &mut self,

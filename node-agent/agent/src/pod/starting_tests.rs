@@ -53,8 +53,8 @@ fn a_missing_reference_keeps_the_container_waiting() {
     let broken = r#"{"name": "b", "command": ["run"], "envFrom": [{"secretRef": {"name": "s"}}]}"#.to_owned();
     let mut life = life("Never", &[], &[container("a"), broken], "");
     assert_eq!(life.step(), "start a/0");
-    assert_eq!(life.told("b"), "waiting CreateContainerConfigError x0");
     life.started("a");
+    assert_eq!(life.told("b"), "waiting CreateContainerConfigError x0");
     life.ended("a", 0);
     assert_eq!((life.phase(), life.notes.len()), ((Phase::Pending, false), 1));
     assert_eq!(life.delete(30), "");

@@ -68,11 +68,11 @@ pub fn status(record: &mut PodRecord, node: &NodeFacts, now: WallTime) -> PodSta
         Some(Cause::OverDiskLimit) => ("Evicted", record.exceeded_limit.clone()),
         _ => ("", String::new()),
     };
-    let statuses = |init: bool| {
+    let statuses = |roles: &[Role]| {
         record
             .containers
             .iter()
-            .filter(|container| (container.role != Role::App) == init)
+            .filter(|container| roles.contains(&container.role) && record.spec_of(container).is_some())
             .map(|container| container_status(record, container, node))
             .collect()
     };
@@ -101,8 +101,9 @@ pub fn status(record: &mut PodRecord, node: &NodeFacts, now: WallTime) -> PodSta
             .unwrap_or_default(),
         pod_ips: addresses,
         start_time: Some(record.start_time.into()),
-        init_container_statuses: statuses(true),
-        container_statuses: statuses(false),
+        init_container_statuses: statuses(&[Role::Init, Role::Sidecar]),
+        container_statuses: statuses(&[Role::App]),
+        ephemeral_container_statuses: statuses(&[Role::Ephemeral]),
         observed_generation: generation(record),
         ..PodStatus::default()
     };
@@ -117,7 +118,8 @@ fn shorten_messages(status: &mut PodStatus) {
     let containers = status
         .init_container_statuses
         .iter_mut()
-        .chain(&mut status.container_statuses);
+        .chain(&mut status.container_statuses)
+        .chain(&mut status.ephemeral_container_statuses);
     for container in containers {
         let states = [container.state.as_mut(), container.last_state.as_deref_mut()];
         for terminated in states
@@ -133,7 +135,7 @@ fn shorten_messages(status: &mut PodStatus) {
 
 fn is_ready(container: &ContainerRecord) -> bool {
     if container.reported_running_since().is_some() {
-        return container.progress.ready;
+        return container.progress.ready && container.role != Role::Ephemeral;
     }
     container.role == Role::Init
         && matches!(&container.state, ContainerState::Ended(ended) if ended.exit_code == 0)
@@ -174,6 +176,10 @@ fn container_status(record: &PodRecord, container: &ContainerRecord, node: &Node
             last.map(|ended| terminated(record, ended, id(container.run.saturating_sub(1))))
         }
     };
+    // A run that is still to begin does not count yet.
+    let restarts = run_shown
+        .filter(|_| state.waiting.is_some())
+        .unwrap_or(container.run);
     ContainerStatus {
         name: container.name.to_string(),
         state: Some(state),
@@ -184,7 +190,7 @@ fn container_status(record: &PodRecord, container: &ContainerRecord, node: &Node
             })
         }),
         ready: is_ready(container),
-        restart_count: i32::try_from(container.run).unwrap_or(i32::MAX),
+        restart_count: i32::try_from(restarts).unwrap_or(i32::MAX),
         image: match record.spec_of(container) {
             Some(spec) if container.run_image.is_empty() => spec.image.clone(),
             _ => container.run_image.clone(),
@@ -214,7 +220,7 @@ fn reported_state(
         | ContainerState::Preparing
         | ContainerState::Blocked { .. }
         | ContainerState::Starting
-            if record.stopped && record.is_initialized() =>
+            if record.stopped && (record.is_initialized() || container.role == Role::Ephemeral) =>
         {
             ReportedState {
                 terminated: Some(ContainerStateTerminated {
@@ -230,7 +236,7 @@ fn reported_state(
         | ContainerState::Preparing
         | ContainerState::Starting
         | ContainerState::Blocked { .. } => {
-            let has_init = record.containers.iter().any(|other| other.role != Role::App);
+            let has_init = record.regular_containers().any(|other| other.role != Role::App);
             let has_its_turn = container.role != Role::App || record.is_initialized();
             let reason = if container.run > 0 && has_its_turn {
                 "CrashLoopBackOff"
@@ -318,7 +324,7 @@ fn initialized(record: &PodRecord) -> (bool, &'static str, String) {
     let waiting = names(record, |container| match container.role {
         Role::Init => !is_ready(container),
         Role::Sidecar => !container.has_started,
-        Role::App => false,
+        Role::App | Role::Ephemeral => false,
     });
     let message = format!("containers with incomplete status: [{waiting}]");
     (false, "ContainersNotInitialized", message)
@@ -330,7 +336,7 @@ fn conditions(record: &PodRecord, now: WallTime) -> Vec<PodCondition> {
     let sandbox = (!record.stopped, "", String::new());
     let initialized = initialized(record);
     let unready = names(record, |container| {
-        container.role != Role::Init && !is_ready(container)
+        matches!(container.role, Role::Sidecar | Role::App) && !is_ready(container)
     });
     let ready = match record.phase {
         Phase::Succeeded => (false, "PodCompleted", String::new()),
@@ -373,7 +379,7 @@ fn conditions(record: &PodRecord, now: WallTime) -> Vec<PodCondition> {
         .map(|ending| ending.cause);
     // After a restart of the agent, only the runtime's record has this.
     let stopped_by_node = record.phase == Phase::Failed
-        && record.containers.iter().any(
+        && record.regular_containers().any(
             |container| matches!(&container.state, ContainerState::Ended(ended) if is_of_node(&ended.reason)),
         );
     let why = match cause {

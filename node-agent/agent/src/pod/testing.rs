@@ -218,13 +218,14 @@ impl Life {
         status(&mut self.record, &node(), at(self.now))
     }
 
-    /// The status of a container or init container.
+    /// The status of a container of any role.
     pub(super) fn container_status(&mut self, name: &str) -> ContainerStatus {
         let status = self.status();
         let mut all = status
             .init_container_statuses
             .into_iter()
-            .chain(status.container_statuses);
+            .chain(status.container_statuses)
+            .chain(status.ephemeral_container_statuses);
         all.find(|found| found.name == name).unwrap()
     }
 

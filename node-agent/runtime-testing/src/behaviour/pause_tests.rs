@@ -374,3 +374,31 @@ fn assert_no_control_group_is_left(rig: &Rig) {
         }
     }
 }
+
+pub async fn a_container_sees_its_target_and_is_paused_with_it(rig: &mut Rig) {
+    let (target, _) = rig.ticking(|_| {}).await;
+    let ticks = Ticks::new(rig, "debug");
+    let mut debug = ContainerSpec {
+        target: Some(target.id.clone()),
+        pause_limit: LIMIT,
+        ..ticks.container(rig, "p")
+    };
+    debug.id.container = "debug".into();
+    rig.start(&debug).await;
+    rig.started().await;
+    let (first, _) = rig.exec(&debug.id, &["cat", "/proc/1/cmdline"]).await.unwrap();
+    assert!(first.contains("ticks/main"), "{first}");
+    ticks.go_on().await;
+    rig.clock.go_ahead(LEASE);
+    rig.paused().await;
+    rig.paused().await;
+    let count = ticks.count();
+    rig.run_another("other").await;
+    ticks.assert_stopped_at(count);
+    rig.resume(&target).await;
+    rig.resume(&debug).await;
+    ticks.go_on().await;
+    rig.runtime().signal(&target.id, StopSignal::Kill);
+    rig.ended().await;
+    rig.ended().await;
+}

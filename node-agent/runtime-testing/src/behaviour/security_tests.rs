@@ -97,3 +97,17 @@ pub async fn the_group_of_the_volumes_may_read_them(rig: &mut Rig) {
     rig.run(&rig.shell("other", "id -u; id -G | grep -cw 7")).await;
     assert_eq!(rig.output(logs("other")).await, "0\n0\n");
 }
+
+pub async fn a_pod_gets_its_sysctls_or_runs_without_them(rig: &mut Rig) {
+    for (pod, value, expected, ignored) in [("valid", "1", "1\n", 0), ("invalid", "x", "0\n", 1)] {
+        let spec = rig.shell(pod, "cat /proc/sys/kernel/shm_rmid_forced");
+        let sandbox = SandboxSpec {
+            sysctls: [("kernel.shm_rmid_forced".to_owned(), value.to_owned())].into(),
+            ..SandboxSpec::default()
+        };
+        let prepared = rig.prepare_in(&spec.id, sandbox).await;
+        assert_eq!(prepared.ignored_sysctls.len(), ignored, "{prepared:?}");
+        rig.run(&spec).await;
+        assert_eq!(rig.output(logs(pod)).await, expected);
+    }
+}

@@ -61,6 +61,7 @@ pub(super) fn sandbox(
                 namespace_options: Some(namespaces(shared_with_node)),
                 privileged: shared_with_node.privileged,
             })),
+            ..LinuxPodSandboxConfig::default()
         }),
         ..PodSandboxConfig::default()
     }
@@ -72,7 +73,20 @@ fn namespaces(shared_with_node: SharedWithNode) -> NamespaceOption {
         network: mode(shared_with_node.network, NamespaceMode::Pod).into(),
         pid: mode(shared_with_node.pid, NamespaceMode::Container).into(),
         ipc: NamespaceMode::Pod.into(),
+        target_id: String::new(),
     }
+}
+
+/// Lets a container join the PID namespace of the one with this handle.
+pub(super) fn set_target(config: &mut ContainerConfig, handle: String) {
+    let context = config
+        .linux
+        .get_or_insert_default()
+        .security_context
+        .get_or_insert_default();
+    let namespaces = context.namespace_options.get_or_insert_default();
+    namespaces.pid = NamespaceMode::Target.into();
+    namespaces.target_id = handle;
 }
 
 /// The request that creates a container.

@@ -142,6 +142,19 @@ impl Containerd {
             .await?;
         Ok(found.containers)
     }
+
+    /// containerd's ID of a run, if it has created it.
+    async fn handle_of(&self, owner: &str, id: &ContainerId) -> Result<Option<String>, EngineError> {
+        let run = id.run.to_string();
+        let labels = [
+            (OWNER, owner),
+            (POD, &*id.pod_uid),
+            (CONTAINER, &*id.container),
+            (RUN, run.as_str()),
+        ];
+        let found = self.containers(&labels).await?.into_iter().next();
+        Ok(found.map(|found| found.id))
+    }
 }
 
 impl Engine for Containerd {
@@ -215,6 +228,12 @@ impl Engine for Containerd {
         let mut request =
             create_requests::container(owner, spec, &mounts, &sandbox, parent, &self.logs_root)?;
         devices::add(request.config.get_or_insert_default(), &spec.devices, &settings)?;
+        if let Some(target) = &spec.target {
+            let handle = self.handle_of(owner, target).await?;
+            let handle =
+                handle.ok_or_else(|| EngineError::Refused("its target container has ended".to_owned()))?;
+            create_requests::set_target(request.config.get_or_insert_default(), handle);
+        }
         let mut runtime = self.client.runtime();
         match self
             .client
@@ -224,15 +243,9 @@ impl Engine for Containerd {
             Ok(created) => Ok(created.container_id),
             Err(EngineError::Refused(message)) => {
                 // An earlier request may have created it, whose response was lost.
-                let run = id.run.to_string();
-                let labels = [
-                    (OWNER, owner),
-                    (POD, &*id.pod_uid),
-                    (CONTAINER, &*id.container),
-                    (RUN, run.as_str()),
-                ];
-                let found = self.containers(&labels).await?.into_iter().next();
-                found.map(|found| found.id).ok_or(EngineError::Refused(message))
+                self.handle_of(owner, id)
+                    .await?
+                    .ok_or(EngineError::Refused(message))
             }
             Err(silent @ EngineError::NoAnswer(_)) => Err(silent),
         }

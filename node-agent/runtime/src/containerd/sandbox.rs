@@ -129,7 +129,7 @@ fn config(
     logs_root: &Path,
 ) -> PodSandboxConfig {
     let pod_uid = &*preparation.id.pod_uid;
-    let sandbox = &preparation.sandbox;
+    let mut sandbox = preparation.sandbox.clone();
     let host_network = sandbox.host_network || !settings.has_network;
     let shared_with_node = SharedWithNode {
         network: host_network,
@@ -145,6 +145,7 @@ fn config(
     let mut labels = create_requests::labels(&[(OWNER, owner), (POD, pod_uid)]);
     if host_network {
         labels.insert(HOST_NETWORK.to_owned(), "true".to_owned());
+        sandbox.drop_network_sysctls();
     }
     let mapping = |mapping: &crate::prepare::PortMapping| PortMapping {
         protocol: Protocol::from_str_name(&mapping.protocol)
@@ -154,7 +155,7 @@ fn config(
         host_port: mapping.host_port.into(),
         host_ip: mapping.host_address.clone(),
     };
-    PodSandboxConfig {
+    let mut config = PodSandboxConfig {
         // With the node's network, it has the node's host name.
         hostname: if host_network {
             String::new()
@@ -170,7 +171,9 @@ fn config(
             &settings.cgroup_parent,
             logs_root,
         )
-    }
+    };
+    config.linux.get_or_insert_default().sysctls = sandbox.sysctls;
+    config
 }
 
 /// Stops the pod's sandboxes. Their containers stay as they are.

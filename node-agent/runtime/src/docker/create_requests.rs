@@ -126,6 +126,11 @@ fn host_config(
     } else {
         &[]
     };
+    let processes = match &spec.target {
+        Some(target) => format!("container:{}", name(owner, target)),
+        None if spec.host_pid => "host".to_owned(),
+        None => String::new(),
+    };
     let quota = spec.limits.cpu_milli.map(cpu_quota);
     json!({
         "NetworkMode": network,
@@ -136,7 +141,7 @@ fn host_config(
         "SecurityOpt": security_options(&spec.security),
         "GroupAdd": spec.security.groups.iter().map(ToString::to_string).collect::<Vec<_>>(),
         "IpcMode": ipc_mode(owner, &spec.id, sandbox),
-        "PidMode": if spec.host_pid { "host" } else { "" },
+        "PidMode": processes,
         "Mounts": mounts.iter().map(bind_mount).collect::<Vec<_>>(),
         "ExtraHosts": extra_hosts(aliases),
         "Memory": spec.limits.memory.unwrap_or(0),

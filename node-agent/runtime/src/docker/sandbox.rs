@@ -1,7 +1,7 @@
 //! The sandbox of a pod: a network with one address, a host name, and shared memory. A container that does nothing
 //! holds them, so that they stay the same while the other containers come and go.
 
-use http::StatusCode;
+use http::{Method, StatusCode};
 use serde_json::{Map, Value, json};
 use tokio::time::sleep;
 
@@ -20,7 +20,7 @@ pub(super) async fn create(
     preparation: &Preparation,
 ) -> Result<Option<String>, EngineError> {
     let host_network = preparation.sandbox.host_network;
-    if host_network && !preparation.sandbox.several_containers {
+    if host_network && !preparation.sandbox.needs_ipc_namespace() {
         return Ok(None);
     }
     if let Some(bridge) = preparation.sandbox.bridge {
@@ -43,7 +43,20 @@ pub(super) async fn create(
         attempts += 1;
         let is_being_removed = matches!(started.status, StatusCode::NOT_FOUND | StatusCode::CONFLICT);
         if !(was_there && is_being_removed && attempts < REMOVALS_MAX) {
-            started.success()?;
+            let started = started.success();
+            if matches!(&started, Err(EngineError::Refused(why)) if preparation.sandbox.is_refused_for_sysctls(why))
+            {
+                // The next attempt creates it without them. Docker keeps one that another attempt has started.
+                docker
+                    .client
+                    .call(
+                        Method::DELETE,
+                        &format!("/containers/{}", url_encoded(&name)),
+                        None,
+                    )
+                    .await?;
+            }
+            started?;
             break;
         }
         // Its removal, requested when the pod last ended, is not complete yet.
@@ -119,6 +132,7 @@ fn description(owner: &str, pod_uid: &str, sandbox: &SandboxSpec) -> Value {
             "NetworkMode": network,
             "ExtraHosts": hosts,
             "IpcMode": SHAREABLE,
+            "Sysctls": sandbox.sysctls,
             "PortBindings": bindings,
             "LogConfig": { "Type": "none" },
         },

@@ -148,7 +148,7 @@ impl<E: Engine> Runtime for EngineRuntime<E> {
         recovery::recover(&self.shared, events).await
     }
 
-    async fn prepare(&self, preparation: Preparation) -> Result<Prepared, PrepareError> {
+    async fn prepare(&self, mut preparation: Preparation) -> Result<Prepared, PrepareError> {
         let shared = &self.shared;
         let Some(owner) = shared.owner.get() else {
             return Err(PrepareError::Other(
@@ -157,20 +157,30 @@ impl<E: Engine> Runtime for EngineRuntime<E> {
         };
         let _busy = shared.begin_preparing(&preparation.id.pod_uid);
         let _images_stay = shared.image_lock.read().await;
+        let mut ignored_sysctls = Vec::new();
         let address = {
             let _turn = shared.sandbox_slots.acquire().await;
-            let created = shared.engine.create_sandbox(owner, &preparation).await;
+            let mut created = shared.engine.create_sandbox(owner, &preparation).await;
+            if let Err(EngineError::Refused(refusal)) = &created
+                && preparation.sandbox.is_refused_for_sysctls(refusal)
+            {
+                ignored_sysctls.extend(preparation.sandbox.drop_sysctls(refusal));
+                created = shared.engine.create_sandbox(owner, &preparation).await;
+            }
             created.map_err(|error| PrepareError::Other(error.into_message()))?
         };
         if address.is_some() {
             let pod_uid = Arc::clone(&preparation.id.pod_uid);
             shared.contents().ready_sandboxes.insert(pod_uid);
+        } else {
+            ignored_sysctls.extend(preparation.sandbox.drop_network_sysctls());
         }
         // Last, so that a pull is only reported if nothing else fails.
         let image = shared.prepare_image(&preparation).await?;
         shared.note_image(&image);
         Ok(Prepared {
             address,
+            ignored_sysctls,
             ..image.prepared
         })
     }

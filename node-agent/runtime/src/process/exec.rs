@@ -120,6 +120,7 @@ fn begin(shared: &Shared, recovered: &Recovered, request: ExecRequest) -> Result
         }
     };
     let launched = launched.map_err(StreamError::Failed)?;
+    shared.add_to_target(&spec, launched.mark);
     // Ending the container kills its process group while it holds this lock, and then the sessions that it knows.
     // So a command that joins here ends with it.
     let joined = shared.runs.with_running(&id, |running| {

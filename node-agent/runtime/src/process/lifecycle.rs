@@ -106,7 +106,8 @@ fn start(
     let disk = &*shared.host.disk;
     let name = cgroup_name(&spec.id, &recovered.owner);
     let mut group = recovered.cgroups.create(disk, &name, spec.limits);
-    let freezer = if spec.root.is_some() && spec.host_pid && !spec.pause_limit.is_zero() {
+    let shares_processes = spec.host_pid || spec.target.is_some();
+    let freezer = if spec.root.is_some() && shares_processes && !spec.pause_limit.is_zero() {
         Freezer::create_in(disk, &name, group.get_or_insert_default())
     } else {
         None
@@ -123,6 +124,7 @@ fn start(
     let (launched, image) = launched.inspect_err(|_| group.iter().for_each(ControlGroup::discard))?;
     let output = LogWriter::new(Arc::clone(&shared.host.disk), &shared.logs_root, &spec.id);
     shared.runs.record_start(&spec.id, launched.mark);
+    shared.add_to_target(spec, launched.mark);
     let clients = AttachedClients::new(spec);
     let (input_sender, input) = (spec.stdin || spec.tty)
         .then(|| mpsc::channel(INPUT_CHUNKS_MAX))

@@ -8,7 +8,7 @@ use bosun_host::Disk;
 use super::exec::EXEC_STARTS_MAX;
 use super::lifecycle::cgroup_name;
 use super::{ProcessContainer, Shared};
-use crate::container::StopSignal;
+use crate::container::{ContainerSpec, StopSignal};
 use crate::lease_enforcement::{Fenced, LeaseDeadline};
 use crate::linux::freezer::Freezer;
 use crate::linux::leftovers::ProcessMark;
@@ -81,6 +81,18 @@ impl Fenced for Shared {
         }
         container.pause = None;
         Ok(())
+    }
+}
+
+impl Shared {
+    /// Notes a process that has started in the PID namespace of its container's target. The target counts as paused only when all
+    /// processes in that namespace are.
+    pub(super) fn add_to_target(&self, spec: &ContainerSpec, process: ProcessMark) {
+        if let Some(target) = &spec.target {
+            self.runs.with_running(target, |running| {
+                running.container.add_command(&*self.host.disk, process)
+            });
+        }
     }
 }
 

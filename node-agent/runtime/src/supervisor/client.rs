@@ -23,8 +23,8 @@ use super::connect::{self, StartSupervisor};
 use super::message_stream::MessageStream;
 use super::pod_images::PodImages;
 use super::{
-    ABILITIES, IMAGES, OTHER_BYTES, PAUSES, POD_FIELDS, health, image_support, logs, messages, prepare,
-    session, streams, usage,
+    ABILITIES, IMAGES, OTHER_BYTES, PAUSES, POD_FIELDS, SYSCTLS_AND_TARGETS, health, image_support, logs,
+    messages, prepare, session, streams, usage,
 };
 use crate::backend::ImageSupport;
 use crate::container::{ContainerId, ContainerSpec, Recovery, RuntimeEvent, StopSignal};
@@ -157,11 +157,21 @@ impl SupervisedRuntime {
         image_support::read(stream.map_err(|error| error.to_string())?).await
     }
 
-    async fn prepare_by_supervisor(&self, preparation: Preparation) -> Result<Prepared, PrepareError> {
+    async fn prepare_by_supervisor(&self, mut preparation: Preparation) -> Result<Prepared, PrepareError> {
+        let ignored = if self.shared.abilities.load(Ordering::Relaxed) < SYSCTLS_AND_TARGETS {
+            preparation
+                .sandbox
+                .drop_sysctls("the supervisor is older than the agent; restart the agent without --keep-pods")
+        } else {
+            None
+        };
         let stream = self
             .open(Purpose::Prepare(prepare::encode_query(preparation)))
             .await;
-        prepare::read(stream.map_err(|error| PrepareError::Other(error.to_string()))?).await
+        let stream = stream.map_err(|error| PrepareError::Other(error.to_string()))?;
+        let mut prepared = prepare::read(stream).await?;
+        prepared.ignored_sysctls.extend(ignored);
+        Ok(prepared)
     }
 
     /// Opens a connection for one request.
@@ -261,10 +271,10 @@ impl Runtime for SupervisedRuntime {
             ..preparation
         });
         Ok(Prepared {
-            address: sandbox.await?.address,
             image_id: image.id,
             image_user: image.config.user,
             pulled_in: image.pulled_in,
+            ..sandbox.await?
         })
     }
 

@@ -33,6 +33,7 @@ pub(super) async fn serve(
             pulled_in: prepared
                 .pulled_in
                 .map(|time| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)),
+            ignored_sysctls: prepared.ignored_sysctls,
         }),
         Err(PrepareError::NoImage) => PrepareResult::NoImage(wire::NoImage {}),
         Err(PrepareError::Pull(error)) => PrepareResult::PullError(error),
@@ -56,6 +57,7 @@ pub(super) async fn read(mut stream: MessageStream) -> Result<Prepared, PrepareE
             image_id: prepared.image_id,
             image_user: prepared.image_user,
             pulled_in: prepared.pulled_in.map(Duration::from_nanos),
+            ignored_sysctls: prepared.ignored_sysctls,
         }),
         Some(PrepareResult::NoImage(_)) => Err(PrepareError::NoImage),
         Some(PrepareResult::PullError(error)) => Err(PrepareError::Pull(error)),
@@ -79,6 +81,7 @@ pub(super) fn encode_query(preparation: Preparation) -> PrepareQuery {
         bridge,
         host_aliases,
         ports,
+        sysctls,
     } = preparation.sandbox;
     let port = |mapping: PortMapping| wire::PortMapping {
         host_address: mapping.host_address,
@@ -108,6 +111,7 @@ pub(super) fn encode_query(preparation: Preparation) -> PrepareQuery {
         privileged,
         several_containers,
         uses_api,
+        sysctls,
         pod_cidr: bridge
             .map(|bridge| bridge.pod_cidr.to_string())
             .unwrap_or_default(),
@@ -151,6 +155,7 @@ pub(super) fn decode_query(query: PrepareQuery) -> Preparation {
             privileged: query.privileged,
             several_containers: query.several_containers,
             uses_api: query.uses_api,
+            sysctls: query.sysctls,
             bridge: query.pod_cidr.parse().ok().map(|pod_cidr| PodBridge {
                 pod_cidr,
                 mtu: query.mtu,
@@ -184,6 +189,7 @@ mod tests {
                 privileged: true,
                 several_containers: true,
                 uses_api: true,
+                sysctls: [("a.b".to_owned(), "1".to_owned())].into(),
                 bridge: Some(PodBridge {
                     pod_cidr: "10.192.1.0/24".parse().unwrap(),
                     mtu: 1420,

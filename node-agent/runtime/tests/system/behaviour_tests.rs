@@ -52,6 +52,8 @@ macro_rules! engine_checks {
             container_tests::unused_images_that_were_pulled_for_pods_are_removed,
             container_tests::a_private_image_is_pulled_with_a_login,
             security_tests::security_options_are_applied,
+            security_tests::a_pod_gets_its_sysctls_or_runs_without_them,
+            pause_tests::a_container_sees_its_target_and_is_paused_with_it,
             security_tests::a_privileged_container_may_open_the_settings_of_the_kernel,
             survival_tests::a_container_is_killed_if_its_sandbox_is_stopped,
             network_tests::containers_of_a_pod_share_memory,
@@ -89,6 +91,8 @@ mod builtin {
     checks!(Rig::builtin("process", SUBPROGRAMS);
         container_tests::containers_get_the_stop_signal_of_their_image,
         security_tests::security_options_are_applied,
+        security_tests::a_pod_gets_its_sysctls_or_runs_without_them,
+        pause_tests::a_container_sees_its_target_and_is_paused_with_it,
         security_tests::a_privileged_container_may_open_the_settings_of_the_kernel,
         network_tests::containers_of_a_pod_share_memory,
         network_tests::a_pod_without_a_network_of_its_own_has_no_address,

@@ -308,6 +308,11 @@ pub fn enforces_network_policies(node: &Node) -> bool {
     (declares(node, POD_ADDRESSES) || declares(node, IMAGE_ADDRESSES)) && routed_pod_cidr(node).is_some()
 }
 
+/// Whether the node's agent runs ephemeral containers.
+pub fn runs_ephemeral_containers(node: &Node) -> bool {
+    declares(node, bosun_proto::RUNS_EPHEMERAL_CONTAINERS)
+}
+
 fn declares(node: &Node, feature: &str) -> bool {
     let mut features = status(node).declared_features.iter();
     features.any(|declared| declared == feature)

@@ -44,6 +44,11 @@ pub(super) fn fill_pod(spec: &mut PodSpec) {
             (*seconds).min(i32::MAX.into())
         };
     }
+    for ephemeral in &mut spec.ephemeral_containers {
+        let mut container = ephemeral.to_container();
+        fill_container(&mut container);
+        ephemeral.set_container(&container);
+    }
     request_limits_of_all(spec);
     spec.enable_service_links.get_or_insert(true);
     // Unless the PriorityClass has set it before, see admission/priority.rs.

@@ -21,9 +21,11 @@ use bosun_proto::core_v1::{
 use bosun_proto::meta_v1::{ObjectMeta, OwnerReference};
 use bosun_proto::scalars::{Quantity, Time};
 
+pub(crate) use defaults::fill_host_ports;
 pub use obstacle::{STARTING_REASONS, is_stuck, obstacle, pull_progress};
 pub use output::{RunState, has_run, is_past_waiting, run_state, why_no_output};
 pub use settings::{claims_named_by, projected_tokens, settings_named_by, wants_api_access};
+pub(crate) use validation::ephemeral::errors as ephemeral_container_errors;
 
 use super::check::Check;
 use super::controller_revision::REVISION_LABEL;
@@ -58,6 +60,10 @@ impl Rules for Pod {
     fn keep_omitted(&mut self, stored: &Self) {
         let kept = spec(stored);
         let spec = self.spec.get_or_insert_default();
+        // Admission may have named the account `default`.
+        if kept.service_account_name == service_account_name(spec) && spec.service_account.is_empty() {
+            spec.service_account_name.clone_from(&kept.service_account_name);
+        }
         spec.priority = spec.priority.or(kept.priority);
         if spec.preemption_policy.is_none() {
             spec.preemption_policy.clone_from(&kept.preemption_policy);
@@ -148,6 +154,18 @@ pub fn spec(pod: &Pod) -> &PodSpec {
 pub fn lacks_image(spec: &PodSpec) -> bool {
     let mut containers = spec.init_containers.iter().chain(&spec.containers);
     containers.any(|container| container.image.is_empty())
+}
+
+/// The images of all containers, also of ephemeral ones.
+pub fn images(spec: &PodSpec) -> impl Iterator<Item = &str> {
+    let containers = spec.init_containers.iter().chain(&spec.containers);
+    let ephemeral = spec
+        .ephemeral_containers
+        .iter()
+        .filter_map(|added| added.ephemeral_container_common.as_ref());
+    containers
+        .map(|container| container.image.as_str())
+        .chain(ephemeral.map(|container| container.image.as_str()))
 }
 
 /// The status; an empty one when there is none.
@@ -343,7 +361,7 @@ fn last_container_end(pod: &Pod) -> Option<Time> {
     container_statuses(pod).filter_map(end).max()
 }
 
-/// The statuses of all containers, those of init containers first.
+/// The statuses of the containers that decide how the pod fares, those of init containers first. Ephemeral containers decide nothing.
 pub fn container_statuses(pod: &Pod) -> impl Iterator<Item = &ContainerStatus> {
     let status = status(pod);
     status
@@ -354,7 +372,9 @@ pub fn container_statuses(pod: &Pod) -> impl Iterator<Item = &ContainerStatus> {
 
 /// The status of one container.
 pub fn container_status<'a>(pod: &'a Pod, name: &str) -> Option<&'a ContainerStatus> {
-    container_statuses(pod).find(|container| container.name == name)
+    container_statuses(pod)
+        .chain(&status(pod).ephemeral_container_statuses)
+        .find(|container| container.name == name)
 }
 
 /// Guaranteed: every container has limits for cpu and memory, and equal requests. BestEffort: no container has

@@ -21,6 +21,9 @@ pub fn settings_named_by(pod: &Pod) -> BTreeSet<Key> {
     for container in spec.init_containers.iter().chain(&spec.containers) {
         named.by_container(container);
     }
+    for ephemeral in &spec.ephemeral_containers {
+        named.by_container(&ephemeral.to_container());
+    }
     for secret in &spec.image_pull_secrets {
         named.add_name(Kind::Secret, &secret.name);
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use bosun_proto::core_v1::{
     AppArmorProfile, Container, PodSpec, SeLinuxOptions, SeccompProfile, WindowsSecurityContextOptions,
 };
+use bosun_proto::sysctls;
 
 use super::controls::CheckedPod;
 use super::setters::{Setters, containers_where, named, plural, quoted, unless_allowed};
@@ -24,22 +25,6 @@ const CAPABILITIES: [&str; 13] = [
     "SETPCAP",
     "SETUID",
     "SYS_CHROOT",
-];
-const SYSCTLS: [&str; 14] = [
-    "kernel.shm_rmid_forced",
-    "net.ipv4.ip_local_port_range",
-    "net.ipv4.ip_local_reserved_ports",
-    "net.ipv4.ip_unprivileged_port_start",
-    "net.ipv4.ping_group_range",
-    "net.ipv4.tcp_fin_timeout",
-    "net.ipv4.tcp_keepalive_intvl",
-    "net.ipv4.tcp_keepalive_probes",
-    "net.ipv4.tcp_keepalive_time",
-    "net.ipv4.tcp_notsent_lowat",
-    "net.ipv4.tcp_rmem",
-    "net.ipv4.tcp_slow_start_after_idle",
-    "net.ipv4.tcp_syncookies",
-    "net.ipv4.tcp_wmem",
 ];
 const SE_LINUX_TYPES: [&str; 5] = [
     "",
@@ -252,7 +237,7 @@ pub(super) fn seccomp_profile(pod: &CheckedPod<'_>) -> Option<String> {
 pub(super) fn sysctls(pod: &CheckedPod<'_>) -> Option<String> {
     let context = pod.spec.security_context.as_deref()?;
     let names = context.sysctls.iter().map(|sysctl| sysctl.name.as_str());
-    joined(names.filter(|name| !SYSCTLS.contains(name)))
+    joined(names.filter(|name| !sysctls::SAFE.contains(name)))
 }
 
 pub(super) fn windows_host_process(pod: &CheckedPod<'_>) -> Option<String> {

@@ -1,5 +1,6 @@
 //! The table of controls: which level has which, and how messages name them.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -97,7 +98,14 @@ pub fn violations(
     annotations: &BTreeMap<String, String>,
     spec: &PodSpec,
 ) -> Vec<Violation> {
-    let pod = CheckedPod { annotations, spec };
+    let mut spec = Cow::Borrowed(spec);
+    for ephemeral in spec.ephemeral_containers.clone() {
+        spec.to_mut().containers.push(ephemeral.to_container());
+    }
+    let pod = CheckedPod {
+        annotations,
+        spec: &spec,
+    };
     let of_level = CONTROLS.iter().filter(|control| control.levels.contains(&level));
     of_level
         .filter_map(|control| {

@@ -35,7 +35,11 @@ const CASES: &[(&str, &str)] = &[
     ),
     (
         "spec.securityContext.sysctls = [{\"name\":\"a\",\"value\":\"b\"}]",
-        "spec.securityContext is ignored for seLinuxOptions",
+        "spec.securityContext.sysctls has names that are ignored",
+    ),
+    (
+        r#"spec.securityContext.sysctls = [{"name":"kernel/shm_rmid_forced","value":"1"}]"#,
+        "spec.securityContext.sysctls is ignored in a host process",
     ),
     (
         r#"spec.securityContext.seLinuxOptions.level = "s0""#,

@@ -15,7 +15,7 @@ spec: {containers: [{name: a, image: x, securityContext: {privileged: true}}]}
 const PROBLEM: &str = "PodSecurity \"baseline:latest\": privileged (container \"a\" must not set securityContext.privileged=true)";
 
 /// Gives the namespace `default` the level `baseline` for these modes, and no other labels. Returns the warnings.
-fn label(fixture: &mut Fixture, modes: &str) -> Vec<String> {
+pub(super) fn label(fixture: &mut Fixture, modes: &str) -> Vec<String> {
     let modes = modes.split_whitespace();
     let labels: Vec<String> = modes
         .map(|mode| format!("pod-security.kubernetes.io/{mode}: baseline"))

@@ -112,8 +112,10 @@ pub(super) async fn prepare(
         }
         created
     });
+    let sandbox = created.await.map_err(PrepareError::Other)?;
     Ok(Prepared {
-        address: created.await.map_err(PrepareError::Other)?.address(),
+        address: sandbox.address(),
+        ignored_sysctls: sandbox.ignored_sysctls.clone(),
         ..Prepared::default()
     })
 }

@@ -31,6 +31,7 @@ pub(super) fn container(
         image_volumes: root.volumes.clone(),
         read_only_root: spec.security.read_only_root,
         privileged: spec.security.privileged,
+        has_target: spec.target.is_some(),
         ..Container::default()
     };
     // An ordinary user cannot give volumes to the fsGroup. They keep that user's group, which is 0 in the container.

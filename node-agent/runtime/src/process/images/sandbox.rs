@@ -11,7 +11,7 @@ use bosun_host::{ContainersOnLoopback, Host};
 use parking_lot::Mutex;
 use rustix::fs::{Mode, OFlags, open};
 use rustix::process::getuid;
-use rustix::thread::UnshareFlags;
+use rustix::thread::{UnshareFlags, move_into_link_name_space};
 
 use crate::linux::namespaces::on_own_thread;
 use crate::prepare::SandboxSpec;
@@ -30,8 +30,10 @@ pub(in crate::process) struct Sandboxes {
 pub(super) struct Sandbox {
     /// Absent if the pod uses the node's network.
     network: Option<PodNetwork>,
-    /// Absent if the pod has a single container, which then creates its own.
+    /// Absent unless the pod [needs it](SandboxSpec::needs_ipc_namespace).
     ipc: Option<OwnedFd>,
+    /// The sysctls that could not be set, each with the reason.
+    pub(super) ignored_sysctls: Vec<String>,
     /// On the node's network, this tells a server that not every client on loopback is its owner.
     _announcement: Option<ContainersOnLoopback>,
 }
@@ -56,16 +58,20 @@ impl Sandboxes {
         let announcement = network
             .is_none()
             .then(|| ContainersOnLoopback::announce(getuid().as_raw()));
-        let sandbox = Sandbox {
+        let mut sandbox = Sandbox {
+            ignored_sysctls: Vec::new(),
             network,
             ipc: spec
-                .several_containers
+                .needs_ipc_namespace()
                 .then(|| on_own_thread(&self.host, new_ipc_namespace))
                 .transpose()?,
             _announcement: announcement
                 .transpose()
                 .map_err(|error| format!("cannot tell the servers of this machine about the pod: {error}"))?,
         };
+        if !spec.sysctls.is_empty() {
+            sandbox.ignored_sysctls = sandbox.set_sysctls(&self.host, spec.clone())?;
+        }
         Ok(Arc::clone(slot.insert(Arc::new(sandbox))))
     }
 
@@ -99,6 +105,29 @@ impl Sandbox {
         let network = self.network.iter().map(PodNetwork::namespace);
         let all = network.chain(self.ipc.iter().map(AsFd::as_fd));
         all.map(|namespace| namespace.try_clone_to_owned()).collect()
+    }
+
+    /// Returns those that the pod has to do without. /proc/sys shows the namespaces of the thread that opens it.
+    fn set_sysctls(&self, host: &Host, mut spec: SandboxSpec) -> Result<Vec<String>, String> {
+        let mut ignored = Vec::new();
+        if self.network.is_none() {
+            ignored.extend(spec.drop_network_sysctls());
+        }
+        let cannot_enter = |error: io::Error| format!("cannot enter the namespaces of the pod: {error}");
+        let namespaces = self.namespaces().map_err(cannot_enter)?;
+        on_own_thread(host, move || {
+            for namespace in namespaces {
+                move_into_link_name_space(namespace.as_fd(), None)
+                    .map_err(|error| cannot_enter(error.into()))?;
+            }
+            for (name, value) in spec.sysctls {
+                let path = format!("/proc/sys/{}", name.replace('.', "/"));
+                let written = open(path, OFlags::WRONLY | OFlags::CLOEXEC, Mode::empty())
+                    .and_then(|file| rustix::io::write(file, value.as_bytes()));
+                ignored.extend(written.err().map(|error| format!("{name}: {error}")));
+            }
+            Ok(ignored)
+        })
     }
 }
 

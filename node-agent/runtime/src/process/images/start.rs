@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bosun_launcher::{IdMapping, KeepWaiting, Launch, Launcher, Plan, Ready, Target};
-use rustix::fs::{Mode, mkdir};
+use rustix::fs::{Mode, OFlags, mkdir, open};
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
 use rustix::thread::{CapabilitySet, capabilities, gettid};
@@ -48,6 +48,7 @@ pub(in crate::process) fn start_container(
     let (binds, mut descriptors) =
         binds::open(&*shared.host.disk, &shared.volumes, spec, &sandbox, &scratch)?;
     descriptors.extend(sandbox.namespaces().map_err(no_descriptor)?);
+    descriptors.extend(namespaces_of_target(shared, spec)?);
     let container = bosun_launcher::Container {
         binds,
         ..plan::container(spec, root, scratch)?
@@ -92,6 +93,23 @@ pub(in crate::process) fn start_container(
         ))
     };
     start().inspect_err(|_| pid_namespace.iter().for_each(|namespace| namespace.discard()))
+}
+
+/// What a container with a target has to join. The only container of a pod has the pod's IPC namespace, too.
+fn namespaces_of_target(shared: &Shared, spec: &ContainerSpec) -> Result<Vec<OwnedFd>, String> {
+    let Some(target) = &spec.target else {
+        return Ok(Vec::new());
+    };
+    let opened = shared.runs.with_running(target, |running| {
+        let pid = running.container.pid.as_raw_nonzero();
+        let flags = OFlags::RDONLY | OFlags::CLOEXEC;
+        ["pid", "ipc"].map(|kind| open(format!("/proc/{pid}/ns/{kind}"), flags, Mode::empty()))
+    });
+    let opened: Result<Vec<OwnedFd>, Errno> = opened
+        .ok_or("its target container has ended")?
+        .into_iter()
+        .collect();
+    opened.map_err(|error| format!("cannot open the namespaces of its target container: {error}"))
 }
 
 /// Starts the command of `spec` in a running container, whose first process is `first`.
@@ -208,7 +226,7 @@ fn spawn_for_container(
     spec: &ContainerSpec,
 ) -> Result<(Launch, Option<Arc<PidNamespace>>), String> {
     let launcher = recovered.images.launcher.clone()?;
-    if spec.host_pid {
+    if spec.host_pid || spec.target.is_some() {
         return Ok((spawn(&launcher)?, None));
     }
     recovered

@@ -45,6 +45,7 @@ pub(in crate::supervisor) fn encode_start(spec: &ContainerSpec) -> wire::StartCo
         image_entrypoint: spec.image_entrypoint,
         host_network: spec.host_network,
         host_pid: spec.host_pid,
+        target: spec.target.as_ref().map(encode_id),
     }
 }
 
@@ -86,6 +87,7 @@ pub(in crate::supervisor) fn decode_start(start: wire::StartContainer) -> Contai
         image_entrypoint: start.image_entrypoint,
         host_network: start.host_network,
         host_pid: start.host_pid,
+        target: start.target.map(|target| decode_id(Some(target))),
     }
 }
 
@@ -352,6 +354,7 @@ mod tests {
             image_entrypoint: true,
             host_network: true,
             host_pid: true,
+            target: Some(ContainerId::default()),
         }
     }
 

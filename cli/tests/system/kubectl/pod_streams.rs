@@ -1,7 +1,7 @@
-//! exec, cp, attach and port-forward.
+//! exec, cp, attach, debug, port-forward and /proxy.
 
 use std::ffi::OsStr;
-use std::io::{Read, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::process::{Command, Stdio};
 use std::thread;
@@ -117,4 +117,56 @@ fn kubectl_leads_to_a_port() {
     let mut refused = TcpStream::connect(address).expect("it listens");
     assert_eq!(refused.read(&mut [0]).unwrap_or(0), 0);
     forward.until("nobody listens on port");
+}
+
+/// Kubernetes gave an ephemeral container no Secret that was new to its pod (kubernetes/kubernetes#114984).
+#[test]
+fn kubectl_debugs_a_pod() {
+    let cluster = Cluster::with_pod();
+    cluster.apply(json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "s"}, "stringData": {"WORD": "found"}}));
+    let custom = cluster
+        .place
+        .file("custom.json", br#"{"envFrom": [{"secretRef": {"name": "s"}}]}"#);
+    let mut debug = command(&program(), &cluster, &["debug", "p", "--custom", &custom]);
+    debug.args("--image=busybox -c d -- printenv WORD".split(' '));
+    let output = debug.output().expect("kubectl starts");
+    assert!(output.status.success(), "{output:?}");
+    cluster.wait_field(
+        "pod/p",
+        ".status.ephemeralContainerStatuses[0].state.terminated.reason",
+        "Completed",
+    );
+    assert_eq!(cluster.ok("logs p -c d").trim(), "found");
+}
+
+/// Kubernetes' proxy decoded slashes, and lost the last one (kubernetes/kubernetes#14193, #3509).
+#[test]
+fn the_proxy_passes_a_path_on_as_it_is() {
+    let cluster = Cluster::up();
+    let server = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let mut manifest = pod("web", "sleep 1000");
+    manifest["spec"]["containers"][0]["ports"] =
+        json!([{"containerPort": server.local_addr().expect("an address").port()}]);
+    cluster.apply(manifest);
+    cluster.wait("pod/web", "condition=Ready");
+    thread::spawn(move || {
+        let (mut stream, _) = server.accept().expect("a connection");
+        let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+        let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
+        write!(
+            stream,
+            "HTTP/1.0 200 OK\r\nContent-Type: text/html\r\n\r\n<a href='/a'>{}",
+            head[0]
+        )
+        .expect("it is taken");
+    });
+    let prefix = "/api/v1/namespaces/default/pods/web/proxy";
+    // kubectl would decode the path itself.
+    let mut client = TcpStream::connect(cluster.address()).expect("it listens");
+    write!(client, "GET {prefix}/a%2Fb//c/?d=e HTTP/1.0\r\n\r\n").expect("it is taken");
+    let answer = std::io::read_to_string(client).expect("an answer");
+    assert!(
+        answer.ends_with(&format!("<a href='{prefix}/a'>GET /a%2Fb//c/?d=e HTTP/1.1")),
+        "{answer}"
+    );
 }

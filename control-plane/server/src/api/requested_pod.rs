@@ -3,7 +3,7 @@
 use bosun_core::kinds;
 use bosun_core::refusal::Refusal;
 use bosun_core::state::Snapshot;
-use bosun_proto::core_v1::{ContainerStatus, Pod};
+use bosun_proto::core_v1::{ContainerStatus, EphemeralContainer, Pod};
 use bosun_proto::{Key, Kind, Resource};
 
 /// The annotation with the default container.
@@ -58,6 +58,7 @@ impl<'a> RequestedPod<'a> {
             .iter()
             .chain(&spec.containers)
             .map(|container| container.name.as_str())
+            .chain(spec.ephemeral_containers.iter().map(EphemeralContainer::name))
             .collect();
         if asked.is_empty() {
             let default = self.pod.metadata().annotations.get(DEFAULT_CONTAINER);

@@ -10,6 +10,8 @@ use std::time::Duration;
 
 use axum::extract::FromRequestParts;
 use axum::extract::ws::{Message, WebSocket, WebSocketUpgrade};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use bosun_core::refusal::Refusal;
 use bytes::BytesMut;
 use futures::{SinkExt, StreamExt};
@@ -27,6 +29,10 @@ use crate::caller::CallerRequest;
 
 /// How long a client may take to close its side. A connection that is closed with unread data could lose the last messages.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The subprotocols for output. A client that offers neither gets the first. Source: Kubernetes.
+const BINARY: &str = "binary.k8s.io";
+const BASE64: &str = "base64.binary.k8s.io";
 
 /// Lets clients read answers without an end over a WebSocket.
 #[derive(Clone)]
@@ -87,6 +93,11 @@ async fn answer(
     }
     let content_type = response.headers().get(header::CONTENT_TYPE);
     let is_json = content_type.is_some_and(|name| name.as_bytes().starts_with(b"application/json"));
+    let upgrade = if is_json {
+        upgrade
+    } else {
+        upgrade.protocols([BINARY, BASE64])
+    };
     let accepted = upgrade.on_upgrade(move |socket| async move {
         tokio::select! {
             () = transfer(response.into_body(), socket, is_json) => {}
@@ -99,6 +110,7 @@ async fn answer(
 /// Sends the body of an answer until it ends or the client leaves. Each line of JSON is a message with text, as Kubernetes sends the events
 /// of a watch. Everything else is binary, because output may be anything.
 async fn transfer(body: Body, socket: WebSocket, is_json: bool) {
+    let is_base64 = socket.protocol().is_some_and(|name| name == BASE64);
     let mut chunks = body.into_data_stream();
     let (mut to_client, mut from_client) = socket.split();
     let mut lines = BytesMut::new();
@@ -120,6 +132,8 @@ async fn transfer(body: Body, socket: WebSocket, is_json: bool) {
         let messages = if is_json {
             lines.extend_from_slice(&chunk);
             complete_lines(&mut lines)
+        } else if is_base64 {
+            vec![Message::text(STANDARD.encode(chunk))]
         } else {
             vec![Message::Binary(chunk)]
         };

@@ -1,6 +1,7 @@
 //! Output of containers on its way from an agent to the client that reads it.
 
 use http::{Method, StatusCode};
+use tokio_tungstenite::{client_async, tungstenite};
 
 use super::*;
 
@@ -123,5 +124,42 @@ async fn the_loss_of_an_agent_is_no_end_of_the_output() {
     sending.abort();
     let broken = soon(output.next()).await.expect_err("it is not over");
     assert!(broken.to_string().contains("ask again"), "{broken}");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn output_comes_over_a_web_socket_in_the_offered_subprotocol() {
+    let server = TestServer::start().await;
+    let (mut agent, _) = Agent::start(&server).await;
+    let pod = running(&server, &mut agent).await;
+    let address = server.http().0.to_string();
+    let url = format!(
+        "ws://{address}/api/v1/namespaces/default/pods/{}/log",
+        pod.metadata().name
+    );
+    for (protocol, expected) in [("binary.k8s.io", "ab"), ("base64.binary.k8s.io", "YWI=")] {
+        let request =
+            tungstenite::ClientRequestBuilder::new(url.parse().expect("a URL")).with_sub_protocol(protocol);
+        let connection = soon(bosun_host::Host::system().network.connect(&address))
+            .await
+            .expect("it listens");
+        let (mut socket, _) = soon(client_async(request, connection)).await.expect(protocol);
+        let Event::OpenLogs(open) = agent.event().await else {
+            panic!("not asked for output");
+        };
+        let relay = LogRelay {
+            relay_id: open.relay_id,
+            data: "ab".into(),
+            ..LogRelay::default()
+        };
+        soon(server.agents().send_logs(stream::iter([relay])))
+            .await
+            .expect("somebody waits");
+        let message = soon(futures::StreamExt::next(&mut socket))
+            .await
+            .expect("a message")
+            .expect("it is open");
+        assert_eq!(message.into_data(), expected);
+    }
     server.stop().await;
 }

@@ -72,7 +72,7 @@ pub(super) fn check_secrecy(peer: &Peer) -> Result<(), BlockReason> {
 }
 
 /// The token of a request, which may be any text.
-fn bearer_token(headers: &HeaderMap) -> Option<&str> {
+pub(super) fn bearer_token(headers: &HeaderMap) -> Option<&str> {
     let credential = headers.get(header::AUTHORIZATION)?.to_str().ok()?;
     let (scheme, token) = credential.trim().split_once(' ')?;
     scheme.eq_ignore_ascii_case("bearer").then(|| token.trim_start())

@@ -106,7 +106,7 @@ pub(crate) fn remove_checked_headers(headers: &mut HeaderMap) {
 
 /// Whether proxies add this header to requests that they pass on. `X-Real-IP` is often the only one that nginx is
 /// configured to add.
-fn is_of_proxy(name: &HeaderName) -> bool {
+pub(super) fn is_of_proxy(name: &HeaderName) -> bool {
     let name = name.as_str();
     matches!(name, "forwarded" | "via" | "x-real-ip") || name.starts_with("x-forwarded-")
 }

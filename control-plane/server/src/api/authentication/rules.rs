@@ -13,6 +13,8 @@ use bosun_core::access::TokenError;
 use bosun_host::{Encryption, KeyDigest, POD_SOURCE, Peer, PeerIdentity};
 use http::{HeaderMap, HeaderName, HeaderValue, Request, Version, header};
 
+use super::bearer_token::bearer_token;
+use super::identification::is_of_proxy;
 use crate::api::protocol::Protocol;
 use crate::ui::is_page;
 
@@ -47,7 +49,7 @@ pub(super) enum BlockReason {
     /// The browser says that a page from another address has sent it.
     #[error(
         "refused a request to \"{host}\" that a web page of {origin} sent; if there is a proxy between them, let it pass on the header Host, and \
-         start the server with --allow-host and the proxy's name"
+         start the server with --allow-host and the proxy's name; a program whose WebSockets always have an Origin needs a bearer token"
     )]
     OtherOrigin {
         /// Where the page comes from.
@@ -211,7 +213,11 @@ pub(super) fn check_request<B>(
         let authority = origin.split_once("://").map(|(_, authority)| authority);
         site == "same-origin" && authority.is_some_and(is_known)
     };
-    if !origin.is_empty() && !is_origin_of(&origin, &host) && !is_behind_proxy() {
+    if !origin.is_empty()
+        && !is_origin_of(&origin, &host)
+        && !is_behind_proxy()
+        && !is_web_socket_of_program(headers)
+    {
         return Err(BlockReason::OtherOrigin {
             origin: origin.into_owned(),
             host: host.into_owned(),
@@ -221,6 +227,14 @@ pub(super) fn check_request<B>(
         return Err(BlockReason::NotGrpc);
     }
     Ok(())
+}
+
+/// Whether a program opens a WebSocket; some libraries always send an `Origin`. Neither a page nor its browser can add a bearer token
+/// to that request. `kubectl proxy` can, and a browser shows a client certificate by itself.
+fn is_web_socket_of_program(headers: &HeaderMap) -> bool {
+    text(headers, header::UPGRADE.as_str()).eq_ignore_ascii_case("websocket")
+        && bearer_token(headers).is_some()
+        && !headers.keys().any(is_of_proxy)
 }
 
 /// Whether the client has proved by TLS that it has a key. Then no other name can lead a browser here: the browser would refuse

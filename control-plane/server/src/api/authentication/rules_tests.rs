@@ -206,3 +206,28 @@ fn connections_for_pods_are_known_by_their_address() {
         assert_eq!(is_from_pod(&peer), expected, "{ip}");
     }
 }
+
+#[test]
+fn only_a_web_socket_with_its_own_token_may_have_another_origin() {
+    for (more, is_answered) in [
+        ("upgrade: websocket, authorization: Bearer t", true),
+        ("upgrade: websocket", false),
+        ("authorization: Bearer t", false),
+        ("upgrade: websocket, authorization: Basic dDp0", false),
+        (
+            "upgrade: websocket, authorization: Bearer t, x-forwarded-for: 127.0.0.1",
+            false,
+        ),
+        (
+            "upgrade: websocket, authorization: Bearer t, sec-fetch-site: cross-site",
+            false,
+        ),
+    ] {
+        let answer = check(
+            "127.0.0.1",
+            REST,
+            &format!("host: server-1, origin: http://localhost, {more}"),
+        );
+        assert_eq!(answer == "ok", is_answered, "{more}: {answer}");
+    }
+}

@@ -1,0 +1,3 @@
+image: {name: operators, tag: "1"}
+volumes: VOLUMES
+volumeMounts: MOUNTS

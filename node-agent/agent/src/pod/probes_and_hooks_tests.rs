@@ -289,7 +289,8 @@ fn a_container_starts_after_the_post_start_hook_of_the_one_before() {
         let mut life = life("Never", &[], &[proxy, container("b")], "");
         assert_eq!(life.step(), "start a/0");
         assert_eq!(life.started("a"), "PostStart a/0");
-        assert_eq!(life.told("b"), "waiting ContainerCreating x0");
+        let waiting = life.container_status("b").state.unwrap().waiting.unwrap();
+        assert!(waiting.message.contains("postStart hook"), "{waiting:?}");
         assert_eq!(life.hook_over("a", PostStart, result), steps);
     }
 }

@@ -245,7 +245,7 @@ fn reported_state(
             } else {
                 CONTAINER_CREATING
             };
-            waiting(reason, container.pull_message())
+            waiting(reason, delay_message(record, container))
         }
         ContainerState::Ended(Ended {
             started_at: Some(started_at),
@@ -261,6 +261,16 @@ fn reported_state(
             terminated: Some(terminated(record, ended, id(container.run))),
             ..ReportedState::default()
         },
+    }
+}
+
+/// What delays the start of a container. Empty if nothing does for long.
+fn delay_message(record: &PodRecord, container: &ContainerRecord) -> String {
+    match record.awaited_by(container) {
+        Some(earlier) if earlier.reported_running_since().is_some() => {
+            format!("waiting for the postStart hook of container {:?}", earlier.name)
+        }
+        Some(_) | None => container.pull_message(),
     }
 }
 

@@ -18,6 +18,8 @@ pub enum FieldErrorKind {
     Required,
     /// The value is malformed or out of range.
     Invalid,
+    /// The value has another type than the schema of a custom kind says.
+    TypeInvalid,
     /// The value is none of the allowed ones.
     NotSupported,
     /// The field may not be set here.
@@ -36,6 +38,7 @@ impl FieldErrorKind {
         match self {
             Self::Required => "FieldValueRequired",
             Self::Invalid => "FieldValueInvalid",
+            Self::TypeInvalid => "FieldValueTypeInvalid",
             Self::NotSupported => "FieldValueNotSupported",
             Self::Forbidden => "FieldValueForbidden",
             Self::Duplicate => "FieldValueDuplicate",
@@ -48,7 +51,7 @@ impl FieldErrorKind {
     pub(crate) fn words(self) -> &'static str {
         match self {
             Self::Required => "Required value",
-            Self::Invalid => "Invalid value",
+            Self::Invalid | Self::TypeInvalid => "Invalid value",
             Self::NotSupported => "Unsupported value",
             Self::Forbidden => "Forbidden",
             Self::Duplicate => "Duplicate value",

@@ -13,6 +13,9 @@ use keywords::{Form, Keyword, SCHEMA};
 use super::JsonSchemaProps;
 use crate::json::{ReadJson, SchemaError, implement_deserialize, read_at};
 
+/// At most this many unknown keywords are named, because each path repeats the names of the fields above it.
+const UNKNOWN_NAMED_MAX: usize = 20;
+
 impl JsonSchemaProps {
     /// The schema as a tree; null if the bytes are no JSON, which only a binary client can send.
     pub fn to_value(&self) -> Value {
@@ -88,7 +91,9 @@ fn normalize_fields(
 ) -> Result<(), SchemaError> {
     for (name, value) in &mut *fields {
         let Some(keyword) = keywords.iter().find(|keyword| keyword.name == name) else {
-            unknown.push(name.clone());
+            if unknown.len() < UNKNOWN_NAMED_MAX {
+                unknown.push(name.clone());
+            }
             *value = Value::Null;
             continue;
         };

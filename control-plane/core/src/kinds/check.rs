@@ -6,7 +6,7 @@ use bosun_proto::scalars::Quantity;
 use crate::field_error::{FieldError, FieldErrorKind};
 
 /// At most this many errors are reported: more do not help.
-const ERRORS_MAX: usize = 50;
+pub(super) const ERRORS_MAX: usize = 50;
 
 /// Checks an object field by field, and keeps the path of the current field.
 pub(super) struct Check {

@@ -31,6 +31,18 @@ pub(super) fn dns_label(text: &str) -> Option<String> {
     ))
 }
 
+/// A DNS label that begins with a letter, as in RFC 1035.
+pub(super) fn lettered_label(text: &str) -> Option<String> {
+    let begins_with_digit = text.starts_with(|first: char| first.is_ascii_digit());
+    dns_label(text)
+        .or_else(|| begins_with_digit.then(|| format!("{} must begin with a letter", quoted(text))))
+}
+
+/// The name of a kind: a [`lettered_label`] in any case.
+pub(super) fn kind(text: &str) -> Option<String> {
+    lettered_label(&text.to_ascii_lowercase())
+}
+
 /// A DNS subdomain (RFC 1123).
 pub(super) fn dns_subdomain(text: &str) -> Option<String> {
     if text.len() <= SUBDOMAIN_MAX && text.split('.').all(is_label) {

@@ -9,10 +9,8 @@ use super::field_set::FieldSet;
 use super::managers::{self, Operation, Share};
 use super::merge::{merge, prune};
 use super::structure::Structure;
-use super::{FieldManager, document, managed_part, share_of, string_data};
-use crate::kinds;
+use super::{FieldManager, Model, document, managed_part, share_of, string_data};
 use crate::refusal::{ManagedField, Refusal};
-use crate::unknown_fields::UnknownFields;
 
 /// The manager that keeps [`LAST_APPLIED`] up to date, if the object has it. Source: Kubernetes.
 const KUBECTL: &str = "kubectl";
@@ -22,6 +20,7 @@ const BOSUN: &str = "bosun";
 /// The result of applying a document, which has only the fields that the manager wants to set. The result still has
 /// to be created or updated. Refused if another manager has set a field to another value, unless `force` is set.
 pub(crate) fn applied(
+    model: Model<'_>,
     stored: Option<&Object>,
     applied: &Value,
     manager: &FieldManager,
@@ -31,25 +30,26 @@ pub(crate) fn applied(
     // Whole seconds, as in JSON, so that a client that sends back what it has read changes nothing.
     let now = now.whole_seconds();
     let manifest = applied;
-    let mut applied = string_data::as_data(applied.clone(), read)?;
-    let wanted = read(applied.clone())?;
-    let structure = Structure::Fields(schema::of_kind(wanted.kind()));
+    let mut applied = string_data::as_data(applied.clone(), |document| model.read(document))?;
+    let wanted = model.read(applied.clone())?;
+    model.prune(&mut applied)?;
+    let structure = model.structure(&wanted);
     structure.remove_null_objects(&mut applied);
-    let fields = structure.set_by(&managed_part(applied.clone(), manager));
+    let fields = structure.set_by(&managed_part(model, applied.clone(), manager));
     let Some(stored) = stored else {
         let mut object = wanted;
         let share = Share {
             operation: Operation::Apply,
             manager: manager.clone(),
-            api_version: object.kind().api_version().into(),
+            api_version: object.api_version().into(),
             time: Some(now),
             fields,
         };
         object.metadata_mut().managed_fields = managers::write(vec![share]);
         return Ok(object);
     };
-    let before = document(stored, manager);
-    let last_applied = taken_over(stored, structure, manager);
+    let before = document(model, stored, manager);
+    let last_applied = taken_over(stored, model, manager);
     let mut shares = match managers::read(&stored.metadata().managed_fields) {
         Some(shares) => shares,
         // A manifest with only a name sets no fields. Applying it must not change the object, not even its managers.
@@ -59,27 +59,22 @@ pub(crate) fn applied(
     if let Some(last_applied) = &last_applied {
         last_applied.take_from(&mut shares);
     }
-    let share = share_of(
-        &mut shares,
-        manager,
-        Operation::Apply,
-        stored.kind().api_version(),
-    );
+    let share = share_of(&mut shares, manager, Operation::Apply, stored.api_version());
     let mut last = std::mem::replace(&mut share.fields, fields);
     if let Some(last_applied) = &last_applied {
         last.add(&last_applied.fields);
     }
     let is_same = are_same(&share.fields, &last);
 
-    let mut object = merged(structure, stored, &applied, manager, &last, &shares)?;
-    let mut difference = Difference::between(structure, &before, &document(&object, manager));
+    let mut object = merged(model, stored, &applied, manager, &last, &shares)?;
+    let mut difference = Difference::between(structure, &before, &document(model, &object, manager));
     if last_applied.is_some() {
         if is_same && difference.is_empty() {
             // The annotation has the same information as the managed fields, so replacing it needs no new version.
             return Ok(stored.clone());
         }
         object.metadata_mut().annotations.remove(LAST_APPLIED);
-        difference = Difference::between(structure, &before, &document(&object, manager));
+        difference = Difference::between(structure, &before, &document(model, &object, manager));
     }
     if !force {
         refuse_conflicts(&shares, manager, &difference.set)?;
@@ -102,28 +97,20 @@ pub(crate) fn applied(
     Ok(object)
 }
 
-fn read(document: Value) -> Result<Object, Refusal> {
-    let (object, unknown) = Object::from_json(document)
-        .map_err(|error| Refusal::BadRequest(format!("the applied object: {error}")))?;
-    let judged = UnknownFields::Refuse.warnings_or_error(&unknown);
-    judged.map_err(Refusal::BadRequest)?;
-    Ok(object)
-}
-
 /// What client-side apply has set, if this manager takes over from it.
-fn taken_over(stored: &Object, structure: Structure, manager: &FieldManager) -> Option<LastApplied> {
+fn taken_over(stored: &Object, model: Model<'_>, manager: &FieldManager) -> Option<LastApplied> {
     if manager.name == BOSUN {
-        LastApplied::of(stored, structure, manager)
+        LastApplied::of(stored, model, manager)
     } else {
         None
     }
 }
 
-fn first_share(stored: &Object, structure: Structure, before: &Value, now: Time) -> Share {
+fn first_share(stored: &Object, structure: Structure<'_>, before: &Value, now: Time) -> Share {
     Share {
         operation: Operation::Update,
         manager: FieldManager::new(BEFORE_FIRST_APPLY),
-        api_version: stored.kind().api_version().into(),
+        api_version: stored.api_version().into(),
         time: Some(now),
         fields: Difference::between(structure, &Value::Object(Map::new()), before).set,
     }
@@ -132,13 +119,14 @@ fn first_share(stored: &Object, structure: Structure, before: &Value, now: Time)
 /// The stored object with the applied fields, and without those that the manager applied `last` and no manager has
 /// now.
 fn merged(
-    structure: Structure,
+    model: Model<'_>,
     stored: &Object,
     applied: &Value,
     manager: &FieldManager,
     last: &FieldSet,
     shares: &[Share],
 ) -> Result<Object, Refusal> {
+    let structure = model.structure(stored);
     let mut held = FieldSet::default();
     for share in shares {
         held.add(&share.fields);
@@ -147,29 +135,27 @@ fn merged(
     let mut dropped = last.clone();
     dropped.remove(&held);
     if !dropped.is_empty() {
-        held.add(&without_manager(structure, &document, last));
+        held.add(&without_manager(model, structure, &document, last));
     }
     let mut applied = applied.clone();
     if let Some(fields) = applied.as_object_mut() {
-        fields.remove(manager.other_half());
+        // These say which object is meant, and at which version.
+        let address = ["apiVersion", "kind", "metadata"];
+        fields.retain(|field, _| address.contains(&field.as_str()) || model.can_write(manager, field));
     }
-    merge(structure, &mut document, &applied);
     prune(structure, &mut document, last, &held);
-    read(document)
+    merge(structure, &mut document, &applied);
+    model.read(document)
 }
 
 /// The fields of a stored object that neither come from those applied `last` nor are their defaults. Writers without a manager, such as
 /// `bosun patch` and the server, may have set them, so they stay when their neighbours go.
-fn without_manager(structure: Structure, stored: &Value, last: &FieldSet) -> FieldSet {
+fn without_manager(model: Model<'_>, structure: Structure<'_>, stored: &Value, last: &FieldSet) -> FieldSet {
     let mut own = structure.extract(stored, last);
     for field in ["apiVersion", "kind"] {
         own[field] = stored[field].clone();
     }
-    let completed = Object::from_json(own).map(|(mut object, _)| {
-        kinds::fill_defaults(&mut object);
-        object.to_json()
-    });
-    let mut others = Difference::between(structure, &completed.unwrap_or_default(), stored).set;
+    let mut others = Difference::between(structure, &model.with_defaults(own), stored).set;
     // Defaults also change what was applied, such as the spelling of a quantity.
     others.remove(last);
     others

@@ -33,6 +33,7 @@ impl Cluster {
     fn try_apply(&mut self, manager: &str, document: &Value, force: bool) -> Result<(), Refusal> {
         let now = self.now();
         let object = applied(
+            super::Model::BuiltIn,
             self.object.as_ref(),
             document,
             &FieldManager::new(manager),
@@ -52,6 +53,7 @@ impl Cluster {
         let now = self.now();
         let mut object = Object::from_json(document(spec)).unwrap().0;
         track(
+            super::Model::BuiltIn,
             self.object.as_ref(),
             &mut object,
             &FieldManager::new(manager),
@@ -362,6 +364,7 @@ fn bosun_takes_over_what_it_or_kubectl_applied_in_the_client() {
     let new = pod(json!({"a": "1"}), json!({"name": "c", "image": "i"}));
     let by_kubectl = |mut object: Object| {
         track(
+            super::Model::BuiltIn,
             None,
             &mut object,
             &FieldManager::new("kubectl-client-side-apply"),
@@ -412,7 +415,13 @@ fn bosun_and_kubectl_apply_the_same_manifest_in_turn_without_a_change() {
     annotations.insert(LAST_APPLIED.into(), noted_by_kubectl(&manifest));
     let kubectl = FieldManager::new("kubectl-client-side-apply");
     let now = cluster.now();
-    track(cluster.object.as_ref(), &mut object, &kubectl, now);
+    track(
+        super::Model::BuiltIn,
+        cluster.object.as_ref(),
+        &mut object,
+        &kubectl,
+        now,
+    );
     cluster.object = Some(object.clone());
 
     cluster.try_apply("bosun", &manifest, true).unwrap();

@@ -10,9 +10,7 @@ use serde_json::{Map, Value, json};
 use super::difference::Difference;
 use super::field_set::FieldSet;
 use super::managers::{Operation, Share};
-use super::structure::Structure;
-use super::{FieldManager, document, managed_part, string_data};
-use crate::kinds;
+use super::{FieldManager, Model, managed_part, string_data};
 
 /// The annotation with the manifest that was last applied. Source: Kubernetes.
 pub(crate) const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
@@ -31,21 +29,21 @@ pub(super) struct LastApplied {
 
 impl LastApplied {
     /// The fields from the annotation of an object, if it has one.
-    pub(super) fn of(stored: &Object, structure: Structure, manager: &FieldManager) -> Option<Self> {
+    pub(super) fn of(stored: &Object, model: Model<'_>, manager: &FieldManager) -> Option<Self> {
         let text = stored.metadata().annotations.get(LAST_APPLIED)?;
         // An unreadable annotation counts as if nothing had been applied.
         let manifest: Value = serde_json::from_str(text).unwrap_or_default();
-        let completed = Object::from_json(manifest.clone()).map(|(mut object, _)| {
-            kinds::fill_defaults(&mut object);
-            document(&object, manager)
-        });
+        let completed = managed_part(model, model.with_defaults(manifest.clone()), manager);
+        let structure = model.structure(stored);
         let nothing = Value::Object(Map::new());
         let mut last_applied = Self {
-            fields: structure.set_by(&managed_part(manifest, manager)),
-            completed: Difference::between(structure, &nothing, &completed.unwrap_or_default()).set,
+            fields: structure.set_by(&managed_part(model, manifest, manager)),
+            completed: Difference::between(structure, &nothing, &completed).set,
         };
-        string_data::fields_as_data(&mut last_applied.fields);
-        string_data::fields_as_data(&mut last_applied.completed);
+        if matches!(stored, Object::Secret(_)) {
+            string_data::fields_as_data(&mut last_applied.fields);
+            string_data::fields_as_data(&mut last_applied.completed);
+        }
         Some(last_applied)
     }
 

@@ -22,7 +22,7 @@ impl Difference {
     }
 
     /// Compares two documents of the same structure.
-    pub(super) fn between(structure: Structure, before: &Value, after: &Value) -> Self {
+    pub(super) fn between(structure: Structure<'_>, before: &Value, after: &Value) -> Self {
         let mut difference = Self::default();
         if before == after {
             return difference;
@@ -33,11 +33,18 @@ impl Difference {
             difference.set.itself = true;
             return difference;
         }
+        // An undeclared value can change between a map and something else.
+        difference.set.itself = matches!(structure, Structure::CustomObject(_))
+            && !before.is_null()
+            && before.is_object() != after.is_object();
         // A new map or list counts itself, too; objects are there for their fields alone.
         let counts_itself = |part: &Part<'_>| {
             !matches!(
                 (structure, part.structure),
-                (Structure::Fields(_), Structure::Fields(_))
+                (
+                    Structure::Fields(_) | Structure::CustomObject(_),
+                    Structure::Fields(_)
+                )
             )
         };
         for (step, part) in new {

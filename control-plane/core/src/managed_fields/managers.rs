@@ -67,7 +67,10 @@ fn read_entry(entry: &ManagedFieldsEntry) -> Option<Share> {
     };
     let fields = entry.fields_v1.as_ref()?;
     let mut fields = FieldSet::from_json(&serde_json::from_slice(&fields.raw).ok()?);
-    string_data::fields_as_data(&mut fields);
+    // A custom kind may have a field `stringData` that stays one.
+    if !entry.api_version.contains('/') {
+        string_data::fields_as_data(&mut fields);
+    }
     Some(Share {
         operation,
         manager: FieldManager {

@@ -8,9 +8,9 @@ use super::field_set::FieldSet;
 use super::structure::Structure;
 
 /// Sets all fields of a document in an object.
-pub(super) fn merge(structure: Structure, target: &mut Value, applied: &Value) {
+pub(super) fn merge(structure: Structure<'_>, target: &mut Value, applied: &Value) {
     match (structure, applied) {
-        (Structure::Fields(_) | Structure::Entries, Value::Object(applied)) => {
+        (Structure::Fields(_) | Structure::Entries | Structure::CustomObject(_), Value::Object(applied)) => {
             if !target.is_object() {
                 *target = Value::Object(Map::new());
             }
@@ -25,7 +25,7 @@ pub(super) fn merge(structure: Structure, target: &mut Value, applied: &Value) {
                 merge(structure, fields.entry(name).or_insert(Value::Null), value);
             }
         }
-        (Structure::Elements(..) | Structure::Values, Value::Array(applied)) => {
+        (Structure::Elements(..) | Structure::Values | Structure::CustomList(_), Value::Array(applied)) => {
             let there = match target.take() {
                 Value::Array(there) => there,
                 _ => Vec::new(),
@@ -37,12 +37,15 @@ pub(super) fn merge(structure: Structure, target: &mut Value, applied: &Value) {
             Structure::Fields(_) | Structure::Entries | Structure::Elements(..) | Structure::Values,
             Value::Null,
         ) => {}
+        // In a custom object null is a value, but it does not remove the fields of other managers.
+        (Structure::CustomObject(_) | Structure::CustomList(_), Value::Null)
+            if !structure.parts(target).is_empty() => {}
         _ => target.clone_from(applied),
     }
 }
 
 /// Merges lists: the applied elements in their order, with the other elements between them where they were.
-fn merge_list(structure: Structure, there: Vec<Value>, applied: &[Value]) -> Vec<Value> {
+fn merge_list(structure: Structure<'_>, there: Vec<Value>, applied: &[Value]) -> Vec<Value> {
     let steps: Vec<_> = applied.iter().map(|element| structure.step_to(element)).collect();
     let wanted: BTreeSet<_> = steps.iter().collect();
     let mut old = BTreeMap::new();
@@ -81,9 +84,9 @@ fn merge_list(structure: Structure, there: Vec<Value>, applied: &[Value]) -> Vec
 }
 
 /// Removes fields from an object that were applied before and have no manager now.
-pub(super) fn prune(structure: Structure, target: &mut Value, before: &FieldSet, held: &FieldSet) {
+pub(super) fn prune(structure: Structure<'_>, target: &mut Value, before: &FieldSet, held: &FieldSet) {
     match (structure, target) {
-        (Structure::Fields(_), Value::Object(fields)) => {
+        (Structure::Fields(_) | Structure::CustomObject(_), Value::Object(fields)) => {
             for (step, before) in &before.below {
                 let name = step.strip_prefix("f:").unwrap_or(step);
                 let structure = structure.below(step);
@@ -103,7 +106,7 @@ pub(super) fn prune(structure: Structure, target: &mut Value, before: &FieldSet,
                 !before.below.contains_key(&step) || held.below.contains_key(&step)
             });
         }
-        (Structure::Elements(..) | Structure::Values, Value::Array(elements)) => {
+        (Structure::Elements(..) | Structure::Values | Structure::CustomList(_), Value::Array(elements)) => {
             elements.retain_mut(|element| {
                 let step = structure.step_to(element);
                 match (before.below.get(&step), held.below.get(&step)) {

@@ -10,18 +10,19 @@ mod difference;
 mod field_set;
 mod managers;
 mod merge;
+mod model;
 mod string_data;
 mod structure;
 
 use bosun_proto::meta_v1::ManagedFieldsEntry;
-use bosun_proto::{Object, Time, schema};
+use bosun_proto::{Object, Time};
 use serde_json::{Map, Value};
 
 pub(crate) use apply::{applied, give_template_to_apply};
 pub(crate) use client_side::LAST_APPLIED;
 use difference::Difference;
 use managers::{Operation, Share};
-use structure::Structure;
+pub(crate) use model::Model;
 
 /// The subresource whose writes change the status alone.
 pub const STATUS: &str = "status";
@@ -55,15 +56,6 @@ impl FieldManager {
         self
     }
 
-    /// The part of an object, spec or status, that the manager's writes cannot change.
-    fn other_half(&self) -> &'static str {
-        if self.subresource == STATUS {
-            "spec"
-        } else {
-            STATUS
-        }
-    }
-
     /// What is wrong with the name a client has given, if anything.
     pub fn problem_of(name: &str) -> Option<String> {
         if name.chars().count() > NAME_MAX {
@@ -76,7 +68,13 @@ impl FieldManager {
 
 /// Records in `object`, which is about to be created or to replace `stored`, which fields the manager sets. Both
 /// objects have their defaults: these count as the manager's as well.
-pub(crate) fn track(stored: Option<&Object>, object: &mut Object, manager: &FieldManager, now: Time) {
+pub(crate) fn track(
+    model: Model<'_>,
+    stored: Option<&Object>,
+    object: &mut Object,
+    manager: &FieldManager,
+    now: Time,
+) {
     if is_reset(&object.metadata().managed_fields) {
         return;
     }
@@ -93,9 +91,12 @@ pub(crate) fn track(stored: Option<&Object>, object: &mut Object, manager: &Fiel
     else {
         return;
     };
-    let structure = Structure::Fields(schema::of_kind(object.kind()));
-    let after = document(object, manager);
-    let before = stored.map_or_else(|| Value::Object(Map::new()), |stored| document(stored, manager));
+    let structure = model.structure(object);
+    let after = document(model, object, manager);
+    let before = stored.map_or_else(
+        || Value::Object(Map::new()),
+        |stored| document(model, stored, manager),
+    );
     let difference = Difference::between(structure, &before, &after);
     if difference.is_empty() {
         return;
@@ -107,7 +108,7 @@ pub(crate) fn track(stored: Option<&Object>, object: &mut Object, manager: &Fiel
         }
     }
     if !difference.set.is_empty() && !manager.name.is_empty() {
-        let api_version = object.kind().api_version();
+        let api_version = object.api_version();
         let share = share_of(&mut shares, manager, Operation::Update, api_version);
         share.fields.add(&difference.set);
         share.time = Some(now.whole_seconds());
@@ -154,28 +155,27 @@ fn share_of<'s>(
         shares.push(Share {
             operation,
             manager: manager.clone(),
-            api_version: api_version.to_owned(),
+            api_version: String::new(),
             time: None,
             fields: field_set::FieldSet::default(),
         });
     }
+    api_version.clone_into(&mut shares[place].api_version);
     &mut shares[place]
 }
 
 /// The object as a document for comparisons.
-fn document(object: &Object, manager: &FieldManager) -> Value {
-    managed_part(object.to_json(), manager)
+fn document(model: Model<'_>, object: &Object, manager: &FieldManager) -> Value {
+    managed_part(model, object.to_json(), manager)
 }
 
 /// Removes the fields that have no manager: those that identify the object, those that only the server writes, and
 /// the part that the write cannot change. Source: Kubernetes.
-fn managed_part(mut document: Value, manager: &FieldManager) -> Value {
+fn managed_part(model: Model<'_>, mut document: Value, manager: &FieldManager) -> Value {
     let Some(fields) = document.as_object_mut() else {
         return document;
     };
-    for field in ["apiVersion", "kind", manager.other_half()] {
-        fields.remove(field);
-    }
+    fields.retain(|field, _| field != "apiVersion" && field != "kind" && model.can_write(manager, field));
     if let Some(Value::Object(metadata)) = fields.get_mut("metadata") {
         for field in [
             "name",

@@ -1,14 +1,16 @@
 //! The structure of a document for server-side apply: which parts have managers of their own, and the steps that lead
 //! to them.
 
-use bosun_proto::schema::{self, Field, Message, Shape};
+use bosun_proto::meta_v1::ObjectMeta;
+use bosun_proto::schema::{self, Described, Field, Message, Shape};
 use serde_json::{Map, Value};
 
 use super::field_set::FieldSet;
+use crate::kinds::custom_schema::{Merging, Role, Schema, UNDECLARED};
 
 /// The structure of a value.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Structure {
+pub(super) enum Structure<'s> {
     /// A single value, whatever it contains: a manager that changes a part of it owns all of it.
     Whole,
     /// An object with fields.
@@ -19,6 +21,10 @@ pub(super) enum Structure {
     Elements(&'static [&'static str], &'static Message),
     /// A list of different values.
     Values,
+    /// An object or map in a custom object. If the schema gives no type, any other value there is a single one.
+    CustomObject(&'s Schema),
+    /// A list in a custom object that is a set, or has keys.
+    CustomList(&'s Schema),
 }
 
 /// A part of a value that has managers of its own.
@@ -26,10 +32,18 @@ pub(super) struct Part<'v> {
     /// As in a [`FieldSet`].
     pub(super) step: String,
     pub(super) value: &'v Value,
-    pub(super) structure: Structure,
+    pub(super) structure: Structure<'v>,
 }
 
-impl Structure {
+impl<'s> Structure<'s> {
+    pub(super) fn of_schema(schema: &'s Schema) -> Self {
+        match schema.merging {
+            Merging::Atomic => Self::Whole,
+            Merging::Names => Self::CustomObject(schema),
+            Merging::Set | Merging::Keys(_) => Self::CustomList(schema),
+        }
+    }
+
     pub(super) fn of(field: &Field) -> Self {
         let merging = field.merging;
         match (field.shape, field.message()) {
@@ -51,7 +65,7 @@ impl Structure {
         }
     }
 
-    /// Whether it is a map or list, which exists as long as it has elements.
+    /// Whether it is a map or list, which exists as long as it has elements. In a custom object, an empty one exists too.
     pub(super) fn is_collection(self) -> bool {
         matches!(self, Self::Entries | Self::Elements(..) | Self::Values)
     }
@@ -64,7 +78,17 @@ impl Structure {
                 field.map_or(Self::Whole, Self::of)
             }
             Self::Elements(_, message) => Self::of_message(message),
-            Self::Whole | Self::Entries | Self::Values => Self::Whole,
+            Self::CustomObject(schema) if step == "f:metadata" && schema.role != Role::Field => {
+                Self::Fields(ObjectMeta::schema())
+            }
+            Self::CustomObject(schema) => {
+                let field = step.strip_prefix("f:").and_then(|name| schema.field(name));
+                Self::of_schema(field.unwrap_or(&UNDECLARED))
+            }
+            Self::CustomList(schema) if matches!(schema.merging, Merging::Keys(_)) => {
+                Self::of_schema(schema.items())
+            }
+            Self::Whole | Self::Entries | Self::Values | Self::CustomList(_) => Self::Whole,
         }
     }
 
@@ -79,23 +103,31 @@ impl Structure {
                     .collect();
                 format!("k:{}", Value::Object(keys))
             }
-            Self::Whole | Self::Fields(_) | Self::Entries | Self::Values => format!("v:{element}"),
+            Self::CustomList(schema) if matches!(schema.merging, Merging::Keys(_)) => {
+                format!("k:{}", schema.identity_of(element))
+            }
+            Self::Whole
+            | Self::Fields(_)
+            | Self::Entries
+            | Self::Values
+            | Self::CustomObject(_)
+            | Self::CustomList(_) => format!("v:{element}"),
         }
     }
 
     /// The parts of a value; empty when the value has another structure.
-    pub(super) fn parts(self, value: &Value) -> Vec<Part<'_>> {
+    pub(super) fn parts(self, value: &'s Value) -> Vec<Part<'s>> {
         let part = |step: String, value| Part {
             structure: self.below(&step),
             step,
             value,
         };
         match (self, value) {
-            (Self::Fields(_) | Self::Entries, Value::Object(fields)) => fields
+            (Self::Fields(_) | Self::Entries | Self::CustomObject(_), Value::Object(fields)) => fields
                 .iter()
                 .map(|(name, value)| part(format!("f:{name}"), value))
                 .collect(),
-            (Self::Elements(..) | Self::Values, Value::Array(elements)) => elements
+            (Self::Elements(..) | Self::Values | Self::CustomList(_), Value::Array(elements)) => elements
                 .iter()
                 .map(|element| part(self.step_to(element), element))
                 .collect(),
@@ -127,11 +159,12 @@ impl Structure {
             Some((part.step, extracted))
         });
         match self {
+            Self::CustomObject(_) if !value.is_object() => value.clone(),
             Self::Whole => value.clone(),
-            Self::Fields(_) | Self::Entries => parts
+            Self::Fields(_) | Self::Entries | Self::CustomObject(_) => parts
                 .map(|(step, part)| (step["f:".len()..].to_owned(), part))
                 .collect(),
-            Self::Elements(..) | Self::Values => parts.map(|(_, part)| part).collect(),
+            Self::Elements(..) | Self::Values | Self::CustomList(_) => parts.map(|(_, part)| part).collect(),
         }
     }
 
@@ -151,10 +184,22 @@ impl Structure {
         for part in parts {
             let mut branch = part.structure.fields_of(part.value);
             // Elements and entries are owned themselves, not only the fields in them.
-            branch.itself |= !matches!(self, Self::Fields(_));
+            branch.itself |= !self.declares(&part);
             set.put(part.step, branch);
         }
         set
+    }
+
+    /// Whether a part is a field that the schema has by name.
+    fn declares(self, part: &Part<'_>) -> bool {
+        match self {
+            Self::Fields(_) => true,
+            Self::CustomObject(schema) => {
+                matches!(part.structure, Structure::Fields(_))
+                    || schema.property(&part.step["f:".len()..]).is_some()
+            }
+            Self::Whole | Self::Entries | Self::Elements(..) | Self::Values | Self::CustomList(_) => false,
+        }
     }
 }
 

@@ -28,6 +28,7 @@ fn shares(object: &Object) -> Value {
 
 fn noted(stored: Option<&Object>, mut object: Object, manager: &str, second: i64) -> Object {
     track(
+        super::Model::BuiltIn,
         stored,
         &mut object,
         &FieldManager::new(manager),
@@ -107,7 +108,13 @@ fn the_status_has_managers_of_its_own() {
     );
     let mut changed = job(2, 2);
     let manager = FieldManager::new("one").at(STATUS);
-    track(Some(&created), &mut changed, &manager, Time::from_millis(2_000));
+    track(
+        super::Model::BuiltIn,
+        Some(&created),
+        &mut changed,
+        &manager,
+        Time::from_millis(2_000),
+    );
     let entries = &changed.metadata().managed_fields;
     assert_eq!(entries.len(), 2);
     assert_eq!(entries[1].subresource, "status");

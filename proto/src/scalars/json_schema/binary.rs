@@ -146,3 +146,47 @@ fn next_field<'a>(rest: &mut &'a [u8]) -> Option<(usize, &'a [u8])> {
     };
     Some((usize::try_from(number).ok()?, rest.split_off(..length)?))
 }
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+
+    use super::*;
+    use crate::json::read_strict;
+    use crate::{Kind, Object};
+
+    fn read(bytes: &[u8]) -> Result<Object, DecodeError> {
+        Object::from_kubernetes_bytes(Kind::CustomResourceDefinition, bytes)
+    }
+
+    /// The file has the versions of a definition, and the spec as kube-apiserver 1.34 has encoded it.
+    #[test]
+    fn what_kubernetes_encodes_is_read_as_the_same_schemas() {
+        let recorded: Value = serde_json::from_str(include_str!("recorded.json")).unwrap();
+        let lines: Vec<Bytes> = read_strict(recorded["binary"].clone()).unwrap();
+        let object = read(&lines.into_iter().flatten().collect::<Vec<u8>>()).unwrap();
+        assert_eq!(object.to_json()["spec"]["versions"], recorded["versions"]);
+        assert_eq!(read(&object.to_kubernetes_bytes()).unwrap(), object);
+    }
+
+    #[test]
+    fn a_schema_that_is_too_deep_or_too_large_is_refused() {
+        let within = |content: Vec<u8>, number: u32| {
+            let mut message = Vec::new();
+            prost::encoding::bytes::encode(number, &content, &mut message);
+            message
+        };
+        let negated = |times| std::iter::repeat_n(28, times).fold(Vec::new(), within);
+        let alternatives = within(Vec::new(), 27).repeat(VALUES_MAX);
+        for (schema, is_read) in [
+            (negated(DEPTH_MAX), true),
+            (negated(DEPTH_MAX + 1), false),
+            (alternatives, false),
+        ] {
+            assert_eq!(
+                read(&[1, 4, 7, 2].into_iter().fold(schema, within)).is_ok(),
+                is_read
+            );
+        }
+    }
+}

@@ -1,4 +1,4 @@
-//! Owns the small part of JSONPath that commands use: `{.status.phase}`, `.metadata.labels['a.b/c']`, `{.items[*].name}`,
+//! The part of JSONPath that commands and columns use: `{.status.phase}`, `.metadata.labels['a.b/c']`, `{.items[*].name}`,
 //! `{.conditions[?(@.type=="Ready")].status}`, and templates of text around such paths, with `{range PATH}` and `{end}`.
 
 use serde_json::Value;
@@ -9,16 +9,22 @@ enum Step {
     Field(String),
     Index(i64),
     All,
-    Where(String, String),
+    /// From the first index to before the second. A negative one counts from the end.
+    Slice(i64, i64),
+    Where {
+        field: String,
+        value: String,
+        is_equal: bool,
+    },
 }
 
 /// A path into an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Path(Vec<Step>);
+pub struct Path(Vec<Step>);
 
 /// Text with paths in it, as in `-o jsonpath='{.metadata.name}: {.status.phase}'`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Template(Vec<Part>);
+pub struct Template(Vec<Part>);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Part {
@@ -30,7 +36,7 @@ enum Part {
 
 impl Path {
     /// Reads a path, with or without braces, with or without the first dot.
-    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, String> {
         let wrong = |why: &str| format!("{text:?} is not a path ({why}); write it like {{.status.phase}}");
         let inner = text.trim();
         let inner = inner.strip_prefix('{').map_or(Ok(inner), |inner| {
@@ -40,7 +46,7 @@ impl Path {
         rest = rest.strip_prefix(['$', '@']).unwrap_or(rest);
         let mut steps = Vec::new();
         while !rest.is_empty() {
-            if let Some(after) = rest.strip_prefix('[') {
+            if let Some(after) = rest.strip_prefix('[').or(rest.strip_prefix(".[")) {
                 let end = closing_bracket(after).ok_or_else(|| wrong("] is missing"))?;
                 steps.push(bracketed(after[..end].trim()).ok_or_else(|| wrong("between [ and ]"))?);
                 rest = &after[end + 1..];
@@ -60,7 +66,7 @@ impl Path {
     }
 
     /// What the path leads to in a value, in order; nothing where it leads nowhere.
-    pub(crate) fn find<'value>(&self, value: &'value Value) -> Vec<&'value Value> {
+    pub fn find<'value>(&self, value: &'value Value) -> Vec<&'value Value> {
         self.0.iter().fold(vec![value], |found, step| {
             found.into_iter().flat_map(|value| step.from(value)).collect()
         })
@@ -77,9 +83,30 @@ impl Step {
                 Value::Object(fields) => fields.values().collect(),
                 Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => Vec::new(),
             },
-            Self::Where(field, wanted) => {
+            Self::Slice(start, end) => {
                 let items = value.as_array().map_or(&[][..], Vec::as_slice);
-                let fits = |item: &&Value| item.get(field).is_some_and(|value| text(value) == *wanted);
+                let [start, end] = [start, end].map(|index| {
+                    let distance = usize::try_from(index.unsigned_abs())
+                        .unwrap_or(usize::MAX)
+                        .min(items.len());
+                    if *index < 0 {
+                        items.len() - distance
+                    } else {
+                        distance
+                    }
+                });
+                items.iter().take(end).skip(start).collect()
+            }
+            Self::Where {
+                field,
+                value: wanted,
+                is_equal,
+            } => {
+                let items = value.as_array().map_or(&[][..], Vec::as_slice);
+                let fits = |item: &&Value| {
+                    let found = item.get(field).or_else(|| at(item, field));
+                    found.is_some_and(|value| (text(value) == *wanted) == *is_equal)
+                };
                 items.iter().filter(fits).collect()
             }
         }
@@ -133,15 +160,25 @@ fn bracketed(text: &str) -> Option<Step> {
         .strip_prefix("?(@.")
         .and_then(|filter| filter.strip_suffix(')'))
     {
-        let (field, wanted) = filter.split_once("==")?;
-        return Some(Step::Where(
-            field.trim().to_owned(),
-            unquoted(wanted.trim()).to_owned(),
-        ));
+        let (field, wanted) = filter.split_once("==").or(filter.split_once("!="))?;
+        return Some(Step::Where {
+            field: field.trim().to_owned(),
+            value: unquoted(wanted.trim()).to_owned(),
+            is_equal: filter.contains("=="),
+        });
     }
     let name = unquoted(text);
     if name.len() < text.len() {
         Some(Step::Field(name.to_owned()))
+    } else if let Some((start, end)) = text.split_once(':') {
+        let index = |text: &str, absent: i64| {
+            if text.is_empty() {
+                Some(absent)
+            } else {
+                text.parse().ok()
+            }
+        };
+        Some(Step::Slice(index(start, 0)?, index(end, i64::MAX)?))
     } else {
         text.parse().ok().map(Step::Index)
     }
@@ -155,8 +192,14 @@ fn unquoted(text: &str) -> &str {
     inside('\'').or_else(|| inside('"')).unwrap_or(text)
 }
 
+/// The value at a path of plain names, such as `.spec.replicas`. The first dot may be left out.
+pub fn at<'value>(value: &'value Value, path: &str) -> Option<&'value Value> {
+    let mut names = path.strip_prefix('.').unwrap_or(path).split('.');
+    names.try_fold(value, |value, name| value.get(name))
+}
+
 /// A value as it is printed and compared: text without quotes, everything else as JSON.
-pub(crate) fn text(value: &Value) -> String {
+pub fn text(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),
         Value::Null => String::new(),
@@ -166,7 +209,7 @@ pub(crate) fn text(value: &Value) -> String {
 
 impl Template {
     /// Reads a template; a lone path needs no braces. `\n` and `\t` inside braces' quotes (`{"\n"}`) are understood.
-    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, String> {
         if !text.contains('{') {
             return Ok(Self(vec![Part::Path(Path::parse(text)?)]));
         }
@@ -208,7 +251,7 @@ impl Template {
     }
 
     /// The text for one object; several values of one path are separated by spaces.
-    pub(crate) fn fill(&self, value: &Value) -> String {
+    pub fn fill(&self, value: &Value) -> String {
         let filled = self.0.iter().map(|part| match part {
             Part::Text(text) => text.clone(),
             Part::Path(path) => path
@@ -247,6 +290,9 @@ mod tests {
             (r"{.a.d\.e/f}", "true"),
             (r#"{.conditions[?(@.type=="B")].status}"#, "True"),
             ("{.conditions[*].type}", "A B"),
+            (".conditions[-1:].type", "B"),
+            (".conditions.[:9].type", "A B"),
+            (".conditions[?(@.status != 'True')].type", "A"),
             ("{.a.nothing.here}", ""),
             ("{.a.b[9]}", ""),
             ("{.a.b[-9]}", ""),

@@ -64,7 +64,8 @@ class Schema:
             self.types.update(recorder.send("GET", "/openapi/v3" + path).body["components"]["schemas"])
 
     def of_kind(self, kind: str) -> Json:
-        return next(each for name, each in self.types.items() if name.endswith(f".v1.{kind}") and ".events." not in name)
+        version = KINDS[kind].version.split("/")[-1]
+        return next(each for name, each in self.types.items() if name.endswith(f".{version}.{kind}") and ".events." not in name)
 
     def resolve(self, schema: Json) -> tuple[str, Json]:
         reference = schema.get("allOf", [schema])[0].get("$ref")

@@ -23,7 +23,12 @@ class Kind(NamedTuple):
     namespaced: bool
 
 
-PLURALS = {"Endpoints": "endpoints", "NetworkPolicy": "networkpolicies"}
+PLURALS = {
+    "Endpoints": "endpoints",
+    "NetworkPolicy": "networkpolicies",
+    "CSIStorageCapacity": "csistoragecapacities",
+    "ValidatingAdmissionPolicy": "validatingadmissionpolicies",
+}
 KINDS = {
     name: Kind(version, PLURALS.get(name, name.lower() + ("es" if name.endswith("s") else "s")), namespaced)
     for version, namespaced, names in [
@@ -41,6 +46,15 @@ KINDS = {
         ("discovery.k8s.io/v1", True, "EndpointSlice"),
         ("networking.k8s.io/v1", True, "Ingress NetworkPolicy"),
         ("networking.k8s.io/v1", False, "IngressClass"),
+        ("apiextensions.k8s.io/v1", False, "CustomResourceDefinition"),
+        ("apiregistration.k8s.io/v1", False, "APIService"),
+        ("admissionregistration.k8s.io/v1", False, "MutatingWebhookConfiguration ValidatingWebhookConfiguration"),
+        ("admissionregistration.k8s.io/v1", False, "ValidatingAdmissionPolicy ValidatingAdmissionPolicyBinding"),
+        ("autoscaling/v2", True, "HorizontalPodAutoscaler"),
+        ("v1", True, "ReplicationController PodTemplate"),
+        ("node.k8s.io/v1", False, "RuntimeClass"),
+        ("storage.k8s.io/v1", False, "CSIDriver CSINode VolumeAttachment"),
+        ("storage.k8s.io/v1", True, "CSIStorageCapacity"),
     ]
     for name in names.split()
 }

@@ -25,6 +25,8 @@ const EMPTY_IN_GO: [&str; 8] = [
 pub(super) enum Level {
     /// One accepts the request, and the other refuses it.
     Decision,
+    /// Kubernetes refuses the request, and Bosun accepts it with a warning that names the field.
+    Warning,
     /// The codes or the reasons differ.
     Code,
     Object,
@@ -44,7 +46,7 @@ pub(super) fn between(case: &Case, ours: &Answer) -> Vec<Difference> {
     };
     match (theirs.code < 300, ours.code < 300) {
         // Manifests that an earlier release of Bosun accepted have to keep working.
-        (false, true) if warns_of_each_cause(case, ours) => Vec::new(),
+        (false, true) if warns_of_each_cause(case, ours) => both(Level::Warning),
         (false, true) | (true, false) => both(Level::Decision),
         (false, false) if theirs.code == ours.code && theirs.body["reason"] == ours.body["reason"] => {
             Vec::new()

@@ -116,10 +116,6 @@ const INTENDED: &[(&str, &[&str])] = &[
         ],
     ),
     (
-        "Rollouts count with the host ports of a template.",
-        &["ports[0].hostPort: absent / 80"],
-    ),
-    (
         "Every kind has a generation, and it counts the changes of the spec as it is stored.",
         &[
             "Object | update: *.metadata.generation: 1 / 2",
@@ -188,7 +184,7 @@ const INTENDED: &[(&str, &[&str])] = &[
         ],
     ),
     (
-        "The right to write a status is no right to keep an object from being deleted. Labels are written for all kinds alike.",
+        "The right to write a status is no right to keep an object from being deleted.",
         &["Object | subresources: metadata through status"],
     ),
     (

@@ -39,6 +39,11 @@ async fn bosun_answers_about_limits_as_kubernetes_does() {
     check("limits", [99.6, 97.4]).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn bosun_answers_about_extensions_as_kubernetes_does() {
+    check("extensions", [98.0, 95.0]).await;
+}
+
 /// Sends a case. A read of what a controller writes is repeated until the answers agree, or the time is over.
 async fn differences_in(case: &recording::Case, server: &TestServer) -> Vec<Difference> {
     let deadline = Instant::now() + SETTLE_MAX;
@@ -66,19 +71,21 @@ async fn replay(recording: &str, server: &TestServer) -> Vec<(String, Vec<Differ
     results
 }
 
-/// Replays a recording. At least these percentages must get the same decision, and the same answer.
+/// Replays a recording. At least these percentages must get the same decision or a warning, and the same answer or a warning.
 #[expect(clippy::print_stderr, reason = "the shares are the result of these tests")]
 async fn check(recording: &str, [decisions_min, answers_min]: [f64; 2]) {
     let server = TestServer::start().await;
-    let (mut all, mut same_decision, mut same_answer) = (0_u32, 0_u32, 0_u32);
+    let (mut all, mut warned, mut different, mut same_answer) = (0_u32, 0_u32, 0_u32, 0_u32);
     let (mut lines, mut unexplained, mut needed) = (Vec::new(), Vec::new(), BTreeSet::new());
     for (name, found) in replay(recording, &server).await {
         all += 1;
-        same_decision += u32::from(found.iter().all(|one| one.level != Level::Decision));
+        warned += u32::from(found.iter().any(|one| one.level == Level::Warning));
+        different += u32::from(found.iter().any(|one| one.level == Level::Decision));
         same_answer += u32::from(found.is_empty());
         for Difference { level, text } in found {
             let line = format!("{level:?} | {name} | {text}");
             match intended::find(&line) {
+                _ if level == Level::Warning => {}
                 Some(row) => drop(needed.insert(row)),
                 None => unexplained.push(line.clone()),
             }
@@ -87,10 +94,11 @@ async fn check(recording: &str, [decisions_min, answers_min]: [f64; 2]) {
     }
     server.stop().await;
 
-    let [decisions, answers] =
-        [same_decision, same_answer].map(|same| 100.0 * f64::from(same) / f64::from(all));
+    let [decisions, warned, different, answers] = [all - warned - different, warned, different, same_answer]
+        .map(|count| 100.0 * f64::from(count) / f64::from(all));
     eprintln!(
-        "{all} requests: {decisions:.1} % get the same decision, {answers:.1} % also the same code, reason and object"
+        "{recording}, {all} requests: {decisions:.1} % get the same decision, {warned:.1} % are accepted with a warning, \
+         {different:.1} % are decided differently; {answers:.1} % get the same code, reason and object"
     );
     let file = format!(
         "{}/differences-from-kubernetes-{recording}.txt",
@@ -108,7 +116,7 @@ async fn check(recording: &str, [decisions_min, answers_min]: [f64; 2]) {
         eprintln!("the recording {recording} does not need the pattern {unused}");
     }
     assert!(
-        decisions >= decisions_min && answers >= answers_min,
+        decisions + warned >= decisions_min && answers + warned >= answers_min,
         "the shares have fallen"
     );
 }

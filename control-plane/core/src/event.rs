@@ -7,6 +7,7 @@ use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Object};
 
+use crate::kinds::custom_resource_definition::Version;
 use crate::plan::{Note, Plan};
 use crate::stamp::{derived_uid, fingerprint};
 use crate::state::{Snapshot, Write};
@@ -46,7 +47,7 @@ pub fn record_from_node(snapshot: &Snapshot, note: &Note, component: &str, node:
         component: component.to_owned(),
         host: node.to_owned(),
     };
-    Write::Create(new_event(note, source, namespace, name, uid, now))
+    Write::Create(new_event(snapshot, note, source, namespace, name, uid, now))
 }
 
 /// A warning about a server. Servers are no objects, so nothing but the name of one is in it.
@@ -94,7 +95,7 @@ fn place<'a>(note: &'a Note, component: &str) -> (&'a str, String) {
     } else {
         &note.about.namespace
     };
-    let about = note.about.name.as_str();
+    let about = note.about.object_name();
     let end = about
         .char_indices()
         .nth(NAME_PART_MAX)
@@ -103,6 +104,7 @@ fn place<'a>(note: &'a Note, component: &str) -> (&'a str, String) {
 }
 
 fn new_event(
+    snapshot: &Snapshot,
     note: &Note,
     source: EventSource,
     namespace: &str,
@@ -118,7 +120,7 @@ fn new_event(
             creation_timestamp: Some(now),
             ..ObjectMeta::default()
         }),
-        involved_object: Some(reference(&note.about, &note.uid)),
+        involved_object: Some(reference(snapshot, &note.about, &note.uid)),
         reason: note.reason.clone(),
         message: note.message.clone(),
         r#type: if note.warning { "Warning" } else { "Normal" }.to_owned(),
@@ -127,13 +129,16 @@ fn new_event(
     .into()
 }
 
-fn reference(about: &Key, uid: &str) -> ObjectReference {
+fn reference(snapshot: &Snapshot, about: &Key, uid: &str) -> ObjectReference {
+    let custom = snapshot
+        .definition_of(about)
+        .and_then(|definition| definition.storage_version());
     ObjectReference {
-        kind: about.kind.info().kind.to_owned(),
+        kind: about.kind_name().to_owned(),
         namespace: about.namespace.to_string(),
-        name: about.name.to_string(),
+        name: about.object_name().to_owned(),
         uid: uid.to_owned(),
-        api_version: about.kind.api_version().to_owned(),
+        api_version: custom.map_or_else(|| about.kind.api_version().to_owned(), Version::api_version),
         ..ObjectReference::default()
     }
 }

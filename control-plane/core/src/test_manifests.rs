@@ -15,7 +15,7 @@ pub(crate) fn objects_from_yaml(text: &str) -> Result<Vec<Object>, String> {
 }
 
 fn object(document: Value) -> Result<Object, String> {
-    let (object, unknown) = Object::from_json(document).map_err(|error| error.to_string())?;
+    let (object, unknown) = Object::from_any_json(document).map_err(|error| error.to_string())?;
     match unknown.first() {
         Some(field) => Err(format!("unknown field {field}")),
         None => Ok(object),

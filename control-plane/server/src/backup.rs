@@ -59,7 +59,7 @@ impl Backup {
 
     /// How many objects it has.
     pub fn count_objects(&self) -> usize {
-        let counts = Kind::ALL.iter().map(|kind| self.state.count(*kind));
+        let counts = Kind::STORED.iter().map(|kind| self.state.count(*kind));
         counts.sum()
     }
 }

@@ -116,7 +116,7 @@ pub fn update_status(snapshot: &Snapshot, mut object: Object, now: Time) -> Resu
             object.api_version()
         )));
     }
-    let changed = custom::defaulted(snapshot, with_status_of(stored, &object))?;
+    let changed = with_status_of(stored, &custom::defaulted(snapshot, object)?);
     check(snapshot, stored, &changed, kinds::validate_status_update)?;
     let writes = writes_of(snapshot, stored, changed.clone(), now);
     Ok(Admitted {

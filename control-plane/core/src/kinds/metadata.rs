@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use bosun_proto::custom::{is_custom_group, split_api_version};
 use bosun_proto::meta_v1::{ObjectMeta, OwnerReference};
 use bosun_proto::node_loss::{ON_NODE_LOSS_ANNOTATION, ON_NODE_LOSS_VALUES};
 use bosun_proto::{Kind, Object};
@@ -66,7 +67,9 @@ fn check_name(check: &mut Check, kind: Kind, metadata: &ObjectMeta) {
 
 fn check_namespace(check: &mut Check, kind: Kind, namespace: &str) {
     let info = kind.info();
-    match (info.namespaced, namespace.is_empty()) {
+    // Admission has compared the namespace of a custom object with the scope of its definition.
+    let is_cluster_wide = kind == Kind::CustomObject && namespace.is_empty();
+    match (info.namespaced && !is_cluster_wide, namespace.is_empty()) {
         (true, true) => check.required(
             "namespace",
             format!("a {} lives in a namespace: name it", info.kind),
@@ -138,7 +141,14 @@ fn check_annotations(check: &mut Check, annotations: &BTreeMap<String, String>) 
 
 fn check_finalizers(check: &mut Check, kind: Kind, finalizers: &[String]) {
     // Kubernetes has never asked these kinds for a domain.
-    let needs_domain = !matches!(kind, Kind::Event | Kind::Lease | Kind::PodDisruptionBudget);
+    let needs_domain = !matches!(
+        kind,
+        Kind::Event
+            | Kind::Lease
+            | Kind::PodDisruptionBudget
+            | Kind::CustomObject
+            | Kind::CustomResourceDefinition
+    );
     check.each("finalizers", finalizers, |check, finalizer| {
         check.text("", names::qualified_name(finalizer));
         if needs_domain && !finalizer.contains('/') && !BUILT_IN_FINALIZERS.contains(&finalizer.as_str()) {
@@ -173,7 +183,8 @@ fn check_owners(check: &mut Check, owners: &[OwnerReference]) {
                 check.required(field, "an owner is named by apiVersion, kind, name and uid");
             }
         }
-        if owner.kind == Kind::Event.info().kind {
+        if owner.kind == Kind::Event.info().kind && !is_custom_group(split_api_version(&owner.api_version).0)
+        {
             check.invalid("kind", "an Event cannot own anything");
         }
     });

@@ -31,7 +31,8 @@ use crate::kinds::job::node_losses::NODE_LOSSES_FORMAT;
 /// object has.
 /// 7: a write uses the key of a Job, and the state keeps the used keys.
 /// The ports of a LoadBalancer in the range of node ports count against `services.nodeports`.
-/// LoadedImages and ImagePrefetches.
+/// LoadedImages, ImagePrefetches, and the kinds after them in the kind table. A new custom object needs a definition that is not being
+/// deleted, and no two definitions of a group share a name.
 pub const ENTRY_FORMAT: u32 = 7;
 
 /// From this format on, writes leave out parts of objects.

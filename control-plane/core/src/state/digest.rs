@@ -3,7 +3,7 @@
 
 use std::io::{self, Write};
 
-use bosun_proto::Kind;
+use bosun_proto::{Kind, Object};
 
 use super::persist::write_message;
 use super::snapshot::Snapshot;
@@ -34,11 +34,18 @@ impl NewestFormat {
     }
 }
 
+impl Snapshot {
+    /// Whether a stored object was certainly written after this entry format had begun.
+    pub fn was_written_since(&self, format: u32, object: &Object) -> bool {
+        self.newest_format.format >= format && version_of(object) > self.newest_format.since
+    }
+}
+
 /// Writes the bytes that a digest covers: the version of the state, its objects and its used keys. Of an object that was last written before the newest
 /// format began, only uid and version count, because an older release may have dropped fields that it did not know.
 pub fn write_digested(state: &Snapshot, out: &mut dyn Write) -> io::Result<()> {
     out.write_all(&state.version().to_le_bytes())?;
-    for object in Kind::ALL.iter().flat_map(|kind| state.list(*kind, None)) {
+    for object in Kind::STORED.iter().flat_map(|kind| state.list(*kind, None)) {
         let version = version_of(object);
         if version > state.newest_format.since {
             write_message(&object.to_wire(), out)?;

@@ -114,7 +114,7 @@ fn a_command_comes_back_from_the_log_as_it_went_in() {
 /// Otherwise the leader would refuse its objects for ever.
 #[test]
 fn the_newest_format_has_every_kind() {
-    for kind in Kind::ALL {
+    for kind in Kind::STORED {
         assert!(kind.info().entry_format <= ENTRY_FORMAT, "{kind}");
     }
 }

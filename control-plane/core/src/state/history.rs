@@ -14,8 +14,8 @@ pub(super) const HISTORY_CHANGES_MAX: usize = 50_000;
 pub(super) const HISTORY_BYTES_MAX: usize = 24 << 20;
 /// The same while a reader still needs the oldest change, see [`History::keep_after`].
 const NEEDED_BYTES_MAX: usize = 8 * HISTORY_BYTES_MAX;
-/// A change that costs more is large: that of an object with about 64 KiB.
-const LARGE_BYTES: usize = MEMORY_PER_ENCODED * (64 << 10);
+/// A change is large if it keeps more encoded bytes than this.
+const LARGE_BYTES: usize = 64 << 10;
 /// How much more memory an object takes than its encoding: measured 7.0 for a finished pod of a Job, 6.6 for the Job, 4.6 for
 /// an Event, 7.6 for a Node.
 const MEMORY_PER_ENCODED: usize = 7;
@@ -56,10 +56,26 @@ impl Change {
     }
 
     /// An estimate of the memory that only this change occupies: the old version of the object. The new one is in the
-    /// state, or is the old version of a later change.
-    fn cost(&self) -> usize {
+    /// state, or is the old version of a later change. Also says whether the change is large.
+    fn cost(&self) -> (usize, bool) {
         let replaced = self.old.as_ref().map_or(0, |old| own_len(old, self.new.as_ref()));
-        size_of::<Self>() + MEMORY_PER_ENCODED * replaced
+        let text = self.old.as_ref().map_or(0, json_len);
+        (
+            size_of::<Self>() + MEMORY_PER_ENCODED * (replaced - text) + text,
+            replaced > LARGE_BYTES,
+        )
+    }
+}
+
+/// The part of an object's encoding that is kept as JSON text, and so takes no more memory than its length.
+fn json_len(object: &Object) -> usize {
+    match object {
+        Object::CustomObject(custom) => custom.content.len() + custom.status.len(),
+        Object::CustomResourceDefinition(definition) => {
+            let versions = definition.spec.iter().flat_map(|spec| &spec.versions);
+            versions.map(|version| len(version.schema.as_ref())).sum()
+        }
+        _ => 0,
     }
 }
 
@@ -169,8 +185,8 @@ impl History {
             self.floor + self.changes.len() as u64 + 1,
             "versions have no gaps"
         );
-        let mut cost = change.cost();
-        if cost > LARGE_BYTES {
+        let (mut cost, is_large) = change.cost();
+        if is_large {
             self.large.push_back((change.version, cost));
             self.large_bytes += std::mem::replace(&mut cost, size_of::<Slot>());
         }
@@ -213,18 +229,13 @@ impl History {
         Ok(slots.map(|slot| &slot.change))
     }
 
-    /// The same for the objects of one kind, in one namespace or in all. It may reach further back.
-    pub fn since_of<'a>(
-        &'a self,
+    /// The changes after `version` of the objects with wanted keys. Dropped changes of other objects do not matter.
+    pub fn since_where(
+        &self,
         version: u64,
-        kind: Kind,
-        namespace: Option<&'a str>,
-    ) -> Result<impl Iterator<Item = &'a Change>, TooOld> {
-        let is_wanted = move |slot: &&Slot| {
-            let key = &slot.change.key;
-            key.kind == kind
-                && namespace.is_none_or(|wanted| key.namespace == wanted || key.namespace.is_empty())
-        };
+        is_wanted: impl Fn(&Key) -> bool + Copy,
+    ) -> Result<impl Iterator<Item = &Change>, TooOld> {
+        let is_wanted = move |slot: &&Slot| is_wanted(&slot.change.key);
         let mut oldest = self.floor;
         if version < self.complete_after {
             let dropped = self
@@ -358,9 +369,11 @@ mod tests {
                 new: Some(large),
             });
         }
-        let count = |version, kind, namespace| {
+        let count = |version, kind: Kind, namespace: Option<&str>| {
             history
-                .since_of(version, kind, namespace)
+                .since_where(version, |key| {
+                    key.kind == kind && namespace.is_none_or(|wanted| key.namespace == wanted)
+                })
                 .map(Iterator::count)
                 .ok()
         };

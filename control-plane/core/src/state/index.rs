@@ -11,6 +11,7 @@ use uuid::fmt::Hyphenated;
 use uuid::{Builder, Uuid};
 
 use super::allocations::Allocations;
+use super::definitions::Definitions;
 use super::job_order::JobOrder;
 use super::missing_pods::MissingPods;
 use super::node_offer::NodeOffer;
@@ -95,6 +96,8 @@ pub(super) struct Index {
     pub(super) missing: MissingPods,
     /// The pods and slices of Services.
     pub(super) services: ServiceIndex,
+    /// The custom kinds.
+    pub(super) definitions: Definitions,
 }
 
 impl Index {
@@ -215,6 +218,7 @@ impl Index {
         if old == new {
             return;
         }
+        self.definitions.update_owners(key, &old, &new);
         for owner in &old {
             self.dependents.remove(&(Uid::new(&owner.uid), key.clone()));
         }

@@ -108,10 +108,12 @@ fn are_independent(writes: &[Write]) -> bool {
     if let [_] = writes {
         return true;
     }
-    // Writes to nodes and namespaces matter to the preconditions of others: room on the node, and whether the
-    // namespace accepts objects.
-    let concerns_others =
-        |write: &Write| matches!(write, Write::Bind { .. }) || write.kind() == Kind::Namespace;
+    // Writes to nodes, namespaces and definitions matter to the preconditions of others: room on the node, and whether the
+    // namespace or definition accepts objects.
+    let concerns_others = |write: &Write| {
+        matches!(write, Write::Bind { .. })
+            || matches!(write.kind(), Kind::Namespace | Kind::CustomResourceDefinition)
+    };
     if writes.len() > INDEPENDENT_WRITES_MAX || writes.iter().any(concerns_others) {
         return false;
     }

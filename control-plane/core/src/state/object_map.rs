@@ -70,28 +70,49 @@ impl<V: Clone> ObjectMap<V> {
 
     /// The values in order, of one namespace or of all.
     pub(super) fn values(&self, namespace: Option<&str>) -> impl Iterator<Item = &V> + use<'_, V> {
-        let one = namespace.and_then(|namespace| self.namespaces.get(namespace));
-        let all = namespace.is_none().then(|| self.namespaces.values());
-        let chosen = one.into_iter().chain(all.into_iter().flatten());
-        chosen.flat_map(OrdMap::values)
+        self.chosen(namespace).flat_map(OrdMap::values)
     }
 
-    /// The values after this namespace and name, in order.
+    /// The values whose names begin with `prefix`, in order, of one namespace or of all.
+    pub(super) fn values_with_prefix(
+        &self,
+        namespace: Option<&str>,
+        prefix: Name,
+    ) -> impl Iterator<Item = &V> + use<'_, V> {
+        self.chosen(namespace)
+            .flat_map(move |names| with_prefix(names, Bound::Included(prefix.clone()), prefix.clone()))
+    }
+
+    /// The values after this namespace and name whose names begin with `prefix`, in order. `name` begins with it, too.
     pub(super) fn values_after(
         &self,
         namespace: &Name,
         name: &Name,
+        prefix: Name,
     ) -> impl Iterator<Item = &V> + use<'_, V> {
-        let after = |place: &Name| (Bound::Excluded(place.clone()), Bound::Unbounded);
-        let rest = self.namespaces.get(namespace).into_iter();
-        let rest = rest.flat_map({
-            let after = after(name);
-            move |names| names.range(after.clone())
-        });
-        let others = self.namespaces.range(after(namespace));
-        rest.chain(others.flat_map(|(_, names)| names.iter()))
-            .map(|(_, value)| value)
+        let own = self.namespaces.get(namespace);
+        let rest = own.map(|names| with_prefix(names, Bound::Excluded(name.clone()), prefix.clone()));
+        let others = self
+            .namespaces
+            .range((Bound::Excluded(namespace.clone()), Bound::Unbounded));
+        let others = others
+            .flat_map(move |(_, names)| with_prefix(names, Bound::Included(prefix.clone()), prefix.clone()));
+        rest.into_iter().flatten().chain(others)
     }
+
+    fn chosen(&self, namespace: Option<&str>) -> impl Iterator<Item = &OrdMap<Name, V>> + use<'_, V> {
+        let one = namespace.and_then(|namespace| self.namespaces.get(namespace));
+        let all = namespace.is_none().then(|| self.namespaces.values());
+        one.into_iter().chain(all.into_iter().flatten())
+    }
+}
+
+/// The values from `start` on, up to the first name that does not begin with `prefix`.
+fn with_prefix<V>(names: &OrdMap<Name, V>, start: Bound<Name>, prefix: Name) -> impl Iterator<Item = &V> {
+    names
+        .range((start, Bound::Unbounded))
+        .take_while(move |(name, _)| name.starts_with(prefix.as_str()))
+        .map(|(_, value)| value)
 }
 
 #[cfg(test)]
@@ -113,15 +134,17 @@ mod tests {
         assert_eq!(map.values(Some("a")).count(), 2);
         assert_eq!(map.values(Some("c")).count(), 0);
         for (number, (namespace, name)) in sorted.iter().enumerate() {
-            let after = map.values_after(&(*namespace).into(), &(*name).into());
+            let after = map.values_after(&(*namespace).into(), &(*name).into(), Name::default());
             assert_eq!(after.copied().collect::<Vec<_>>(), sorted[number + 1..]);
         }
         assert_eq!(
-            map.values_after(&"a".into(), &"11".into()).next(),
+            map.values_after(&"a".into(), &"11".into(), Name::default())
+                .next(),
             Some(&("a", "2"))
         );
         assert_eq!(
-            map.values_after(&"aa".into(), &"0".into()).next(),
+            map.values_after(&"aa".into(), &"0".into(), Name::default())
+                .next(),
             Some(&("b", "0"))
         );
         map.insert(&"a".into(), "1".into(), ("a", "new"));

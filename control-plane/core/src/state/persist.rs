@@ -46,7 +46,7 @@ pub enum DamagedSnapshot {
 
 /// Writes the bytes of a state. The same state always gives the same bytes.
 pub fn encode_snapshot(state: &Snapshot, out: &mut dyn Write) -> io::Result<()> {
-    let object_count = Kind::ALL.iter().map(|kind| state.count(*kind) as u64).sum();
+    let object_count = Kind::STORED.iter().map(|kind| state.count(*kind) as u64).sum();
     let header = log::StateHeader {
         version: state.version(),
         object_count,
@@ -59,7 +59,7 @@ pub fn encode_snapshot(state: &Snapshot, out: &mut dyn Write) -> io::Result<()> 
         nominated_since: state.nominations().map(|(_, since)| since).collect(),
     };
     write_message(&header, out)?;
-    for object in Kind::ALL.iter().flat_map(|kind| state.list(*kind, None)) {
+    for object in Kind::STORED.iter().flat_map(|kind| state.list(*kind, None)) {
         write_message(&object.to_wire(), out)?;
     }
     for (request_id, done) in state.requests().iter() {

@@ -5,9 +5,9 @@ use bosun_proto::batch_v1::Job;
 use bosun_proto::core_v1::{Namespace, Pod};
 use bosun_proto::{Key, Kind, Object, Resource};
 
-use super::allocations;
 use super::snapshot::Snapshot;
 use super::write::{Reason, Write, version_of};
+use super::{allocations, definitions};
 use crate::kinds::{node, pod};
 use crate::resource_amounts::ResourceAmounts;
 
@@ -17,6 +17,9 @@ pub(super) fn check(state: &Snapshot, write: &Write) -> Result<(), Reason> {
         Write::Create(object) => {
             let key = object.key();
             namespace_accepts(state, &key)?;
+            if let Object::CustomObject(custom) = object {
+                definitions::accept(state, custom)?;
+            }
             if state.get(&key).is_some() {
                 Err(Reason::AlreadyExists)
             } else {
@@ -71,6 +74,9 @@ pub(super) fn check(state: &Snapshot, write: &Write) -> Result<(), Reason> {
 
 fn may_store(state: &Snapshot, object: &Object) -> Result<(), Reason> {
     allocations::check(state, object)?;
+    if let Object::CustomResourceDefinition(definition) = object {
+        definitions::check_names(state, definition)?;
+    }
     // This needs no check of the entry format: a state of an older format has no quotas.
     state
         .quota_exceeded_by(object)
@@ -79,7 +85,7 @@ fn may_store(state: &Snapshot, object: &Object) -> Result<(), Reason> {
 
 /// Whether the object's namespace accepts new objects.
 pub(crate) fn namespace_accepts(state: &Snapshot, key: &Key) -> Result<(), Reason> {
-    if !key.kind.info().namespaced {
+    if !key.is_namespaced() {
         return Ok(());
     }
     let namespace = state

@@ -260,7 +260,7 @@ impl Snapshot {
 
     fn count_quota(&mut self, key: &Key, spec: &ResourceQuotaSpec, new: Option<&Object>) {
         let mut quota = QuotaUsage::unused(key.name.clone(), spec, self.entry_format());
-        let all = Kind::ALL
+        let all = Kind::STORED
             .iter()
             .flat_map(|kind| self.list(*kind, Some(&key.namespace)));
         // A quota can count itself. It is stored already after a write, but not yet while a snapshot is read from disk.

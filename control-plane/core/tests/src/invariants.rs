@@ -316,7 +316,7 @@ fn is_wanted(snapshot: &Snapshot, new: &Pod) -> Result<(), String> {
 /// Invariants that must hold when nothing is left to do: no object has a missing owner, budgets have the right number
 /// of healthy pods, no Deployment has more pods than an update allows, and every CronJob has started its last due time.
 pub(crate) fn check_rest(snapshot: &Snapshot, now: Time) -> Result<(), String> {
-    for object in Kind::ALL.iter().flat_map(|kind| snapshot.list(*kind, None)) {
+    for object in Kind::STORED.iter().flat_map(|kind| snapshot.list(*kind, None)) {
         let owners = &object.metadata().owner_references;
         let is_there = |owner: &_| snapshot.owner(&object.metadata().namespace, owner).is_some();
         if !owners.is_empty() && !owners.iter().any(is_there) {

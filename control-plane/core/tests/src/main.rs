@@ -10,6 +10,7 @@ mod admission;
 mod agents;
 mod clients;
 mod controllers;
+mod custom_objects_tests;
 mod examples_tests;
 mod fields;
 mod fixture;

@@ -97,7 +97,7 @@ impl StateComparison {
     ) -> Option<Proposed> {
         let state = self.replica.snapshot();
         let versions = (state.version(), self.replica.raft().voters_version());
-        let objects: usize = Kind::ALL.iter().map(|kind| state.count(*kind)).sum();
+        let objects: usize = Kind::STORED.iter().map(|kind| state.count(*kind)).sum();
         drop(state);
         let for_objects = INTERVAL_PER_OBJECT * u32::try_from(objects).unwrap_or(u32::MAX);
         let is_due = match latest.filter(|latest| latest.at >= leading_since) {

@@ -184,7 +184,7 @@ impl AboutServer {
 
 fn write_counts(snapshot: &Snapshot, text: &mut MetricsText) {
     if let Some(mut samples) = text.metric("bosun_objects", MetricType::Gauge, "Stored objects.") {
-        for kind in Kind::ALL {
+        for kind in Kind::STORED {
             samples.add(&[("kind", kind.info().kind)], snapshot.count(*kind));
         }
     }

@@ -4,12 +4,14 @@
 //! A key is any object. A decision takes one step, and the next decision continues from there. Owners are identified
 //! by uid: a recreated object of the same name is another owner. Source: Kubernetes' garbage collection.
 
+mod definitions;
 mod dependents;
 mod new_kinds;
 mod owners;
 mod pods_without_agent;
 
 use bosun_core::admission::deletion;
+use bosun_core::kinds::custom_resource_definition::FINALIZER as DEFINITION_FINALIZER;
 use bosun_core::kinds::metadata::{FOREGROUND_FINALIZER, ORPHAN_FINALIZER};
 use bosun_core::plan::Plan;
 use bosun_core::state::{Change, Snapshot, Write};
@@ -33,14 +35,14 @@ impl Controller for GarbageCollectionController {
     }
 
     fn keys(&self, snapshot: &Snapshot) -> Vec<Key> {
-        let all = Kind::ALL.iter().flat_map(|kind| snapshot.list(*kind, None));
+        let all = Kind::STORED.iter().flat_map(|kind| snapshot.list(*kind, None));
         all.filter(|object| may_need_work(snapshot, None, object))
             .map(Object::key)
             .collect()
     }
 
     fn touched_by(&self, change: &Change, snapshot: &Snapshot) -> Vec<Key> {
-        let mut keys = Vec::new();
+        let mut keys = definitions::touched_by(change, snapshot);
         match (&change.old, &change.new) {
             (old, Some(new)) => {
                 if may_need_work(snapshot, old.as_ref(), new) {
@@ -66,7 +68,7 @@ impl Controller for GarbageCollectionController {
         let Some(object) = snapshot.get(key) else {
             return Plan::default();
         };
-        if deletion::can_be_removed(object) {
+        if deletion::can_be_removed(object) || definitions::is_undefined(snapshot, object) {
             return Plan {
                 writes: vec![Write::delete(object)],
                 ..Plan::default()
@@ -83,6 +85,10 @@ impl Controller for GarbageCollectionController {
             dependents::orphan(snapshot, object)
         } else if has_finalizer(object, FOREGROUND_FINALIZER) {
             dependents::delete_first(snapshot, object, now)
+        } else if let Object::CustomResourceDefinition(definition) = object
+            && has_finalizer(object, DEFINITION_FINALIZER)
+        {
+            definitions::empty(snapshot, object, definition, now)
         } else {
             Plan::default()
         }
@@ -92,7 +98,7 @@ impl Controller for GarbageCollectionController {
 /// True when a change of the object may need a decision. Cheap, and false for most changes.
 fn may_need_work(snapshot: &Snapshot, old: Option<&Object>, new: &Object) -> bool {
     if ends(new) {
-        let holds_dependents = [FOREGROUND_FINALIZER, ORPHAN_FINALIZER]
+        let holds_dependents = [FOREGROUND_FINALIZER, ORPHAN_FINALIZER, DEFINITION_FINALIZER]
             .iter()
             .any(|name| has_finalizer(new, name));
         let is_news =
@@ -103,8 +109,10 @@ fn may_need_work(snapshot: &Snapshot, old: Option<&Object>, new: &Object) -> boo
     } else if old.is_none_or(|old| owner_references_differ(old, new)) && !owners::all_present(snapshot, new) {
         return true;
     }
-    Pod::from_object(new)
-        .is_some_and(|pod| pods_without_agent::may_need_work(snapshot, old.and_then(Pod::from_object), pod))
+    definitions::is_undefined(snapshot, new)
+        || Pod::from_object(new).is_some_and(|pod| {
+            pods_without_agent::may_need_work(snapshot, old.and_then(Pod::from_object), pod)
+        })
 }
 
 fn owner_references_differ(old: &Object, new: &Object) -> bool {

@@ -6,8 +6,12 @@
 
 use bosun_core::plan::PLAN_OBJECTS_MAX;
 use bosun_core::state::{Snapshot, Write};
-use bosun_proto::Kind;
 use bosun_proto::meta_v1::OwnerReference;
+use bosun_proto::{Kind, Object};
+
+/// The leader creates no object of the kinds of this entry format. So they also look new after their last object was deleted, and
+/// the dependents of that object must still be collected.
+const FORMAT_WITHOUT_FIRST_OBJECT: u32 = 7;
 
 /// The writes that remove these references. A new leader repeats them until there are none, before the first decision of
 /// a controller.
@@ -17,17 +21,27 @@ pub fn releases_after_upgrade(snapshot: &Snapshot) -> Vec<Write> {
     if new.is_empty() {
         return Vec::new();
     }
-    let is_of_new_kind = |owner: &OwnerReference| {
-        Kind::from_api(&owner.api_version, &owner.kind).is_some_and(|kind| new.contains(&kind))
+    let is_of_new_kind = |object: &Object, owner: &OwnerReference| {
+        Kind::from_api(&owner.api_version, &owner.kind).is_some_and(|kind| {
+            let format = kind.info().entry_format;
+            new.contains(&kind)
+                && (format < FORMAT_WITHOUT_FIRST_OBJECT || !snapshot.was_written_since(format, object))
+        })
     };
     let objects = Kind::ALL.iter().flat_map(|kind| snapshot.list(*kind, None));
-    let owned = objects.filter(|object| object.metadata().owner_references.iter().any(is_of_new_kind));
+    let owned = objects.filter(|object| {
+        object
+            .metadata()
+            .owner_references
+            .iter()
+            .any(|owner| is_of_new_kind(object, owner))
+    });
     owned
         .take(PLAN_OBJECTS_MAX)
         .map(|object| {
             let mut released = object.clone();
             let owners = &mut released.metadata_mut().owner_references;
-            owners.retain(|owner| !is_of_new_kind(owner));
+            owners.retain(|owner| !is_of_new_kind(object, owner));
             Write::replace(object, released)
         })
         .collect()

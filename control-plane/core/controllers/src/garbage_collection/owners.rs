@@ -7,7 +7,7 @@ use bosun_core::plan::Plan;
 use bosun_core::state::{Snapshot, Write};
 use bosun_proto::meta_v1::OwnerReference;
 use bosun_proto::scalars::Time;
-use bosun_proto::{Key, Kind, Object};
+use bosun_proto::{Key, Object};
 
 use super::{NAME, ends, has_finalizer};
 
@@ -26,12 +26,12 @@ pub(super) enum OwnerState {
 /// The state of the owner that a reference in `dependent` names. The owner must have the same uid, and be in the
 /// dependent's namespace or in none.
 pub(super) fn owner_state(snapshot: &Snapshot, dependent: &Object, reference: &OwnerReference) -> OwnerState {
-    let Some(kind) = Kind::from_api(&reference.api_version, &reference.kind) else {
+    let Some(has_namespaces) = snapshot.has_namespaces(&reference.api_version, &reference.kind) else {
         return OwnerState::Solid;
     };
     // A reference has no namespace, so the owner of an object without a namespace cannot be looked up. Source:
     // Kubernetes, which never collects these.
-    if kind.info().namespaced && !dependent.kind().info().namespaced {
+    if has_namespaces && dependent.metadata().namespace.is_empty() {
         return OwnerState::Solid;
     }
     match snapshot.owner(&dependent.metadata().namespace, reference) {
@@ -52,14 +52,13 @@ pub(super) fn all_present(snapshot: &Snapshot, object: &Object) -> bool {
 
 /// True for an owner in another namespace than the object's.
 fn is_out_of_reach(snapshot: &Snapshot, object: &Object, reference: &OwnerReference) -> bool {
-    let kind = Kind::from_api(&reference.api_version, &reference.kind);
-    let Some(kind) = kind.filter(|kind| kind.info().namespaced) else {
+    if snapshot.has_namespaces(&reference.api_version, &reference.kind) != Some(true) {
         return false;
-    };
+    }
     let owner = snapshot.by_uid(&reference.uid);
-    !object.kind().info().namespaced
+    object.metadata().namespace.is_empty()
         || owner.is_some_and(|owner| {
-            owner.kind() == kind && owner.metadata().namespace != object.metadata().namespace
+            owner.kind_name() == reference.kind && owner.metadata().namespace != object.metadata().namespace
         })
 }
 

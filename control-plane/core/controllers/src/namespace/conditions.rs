@@ -19,16 +19,14 @@ pub(super) fn update(snapshot: &Snapshot, namespace: &mut Namespace, name: &str,
     let mut kinds = Vec::new();
     let mut finalizers: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for kind in namespaced_kinds() {
-        let plural = kind.info().plural;
-        let mut objects = snapshot.list(kind, Some(name)).peekable();
-        if objects.peek().is_some() {
-            kinds.push(plural);
-        }
-        for finalizer in objects
-            .take(OBJECTS_ASKED_MAX)
-            .flat_map(|object| &object.metadata().finalizers)
-        {
-            finalizers.entry(finalizer).or_default().insert(plural);
+        for object in snapshot.list(kind, Some(name)).take(OBJECTS_ASKED_MAX) {
+            let plural = object.plural();
+            if kinds.last() != Some(&plural) {
+                kinds.push(plural);
+            }
+            for finalizer in &object.metadata().finalizers {
+                finalizers.entry(finalizer).or_default().insert(plural);
+            }
         }
     }
     let held: Vec<String> = finalizers

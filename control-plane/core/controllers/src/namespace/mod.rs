@@ -60,7 +60,7 @@ impl Controller for NamespaceController {
         }
         // An object was removed from the namespace, or created in it too late.
         let is_news = change.new.is_none() || change.old.is_none();
-        if !is_news || !change.key.kind.info().namespaced {
+        if !is_news || !change.key.is_namespaced() {
             return Vec::new();
         }
         let key = Key::new(Kind::Namespace, "", &change.key.namespace);
@@ -169,7 +169,7 @@ fn delete_all(
 }
 
 fn namespaced_kinds() -> impl Iterator<Item = Kind> {
-    Kind::ALL.iter().copied().filter(|kind| kind.info().namespaced)
+    Kind::STORED.iter().copied().filter(|kind| kind.info().namespaced)
 }
 
 fn ends(namespace: &Namespace) -> bool {

@@ -97,9 +97,21 @@ pub struct AccessedObject<'a> {
 }
 
 impl<'a> AccessRequest<'a> {
-    /// Something with an object.
+    /// Something with an object of a built-in kind.
     pub fn on_object(verb: &'a str, key: &'a Key) -> Self {
         Self::on_kind(verb, key.kind, &key.namespace, &key.name)
+    }
+
+    /// Something with an object that may be a custom one, whose plural only the state knows.
+    pub fn on_stored(verb: &'a str, snapshot: &'a crate::state::Snapshot, key: &'a Key) -> Self {
+        let mut request = Self::on_object(verb, key);
+        if let (AccessTarget::Object(object), Kind::CustomObject) = (&mut request.target, key.kind) {
+            let definition = snapshot.definition_of(key);
+            object.group = key.group();
+            object.resource = definition.map_or(key.kind_name(), |found| found.names().plural.as_str());
+            object.name = key.object_name();
+        }
+        request
     }
 
     /// Something with the objects of a kind. The namespace is ignored for kinds without namespaces, so that a role in one does

@@ -2,6 +2,7 @@
 
 use bosun_proto::absent_kinds::ABSENT_KINDS;
 use bosun_proto::core_v1::{Service, ServiceSpec};
+use bosun_proto::custom::is_custom_group;
 use bosun_proto::{Kind, Object};
 
 use crate::kinds::pod::totals::ResourceList;
@@ -13,6 +14,11 @@ use crate::kinds::{persistent_volume_claim as claim, pod, service};
 pub(crate) enum Measure {
     /// The stored objects of a kind.
     Objects(Kind),
+    /// The objects of a custom kind, which may be defined after the quota.
+    CustomObjects {
+        plural: String,
+        group: String,
+    },
     /// The objects of a kind that Bosun does not have.
     AbsentObjects,
     UnfinishedPods,
@@ -59,6 +65,12 @@ impl Measure {
 
     fn objects(resource: &str) -> Option<Self> {
         let (plural, group) = resource.split_once('.').unwrap_or((resource, ""));
+        if is_custom_group(group) {
+            return Some(Self::CustomObjects {
+                plural: plural.into(),
+                group: group.into(),
+            });
+        }
         let wanted = (plural, group, true);
         if ABSENT_KINDS
             .iter()
@@ -95,6 +107,11 @@ impl Measure {
         let has_class = |found, class: &String| claim::spec(found).storage_class_name.as_ref() == Some(class);
         match (self, object) {
             (Self::Objects(kind), _) if object.kind() == *kind => ONE,
+            (Self::CustomObjects { plural, group }, Object::CustomObject(found))
+                if found.plural == *plural && found.group() == group =>
+            {
+                ONE
+            }
             (Self::UnfinishedPods, Object::Pod(found)) if !pod::is_finished(found) => ONE,
             (Self::Compute(list, resource), Object::Pod(found)) if !pod::is_finished(found) => {
                 let spec = pod::spec(found);

@@ -35,3 +35,10 @@ fn an_upgrade_deletes_nothing_because_of_the_kinds_that_it_brings() {
     fixture.apply(&EXPORTED.replace("name: web", "name: late"));
     assert!(releases_after_upgrade(&fixture.snapshot()).is_empty());
 }
+
+#[test]
+fn the_dependents_of_the_last_object_of_a_new_kind_are_not_kept() {
+    let mut fixture = Fixture::with_node();
+    fixture.apply(&EXPORTED.replace("apps/v1, kind: Deployment", "v1, kind: ReplicationController"));
+    assert!(releases_after_upgrade(&fixture.snapshot()).is_empty());
+}

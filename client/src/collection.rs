@@ -45,7 +45,7 @@ impl Client {
             })
             .await?;
         let item = |item: api::delete_collection_response::Item| DeletedItem {
-            key: Key::new(query.kind, &item.namespace, &item.name),
+            key: query.key(&item.namespace, &item.name),
             uid: item.uid,
             gone: match item.refusal {
                 Some(refusal) => Err(ApiError::Refused(Box::new(ApiRefusal::from(refusal)))),

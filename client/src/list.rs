@@ -1,6 +1,7 @@
 //! Queries for lists and watches, and the paging of lists.
 
-use bosun_proto::{Kind, Object, api, meta_v1};
+use crate::custom_kinds::version_and_name;
+use bosun_proto::{Key, Kind, Object, api, meta_v1};
 
 /// Objects in one page of a list.
 pub(crate) const PAGE: i64 = 500;
@@ -29,6 +30,23 @@ impl Query {
         }
     }
 
+    /// The same for a custom kind. `api_version` is `example.com/v1`, or only the group for the preferred version.
+    pub fn custom(api_version: &str, kind: &str, namespace: &str) -> Self {
+        Self {
+            field_selector: format!("apiVersion={api_version},kind={kind}"),
+            ..Self::new(Kind::CustomObject, namespace)
+        }
+    }
+
+    /// Only the object with this key, of a built-in or custom kind.
+    pub fn of(key: &Key) -> Self {
+        if key.kind != Kind::CustomObject {
+            return Self::new(key.kind, &key.namespace).named(&key.name);
+        }
+        let (version, name) = version_and_name(key);
+        Self::custom(&[key.group(), version].join("/"), key.kind_name(), &key.namespace).named(name)
+    }
+
     /// The same with a label selector.
     #[must_use]
     pub fn labels(mut self, selector: &str) -> Self {
@@ -36,10 +54,13 @@ impl Query {
         self
     }
 
-    /// The same with a field selector.
+    /// The same with a field selector. The query keeps its custom kind.
     #[must_use]
     pub fn fields(mut self, selector: &str) -> Self {
-        selector.clone_into(&mut self.field_selector);
+        self.field_selector = match self.custom_kind() {
+            Some((api_version, kind)) => format!("apiVersion={api_version},kind={kind},{selector}"),
+            None => selector.to_owned(),
+        };
         self
     }
 
@@ -48,6 +69,29 @@ impl Query {
     pub fn named(self, name: &str) -> Self {
         let selector = format!("metadata.name={name}");
         self.fields(&selector)
+    }
+
+    /// The key of an object that the query has found.
+    pub(crate) fn key(&self, namespace: &str, name: &str) -> Key {
+        match self.custom_kind() {
+            Some((api_version, kind)) => Key::custom(
+                api_version.split('/').next().unwrap_or_default(),
+                kind,
+                namespace,
+                name,
+            ),
+            None => Key::new(self.kind, namespace, name),
+        }
+    }
+
+    /// The `apiVersion` and `kind` in the field selector.
+    fn custom_kind(&self) -> Option<(&str, &str)> {
+        let term = |start: &str| {
+            self.field_selector
+                .split(',')
+                .find_map(|term| term.strip_prefix(start))
+        };
+        term("apiVersion=").zip(term("kind="))
     }
 
     pub(crate) fn list_request(&self, continue_token: &str) -> api::ListRequest {

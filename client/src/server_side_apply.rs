@@ -48,6 +48,7 @@ impl Client {
         key: &Key,
         request: ServerSideApply<'_>,
     ) -> Result<Applied, ApiError> {
+        let key = crate::in_version(key, request.document["apiVersion"].as_str().unwrap_or_default());
         let request = api::ServerSideApplyRequest {
             kind: api::Kind::from(key.kind).into(),
             namespace: key.namespace.to_string(),

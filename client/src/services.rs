@@ -5,6 +5,7 @@ use crate::connect::ConnectError;
 use crate::endpoint::MESSAGE_BYTES_MAX;
 use bosun_proto::api::cluster_client::ClusterClient;
 use bosun_proto::api::container_runs_client::ContainerRunsClient;
+use bosun_proto::api::custom_kinds_client::CustomKindsClient;
 use bosun_proto::api::invitations_client::InvitationsClient;
 use bosun_proto::api::job_records_client::JobRecordsClient;
 use bosun_proto::api::jobs_client::JobsClient;
@@ -64,6 +65,10 @@ impl Client {
 
     pub(crate) fn invitations(&self) -> InvitationsClient<WithToken> {
         InvitationsClient::new(self.channel())
+    }
+
+    pub(crate) fn kinds(&self) -> CustomKindsClient<WithToken> {
+        CustomKindsClient::new(self.channel()).max_decoding_message_size(MESSAGE_BYTES_MAX)
     }
 
     pub(crate) fn records(&self) -> JobRecordsClient<WithToken> {

@@ -151,7 +151,7 @@ const REFUSED: [(&str, &str, Header, &str, u16, &str); 15] = [
     ("PUT", CONFIG_MAPS, JSON, "{}", 405, "MethodNotAllowed"),
     (
         "GET",
-        "/api/v1/namespaces/a/podtemplates/x",
+        "/apis/resource.k8s.io/v1/namespaces/a/resourceclaims/x",
         JSON,
         "",
         404,
@@ -159,7 +159,7 @@ const REFUSED: [(&str, &str, Header, &str, u16, &str); 15] = [
     ),
     (
         "POST",
-        "/api/v1/namespaces/a/podtemplates",
+        "/apis/resource.k8s.io/v1/namespaces/a/resourceclaims",
         JSON,
         "{}",
         405,

@@ -97,7 +97,7 @@ impl TestServer {
 
 /// An object of its JSON.
 pub(crate) fn object(value: Value) -> Object {
-    let (object, unknown) = Object::from_json(value).expect("an object");
+    let (object, unknown) = Object::from_any_json(value).expect("an object");
     assert_eq!(unknown, [""; 0]);
     object
 }

@@ -5,8 +5,8 @@
 //! and is decided behind this.
 
 use bosun_proto::api::{
-    cluster_server, container_runs_server, images_server, invitations_server, job_records_server,
-    jobs_server, objects_server, tails_server,
+    cluster_server, container_runs_server, custom_kinds_server, images_server, invitations_server,
+    job_records_server, jobs_server, objects_server, tails_server,
 };
 use bosun_proto::node::{
     node_agents_server, node_images_server, relayed_heartbeats_server, relayed_requests_server,
@@ -57,6 +57,7 @@ impl Route {
                 objects_server::SERVICE_NAME | jobs_server::SERVICE_NAME | job_records_server::SERVICE_NAME,
                 _,
             )
+            | (custom_kinds_server::SERVICE_NAME, "List")
             | (images_server::SERVICE_NAME, "Upload")
             | (tails_server::SERVICE_NAME, "Find")
             | (container_runs_server::SERVICE_NAME, "List" | "Logs") => Self::Objects,

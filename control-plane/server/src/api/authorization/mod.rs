@@ -110,10 +110,16 @@ impl Authorization {
         let request = allowed.request.borrowed();
         // The first answer to a change of a part, such as the scale, shows the object as well. Only those who create or replace an
         // object see nothing that others have written.
-        let changes_part = request.at("") == AccessRequest::on_object(request.verb, key)
-            && request != AccessRequest::on_object("update", key);
-        let may_read =
-            |verb| require(snapshot, &allowed.subject, &AccessRequest::on_object(verb, key)).is_ok();
+        let changes_part = request.at("") == AccessRequest::on_stored(request.verb, snapshot, key)
+            && request != AccessRequest::on_stored("update", snapshot, key);
+        let may_read = |verb| {
+            require(
+                snapshot,
+                &allowed.subject,
+                &AccessRequest::on_stored(verb, snapshot, key),
+            )
+            .is_ok()
+        };
         changes_part || READ.into_iter().any(may_read)
     }
 

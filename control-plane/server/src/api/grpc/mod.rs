@@ -1,5 +1,7 @@
 //! The gRPC services for clients. Like [`super::rest`], they only translate.
 
+mod call;
+mod custom_kinds;
 mod images;
 mod invitations;
 mod job_records;
@@ -7,6 +9,7 @@ mod objects;
 mod retained_logs;
 mod watch_stream;
 
+pub(crate) use custom_kinds::CustomKindsService;
 pub(crate) use images::ImagesService;
 pub(crate) use invitations::InvitationsService;
 pub(crate) use job_records::JobRecordsService;

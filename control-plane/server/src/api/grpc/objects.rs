@@ -3,17 +3,18 @@
 use std::pin::Pin;
 
 use bosun_core::access::rbac::AccessRequest;
-use bosun_core::admission::{DeleteRequest, Patch, PatchType, ServerSideApply, request_key};
+use bosun_core::admission::{DeleteRequest, Patch, PatchType, ServerSideApply};
 use bosun_core::managed_fields::FieldManager;
 use bosun_core::refusal::Refusal;
 use bosun_core::state::RequestId;
 use bosun_proto::api::objects_server::Objects;
-use bosun_proto::{Key, Kind, Name, Object, api};
+use bosun_proto::{Key, Object, api};
 use futures::{Stream, StreamExt};
 use tonic::{Request, Response, Status, Streaming};
 
+use super::call::Call;
 use super::watch_stream::watch_stream;
-use crate::api::list::{self, Page, PageStart, Selection};
+use crate::api::list::{Page, PageStart, Selection};
 use crate::api::object_operations::{WriteOptions, Written};
 use crate::api::operations::{Api, Operations};
 use crate::api::pod_streams::{StreamKind, first_message};
@@ -48,7 +49,16 @@ impl Author {
 }
 
 impl ObjectsService {
-    /// The operations for a request about an object or, with an empty name, about a new one. `part` is its subresource, or empty.
+    fn call(&self, requester: Requester, verb: &'static str, part: &'static str) -> Call<'_> {
+        Call {
+            api: &self.0,
+            requester,
+            verb,
+            part,
+        }
+    }
+
+    /// The operations for a request about a subresource of a pod.
     async fn authorize(
         &self,
         requester: Requester,
@@ -57,17 +67,6 @@ impl ObjectsService {
         part: &str,
     ) -> Result<Operations, Status> {
         let wanted = AccessRequest::on_object(verb, key).at(part);
-        self.0.authorize(requester, &wanted).await.map_err(status_of)
-    }
-
-    /// The operations for a request about all objects that it selects.
-    async fn authorize_all(
-        &self,
-        requester: Requester,
-        verb: &str,
-        selection: &Selection,
-    ) -> Result<Operations, Status> {
-        let wanted = selection.access(verb);
         self.0.authorize(requester, &wanted).await.map_err(status_of)
     }
 
@@ -99,8 +98,10 @@ impl Objects for ObjectsService {
 
     async fn get(&self, request: Request<api::GetRequest>) -> Result<Response<api::Object>, Status> {
         let (requester, _, request) = Requester::of_call(request)?;
-        let key = key_of(request.kind, &request.namespace, &request.name).map_err(status_of)?;
-        let operations = self.authorize(requester, "get", &key, "").await?;
+        let named = self
+            .call(requester, "get", "")
+            .named(request.kind, &request.namespace, &request.name);
+        let (operations, key) = named.await.map_err(status_of)?;
         let freshness = Freshness::parse(&request.resource_version).map_err(status_of)?;
         let object = operations.get(&key, freshness).await.map_err(status_of)?;
         Ok(Response::new(object.to_wire()))
@@ -108,13 +109,13 @@ impl Objects for ObjectsService {
 
     async fn list(&self, request: Request<api::ListRequest>) -> Result<Response<api::ListResponse>, Status> {
         let (requester, _, request) = Requester::of_call(request)?;
-        let selection = selection_of(
+        let selected = self.call(requester, "list", "").selected(
             request.kind,
             &request.namespace,
             &request.label_selector,
             &request.field_selector,
-        )?;
-        let operations = self.authorize_all(requester, "list", &selection).await?;
+        );
+        let (operations, selection) = selected.await.map_err(status_of)?;
         let page = page_of(&operations, &selection, &request).await;
         let page = page.map_err(status_of)?;
         Ok(Response::new(api::ListResponse {
@@ -130,13 +131,13 @@ impl Objects for ObjectsService {
         request: Request<api::WatchRequest>,
     ) -> Result<Response<Self::WatchStream>, Status> {
         let (requester, _, request) = Requester::of_call(request)?;
-        let selection = selection_of(
+        let selected = self.call(requester, "watch", "").selected(
             request.kind,
             &request.namespace,
             &request.label_selector,
             &request.field_selector,
-        )?;
-        let operations = self.authorize_all(requester, "watch", &selection).await?;
+        );
+        let (operations, selection) = selected.await.map_err(status_of)?;
         let freshness = Freshness::parse(&request.resource_version).map_err(status_of)?;
         let watch = operations.watch(selection, freshness).await.map_err(status_of)?;
         Ok(Response::new(Box::pin(watch_stream(
@@ -150,12 +151,8 @@ impl Objects for ObjectsService {
         request: Request<api::CreateRequest>,
     ) -> Result<Response<api::WriteResponse>, Status> {
         let (author, request) = Author::of(request)?;
-        let object = object_of(request.object).map_err(status_of)?;
-        let new = Key {
-            name: Name::default(),
-            ..request_key(&object)
-        };
-        let operations = self.authorize(author.requester, "create", &new, "").await?;
+        let sent = self.call(author.requester, "create", "").sent(request.object);
+        let (operations, object) = sent.await.map_err(status_of)?;
         let options = WriteOptions::dry_run(request.dry_run);
         written(operations.create(author.request_id, object, &options).await)
     }
@@ -165,10 +162,8 @@ impl Objects for ObjectsService {
         request: Request<api::UpdateRequest>,
     ) -> Result<Response<api::WriteResponse>, Status> {
         let (author, request) = Author::of(request)?;
-        let object = object_of(request.object).map_err(status_of)?;
-        let operations = self
-            .authorize(author.requester, "update", &request_key(&object), "")
-            .await?;
+        let sent = self.call(author.requester, "update", "").sent(request.object);
+        let (operations, object) = sent.await.map_err(status_of)?;
         let options = WriteOptions::dry_run(request.dry_run);
         written(operations.update(author.request_id, object, &options).await)
     }
@@ -178,10 +173,10 @@ impl Objects for ObjectsService {
         request: Request<api::UpdateRequest>,
     ) -> Result<Response<api::WriteResponse>, Status> {
         let (author, request) = Author::of(request)?;
-        let object = object_of(request.object).map_err(status_of)?;
-        let operations = self
-            .authorize(author.requester, "update", &request_key(&object), "status")
-            .await?;
+        let sent = self
+            .call(author.requester, "update", "status")
+            .sent(request.object);
+        let (operations, object) = sent.await.map_err(status_of)?;
         let options = WriteOptions::dry_run(request.dry_run);
         let updated = operations.update_status(author.request_id, object, &options);
         written(updated.await)
@@ -192,9 +187,11 @@ impl Objects for ObjectsService {
         request: Request<api::PatchRequest>,
     ) -> Result<Response<api::WriteResponse>, Status> {
         let (author, request) = Author::of(request)?;
-        let key = key_of(request.kind, &request.namespace, &request.name).map_err(status_of)?;
         let part = if request.status { "status" } else { "" };
-        let operations = self.authorize(author.requester, "patch", &key, part).await?;
+        let named =
+            self.call(author.requester, "patch", part)
+                .named(request.kind, &request.namespace, &request.name);
+        let (operations, key) = named.await.map_err(status_of)?;
         let patch_type = match request.r#type() {
             api::patch_request::Type::Merge => PatchType::Merge,
             api::patch_request::Type::Json => PatchType::Json,
@@ -216,8 +213,10 @@ impl Objects for ObjectsService {
         request: Request<api::ServerSideApplyRequest>,
     ) -> Result<Response<api::ServerSideApplyResponse>, Status> {
         let (author, request) = Author::of(request)?;
-        let key = key_of(request.kind, &request.namespace, &request.name).map_err(status_of)?;
-        let operations = self.authorize(author.requester, "patch", &key, "").await?;
+        let named =
+            self.call(author.requester, "patch", "")
+                .named(request.kind, &request.namespace, &request.name);
+        let (operations, key) = named.await.map_err(status_of)?;
         let applied = apply(&operations, author.request_id, &key, &request).await;
         Ok(Response::new(applied.map_err(status_of)?))
     }
@@ -227,8 +226,10 @@ impl Objects for ObjectsService {
         request: Request<api::DeleteRequest>,
     ) -> Result<Response<api::DeleteResponse>, Status> {
         let (author, request) = Author::of(request)?;
-        let key = key_of(request.kind, &request.namespace, &request.name).map_err(status_of)?;
-        let operations = self.authorize(author.requester, "delete", &key, "").await?;
+        let named =
+            self.call(author.requester, "delete", "")
+                .named(request.kind, &request.namespace, &request.name);
+        let (operations, key) = named.await.map_err(status_of)?;
         let options = request.options.unwrap_or_default();
         let request = DeleteRequest { key, options };
         deleted(operations.delete(author.request_id, &request).await)
@@ -263,15 +264,13 @@ impl Objects for ObjectsService {
         request: Request<api::DeleteCollectionRequest>,
     ) -> Result<Response<api::DeleteCollectionResponse>, Status> {
         let (requester, _, request) = Requester::of_call(request)?;
-        let selection = selection_of(
+        let selected = self.call(requester, "deletecollection", "").selected(
             request.kind,
             &request.namespace,
             &request.label_selector,
             &request.field_selector,
-        )?;
-        let operations = self
-            .authorize_all(requester, "deletecollection", &selection)
-            .await?;
+        );
+        let (operations, selection) = selected.await.map_err(status_of)?;
         let part = delete_part(&operations, &selection, request).await;
         Ok(Response::new(part.map_err(status_of)?))
     }
@@ -281,10 +280,10 @@ impl Objects for ObjectsService {
         request: Request<api::UpdateRequest>,
     ) -> Result<Response<api::WriteResponse>, Status> {
         let (author, request) = Author::of(request)?;
-        let object = object_of(request.object).map_err(status_of)?;
-        let operations = self
-            .authorize(author.requester, "update", &request_key(&object), "finalize")
-            .await?;
+        let sent = self
+            .call(author.requester, "update", "finalize")
+            .sent(request.object);
+        let (operations, object) = sent.await.map_err(status_of)?;
         let finalized = operations.finalize(author.request_id, object, request.dry_run);
         written(finalized.await)
     }
@@ -313,12 +312,6 @@ impl Objects for ObjectsService {
     }
 }
 
-/// The objects that a request selects.
-fn selection_of(kind: i32, namespace: &str, labels: &str, fields: &str) -> Result<Selection, Status> {
-    let selection = kind_of(kind).and_then(|kind| Selection::parse(kind, namespace, labels, fields));
-    selection.map_err(status_of)
-}
-
 async fn page_of(
     operations: &Operations,
     selection: &Selection,
@@ -336,7 +329,7 @@ async fn page_of(
         }
     };
     let snapshot = operations.snapshot(freshness).await?;
-    Ok(list::page(&snapshot, selection, limit, start.as_ref()))
+    operations.page(&snapshot, selection, limit, start.as_ref()).await
 }
 
 async fn apply(
@@ -426,42 +419,4 @@ fn deleted(result: Result<Written, Refusal>) -> Result<Response<api::DeleteRespo
         gone,
         warnings,
     }))
-}
-
-/// The kind a request names.
-fn kind_of(wire: i32) -> Result<Kind, Refusal> {
-    api::Kind::try_from(wire)
-        .ok()
-        .and_then(|kind| Kind::try_from(kind).ok())
-        .ok_or_else(|| {
-            let known: Vec<_> = Kind::ALL
-                .iter()
-                .map(|kind| api::Kind::from(*kind).as_str_name())
-                .collect();
-            Refusal::UnknownKind(format!(
-                "kind: {wire} is none of the known kinds; use one of: {}",
-                known.join(", ")
-            ))
-        })
-}
-
-/// The key a request names.
-fn key_of(kind: i32, namespace: &str, name: &str) -> Result<Key, Refusal> {
-    let kind = kind_of(kind)?;
-    if name.is_empty() {
-        return Err(Refusal::BadField("name", "required".into()));
-    }
-    let namespace = match (kind.info().namespaced, namespace) {
-        (false, _) => "",
-        (true, "") => "default",
-        (true, namespace) => namespace,
-    };
-    Ok(Key::new(kind, namespace, name))
-}
-
-/// The object a request carries.
-fn object_of(wire: Option<api::Object>) -> Result<Object, Refusal> {
-    wire.and_then(Object::from_wire)
-        .map(bosun_core::admission::without_stray_namespace)
-        .ok_or_else(|| Refusal::BadField("object", "required, with exactly one of its kinds set".into()))
 }

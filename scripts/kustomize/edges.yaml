@@ -854,3 +854,73 @@ unsupported folded block under a generator:
       k: >
         a
          b
+the objects of an operator:
+  top: |
+    {resources: [r], namespace: ops, namePrefix: p-, images: [{name: x, newTag: "2"}]}
+  r: |
+    {apiVersion: v1, kind: Service, metadata: {name: hook, namespace: system}}
+    ---
+    {apiVersion: admissionregistration.k8s.io/v1, kind: MutatingWebhookConfiguration, metadata: {name: a},
+      webhooks: [{name: a, clientConfig: {service: {name: hook, namespace: system}}}]}
+    ---
+    {apiVersion: admissionregistration.k8s.io/v1, kind: ValidatingWebhookConfiguration, metadata: {name: a},
+      webhooks: [{name: a, clientConfig: {service: {name: hook, namespace: system}}}]}
+    ---
+    {apiVersion: admissionregistration.k8s.io/v1, kind: ValidatingAdmissionPolicy, metadata: {name: a}}
+    ---
+    {apiVersion: admissionregistration.k8s.io/v1, kind: ValidatingAdmissionPolicyBinding, metadata: {name: a}, spec: {policyName: a}}
+    ---
+    {apiVersion: apiregistration.k8s.io/v1, kind: APIService, metadata: {name: a}, spec: {service: {name: hook}}}
+    ---
+    {apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition, metadata: {name: a},
+      spec: {conversion: {webhook: {clientConfig: {service: {name: hook, namespace: system}}}}, versions: [{containers: [{image: x}]}]}}
+    ---
+    {apiVersion: example.com/v1, kind: Widget, metadata: {name: a}, spec: {worker: {containers: [{image: x}]}}}
+    ---
+    {apiVersion: node.k8s.io/v1, kind: RuntimeClass, metadata: {name: a}}
+    ---
+    {apiVersion: storage.k8s.io/v1, kind: CSIDriver, metadata: {name: a}}
+autoscalers, ReplicationControllers and PodTemplates:
+  top: |
+    {resources: [r], namePrefix: p-, commonLabels: {a: b}, commonAnnotations: {c: d}}
+  r: |
+    {apiVersion: v1, kind: ConfigMap, metadata: {name: c}}
+    ---
+    {apiVersion: v1, kind: ServiceAccount, metadata: {name: s}}
+    ---
+    {apiVersion: apps/v1, kind: Deployment, metadata: {name: d}}
+    ---
+    {apiVersion: v1, kind: ReplicationController, metadata: {name: r},
+      spec: {template: {spec: {serviceAccountName: s, volumes: [{configMap: {name: c}}]}}}}
+    ---
+    {apiVersion: v1, kind: PodTemplate, metadata: {name: t}, template: {spec: {serviceAccountName: s, volumes: [{configMap: {name: c}}]}}}
+    ---
+    {apiVersion: autoscaling/v2, kind: HorizontalPodAutoscaler, metadata: {name: d}, spec: {scaleTargetRef: {kind: Deployment, name: d}}}
+    ---
+    {apiVersion: autoscaling/v1, kind: HorizontalPodAutoscaler, metadata: {name: r}, spec: {scaleTargetRef: {name: r}}}
+patches of webhooks, policies and custom objects:
+  top: |
+    {resources: [r], patches: [{path: p}]}
+  r: |
+    {apiVersion: admissionregistration.k8s.io/v1, kind: ValidatingWebhookConfiguration, metadata: {name: a},
+      webhooks: [{name: a, matchConditions: [{name: a}]}, {name: b}]}
+    ---
+    {apiVersion: admissionregistration.k8s.io/v1, kind: ValidatingAdmissionPolicy, metadata: {name: a}, spec: {variables: [{name: a}]}}
+    ---
+    {apiVersion: example.com/v1, kind: Widget, metadata: {name: a, finalizers: [a]}, spec: {containers: [{name: a}]}}
+    ---
+    {apiVersion: autoscaling/v2, kind: HorizontalPodAutoscaler, metadata: {name: a, finalizers: [a]}}
+  p: |
+    {apiVersion: admissionregistration.k8s.io/v1, kind: ValidatingWebhookConfiguration, metadata: {name: a},
+      webhooks: [{name: a, matchConditions: [{name: b}]}]}
+    ---
+    {apiVersion: admissionregistration.k8s.io/v1, kind: ValidatingAdmissionPolicy, metadata: {name: a}, spec: {variables: [{name: b}]}}
+    ---
+    {apiVersion: example.com/v1, kind: Widget, metadata: {name: a, finalizers: [b]}, spec: {containers: [{name: b}]}}
+    ---
+    {apiVersion: autoscaling/v2, kind: HorizontalPodAutoscaler, metadata: {name: a, finalizers: [b]}}
+unsupported, a custom kind with the name of a built-in one:
+  top: |
+    {resources: [r], commonLabels: {a: b}}
+  r: |
+    {apiVersion: example.com/v1, kind: Job, metadata: {name: a}}

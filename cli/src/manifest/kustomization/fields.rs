@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 /// What the file in the folder may be called. Source: kustomize.
 const FILE_NAMES: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
-/// The fields that are carried out, or mean nothing here: `crds` describes kinds that Bosun does not have.
+/// The fields that are carried out, or mean nothing here: `crds` matters only to custom objects.
 const FIELDS: [&str; 23] = [
     "apiVersion",
     "bases",

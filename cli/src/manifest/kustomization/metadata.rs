@@ -1,8 +1,11 @@
 //! What a Kustomization does to all its objects: namespace, name, labels and annotations.
 
+use super::Unsupported;
 use super::fields::{self, Kustomization};
 use super::resource::{CLUSTER_SCOPE, Missing, Resource, visit};
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, bail};
+use bosun_proto::Kind;
+use bosun_proto::custom::is_custom_group;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -27,6 +30,7 @@ pub(super) fn change(kustomization: &Kustomization, resources: &mut [Resource]) 
     let labels = label_sets(kustomization)?;
     let annotations = fields::pairs(kustomization.value("commonAnnotations"), "commonAnnotations")?;
     for resource in resources {
+        check_custom(kustomization, resource)?;
         if !namespace.is_empty() {
             move_to(resource, &namespace);
         }
@@ -56,6 +60,25 @@ pub(super) fn change(kustomization: &Kustomization, resources: &mut [Resource]) 
     Ok(())
 }
 
+/// Leaves a custom object to Kustomize if rules that Bosun does not know may apply to it.
+fn check_custom(kustomization: &Kustomization, resource: &Resource) -> Result<()> {
+    if !is_custom_group(resource.group_version().0) {
+        return Ok(());
+    }
+    let mut kinds = Kind::ALL.iter().map(|kind| kind.info());
+    if kinds.any(|info| info.kind == resource.kind() && info.group != "bosun.dev") {
+        bail!(Unsupported(format!(
+            "{resource}: a custom kind has the name of a built-in one"
+        )));
+    }
+    if !kustomization.value("crds").is_null() {
+        bail!(Unsupported(format!(
+            "crds: Bosun does not read what they say of {resource}"
+        )));
+    }
+    Ok(())
+}
+
 fn move_to(resource: &mut Resource, namespace: &str) {
     resource.remember_id();
     if resource.id().namespace != CLUSTER_SCOPE {
@@ -64,6 +87,19 @@ fn move_to(resource: &mut Resource, namespace: &str) {
             .insert("namespace".to_owned(), namespace.into());
     } else if resource.kind() == "Namespace" {
         resource.metadata().insert("name".to_owned(), namespace.into());
+    }
+    let service = match resource.kind() {
+        "APIService" => Some(("spec/service/namespace", Missing::Create)),
+        "CustomResourceDefinition" => Some((
+            "spec/conversion/webhook/clientConfig/service/namespace",
+            Missing::Skip,
+        )),
+        _ => None,
+    };
+    if let Some((path, missing)) = service {
+        visit(&mut resource.document.json, path, missing, &mut |value| {
+            *value = namespace.into();
+        });
     }
     // References follow the ServiceAccounts of the Kustomization. The one called default exists without a manifest.
     if matches!(resource.kind(), "RoleBinding" | "ClusterRoleBinding")
@@ -140,7 +176,7 @@ fn add_labels(resource: &mut Resource, set: &LabelSet) {
         "Job" | "PodDisruptionBudget" => ("spec/selector/matchLabels", Missing::Skip),
         "CronJob" => ("spec/jobTemplate/spec/selector/matchLabels", Missing::Skip),
         "NetworkPolicy" => ("spec/podSelector/matchLabels", Missing::Skip),
-        "Service" => ("spec/selector", Missing::Create),
+        "Service" | "ReplicationController" => ("spec/selector", Missing::Create),
         _ => return,
     };
     add(resource, path, missing, pairs);
@@ -165,7 +201,9 @@ fn add_labels(resource: &mut Resource, set: &LabelSet) {
 /// Adds labels or annotations to the metadata of the object's templates.
 fn add_in_templates(resource: &mut Resource, field: &str, pairs: &Pairs) {
     let paths: &[&str] = match resource.kind() {
-        "Job" | "ReplicaSet" | "Deployment" | "StatefulSet" | "DaemonSet" => &["spec/template"],
+        "Job" | "ReplicaSet" | "ReplicationController" | "Deployment" | "StatefulSet" | "DaemonSet" => {
+            &["spec/template"]
+        }
         "CronJob" => &["spec/jobTemplate", "spec/jobTemplate/spec/template"],
         _ => &[],
     };

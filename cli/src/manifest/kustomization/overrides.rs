@@ -71,7 +71,10 @@ pub(super) fn set_images(kustomization: &Kustomization, resources: &mut [Resourc
             new_tag: text("newTag")?,
             digest: text("digest")?,
         };
-        for resource in &mut *resources {
+        for resource in resources
+            .iter_mut()
+            .filter(|resource| resource.kind() != "CustomResourceDefinition")
+        {
             // Kustomize makes both passes. That shows if the result of the first pass matches again.
             let json = &mut resource.document.json;
             change.apply_in_containers(json);

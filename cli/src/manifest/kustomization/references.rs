@@ -26,7 +26,43 @@ const IN_PODS: [(&str, &str); 16] = [
     ("ServiceAccount", "serviceAccountName"),
 ];
 /// References elsewhere: in which kind, to which kind, and where. For the same path, a later row sees the result of the earlier one.
-const ELSEWHERE: [(&str, &str, &str); 28] = [
+const ELSEWHERE: [(&str, &str, &str); 36] = [
+    ("APIService", "Service", "spec/service/name"),
+    (
+        "HorizontalPodAutoscaler",
+        "Deployment",
+        "spec/scaleTargetRef/name",
+    ),
+    (
+        "HorizontalPodAutoscaler",
+        "StatefulSet",
+        "spec/scaleTargetRef/name",
+    ),
+    (
+        "HorizontalPodAutoscaler",
+        "ReplicaSet",
+        "spec/scaleTargetRef/name",
+    ),
+    (
+        "HorizontalPodAutoscaler",
+        "ReplicationController",
+        "spec/scaleTargetRef/name",
+    ),
+    (
+        "MutatingWebhookConfiguration",
+        "Service",
+        "webhooks/clientConfig/service",
+    ),
+    (
+        "ValidatingWebhookConfiguration",
+        "Service",
+        "webhooks/clientConfig/service",
+    ),
+    (
+        "ValidatingAdmissionPolicyBinding",
+        "ValidatingAdmissionPolicy",
+        "spec/policyName",
+    ),
     ("ClusterRole", "ConfigMap", "rules/resourceNames"),
     ("ClusterRole", "Secret", "rules/resourceNames"),
     ("ClusterRole", "PersistentVolume", "rules/resourceNames"),
@@ -105,12 +141,19 @@ fn paths(referrer: &str) -> Vec<(&'static str, String)> {
         .collect();
     let pod = match referrer {
         "Pod" => "spec",
-        "Job" | "ReplicaSet" | "Deployment" | "StatefulSet" | "DaemonSet" => "spec/template/spec",
+        "PodTemplate" => "template/spec",
+        "Job" | "ReplicaSet" | "ReplicationController" | "Deployment" | "StatefulSet" | "DaemonSet" => {
+            "spec/template/spec"
+        }
         "CronJob" => "spec/jobTemplate/spec/template/spec",
         _ => return paths,
     };
-    // Kustomize's table has only these two kinds for a ReplicaSet.
-    let is_followed = |kind: &str| referrer != "ReplicaSet" || matches!(kind, "ConfigMap" | "Secret");
+    // Kustomize's table lacks some references of these kinds.
+    let is_followed = |kind: &str| match referrer {
+        "ReplicaSet" | "PodTemplate" => matches!(kind, "ConfigMap" | "Secret"),
+        "ReplicationController" => !matches!(kind, "ConfigMap" | "Secret"),
+        _ => true,
+    };
     let in_pods = IN_PODS.iter().filter(|(kind, _)| is_followed(kind));
     paths.extend(in_pods.map(|(kind, path)| (*kind, format!("{pod}/{path}"))));
     if referrer == "StatefulSet" {

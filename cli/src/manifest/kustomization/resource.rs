@@ -73,7 +73,14 @@ impl Id {
 
 /// The kind, if both Bosun and Kustomize have its schema.
 pub(super) fn builtin_kind(api_version: &str, kind: &str) -> Option<Kind> {
-    Kind::from_api(api_version, kind).filter(|kind| kind.info().group != "bosun.dev")
+    const TOO_NEW: [Kind; 4] = [
+        Kind::CsiStorageCapacity,
+        Kind::HorizontalPodAutoscaler,
+        Kind::ValidatingAdmissionPolicy,
+        Kind::ValidatingAdmissionPolicyBinding,
+    ];
+    Kind::from_api(api_version, kind)
+        .filter(|kind| kind.info().group != "bosun.dev" && !TOO_NEW.contains(kind))
 }
 
 impl Resource {

@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 const DIRECTIVE: &str = "$patch";
 /// The lists that Kustomize merges, with the keys of their elements. Its schema is that of Kubernetes 1.21, so it replaces newer lists
 /// such as `schedulingGates`. Without keys, the elements are texts.
-const MERGED_LISTS: [(&str, &[&str]); 16] = [
+const MERGED_LISTS: [(&str, &[&str]); 17] = [
     ("conditions", &["type"]),
     ("containers", &["name"]),
     ("env", &["name"]),
@@ -30,6 +30,7 @@ const MERGED_LISTS: [(&str, &[&str]); 16] = [
     ("volumeDevices", &["devicePath"]),
     ("volumeMounts", &["mountPath"]),
     ("volumes", &["name"]),
+    ("webhooks", &["name"]),
 ];
 
 /// The content of a document after a patch.

@@ -164,19 +164,18 @@ fn generated_names_are_those_of_kubectl() {
 
 #[test]
 fn a_refused_kind_does_not_keep_the_others_back() {
-    let absent = "apiVersion: v1\nkind: PodTemplate\nmetadata: {name: s}\n";
-    let kustomization = "resources: [more, base]\npatches: [{patch: \"{kind: PodTemplate, metadata: {name: s}, spec: {a: b}}\"}]\nreplicas: [{name: web, count: 5}]\n";
+    let absent = "apiVersion: v1\nkind: ComponentStatus\nmetadata: {name: s}\n";
+    let kustomization = "resources: [more, base]\npatches: [{patch: \"{kind: ComponentStatus, metadata: {name: s}, spec: {a: b}}\"}]\nreplicas: [{name: web, count: 5}]\n";
     let objects = load_with(kustomization, absent).unwrap();
     assert_eq!(object(&objects, "ReplicaSet")["spec"]["replicas"], 5);
     let told = load_with("resources: [more]\n", absent).unwrap_err();
-    assert!(told.contains("PodTemplate s not applied"), "{told}");
+    assert!(told.contains("ComponentStatus s not applied"), "{told}");
 }
 
 #[test]
 fn a_deleted_object_of_an_absent_kind_is_not_refused() {
-    let absent = "apiVersion: v1\nkind: PodTemplate\nmetadata: {name: s}\n";
-    let patch =
-        "patches: [{patch: \"{apiVersion: v1, kind: PodTemplate, metadata: {name: s}, $patch: delete}\"}]";
+    let absent = "apiVersion: v1\nkind: ComponentStatus\nmetadata: {name: s}\n";
+    let patch = "patches: [{patch: \"{apiVersion: v1, kind: ComponentStatus, metadata: {name: s}, $patch: delete}\"}]";
     let told = load_with(&format!("resources: [more]\n{patch}\n"), absent).unwrap_err();
     assert_eq!(told, "no object in it");
 }

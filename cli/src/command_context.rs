@@ -1,5 +1,6 @@
 //! What every command works with: client, namespace, terminal, host.
 
+use crate::any_kind::AnyKind;
 use crate::contexts::{Contexts, Login};
 use crate::environment::Environment;
 use crate::failure::{Advice, render};
@@ -294,13 +295,13 @@ impl CommandContext {
     }
 
     /// What a list of a kind asks for.
-    pub(crate) fn query(&self, kind: Kind, selection: &Selection) -> Query {
+    pub(crate) fn query(&self, kind: &AnyKind, selection: &Selection) -> Query {
         let namespace = if selection.all_namespaces {
             ""
         } else {
-            self.namespace_of(kind)
+            self.namespace()
         };
-        Query::new(kind, namespace)
+        kind.query(namespace)
             .labels(selection.selector.as_deref().unwrap_or_default())
             .fields(selection.field_selector.as_deref().unwrap_or_default())
     }

@@ -14,6 +14,7 @@
     )
 )]
 
+mod any_kind;
 mod command_context;
 mod command_line;
 mod contexts;
@@ -23,7 +24,6 @@ mod duration;
 mod environment;
 mod failure;
 mod host_names;
-mod json_path;
 mod manifest;
 mod options;
 mod output;
@@ -144,7 +144,7 @@ async fn carry_out(context: &CommandContext, verb: Verb) -> Result<()> {
         Verb::Supervisor(args) => verbs::supervisor::run(context, args).await,
         Verb::Gateway(args) => verbs::gateway::run(&context.host, args).await,
         Verb::Config(args) => verbs::config::run(context, args).await,
-        Verb::Explain(args) => verbs::explain::run(&args),
+        Verb::Explain(args) => verbs::explain::run(context, &args).await,
         Verb::Completion(args) => verbs::completion::run(&args, command_line::command()),
         Verb::Manual => verbs::manual::run(command_line::command()),
         Verb::Invite(args) => verbs::invite::run(context, args).await,

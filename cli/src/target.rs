@@ -1,37 +1,39 @@
 //! Parses how people name objects: `pods`, `pod/x`, `jobs,pods`, `all`, `job x y`.
 
+use crate::any_kind::AnyKind;
 use crate::failure::UsageError;
+use bosun_client::{ApiError, Client};
+use bosun_core::kinds::custom_resource_definition::Definition;
 use bosun_proto::Kind;
 use bosun_proto::absent_kinds::AbsentKind;
+use std::sync::Arc;
 
 /// The objects that a command acts on.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Target {
+pub(crate) enum Target<K = Kind> {
     /// All objects of a kind that the other options select.
-    All(Kind),
+    All(K),
     /// One object.
-    Named(Kind, String),
+    Named(K, String),
 }
 
-impl Target {
+/// Finds the kinds that a word stands for.
+type Lookup<'a, K> = &'a dyn Fn(&str) -> Result<Vec<K>, UsageError>;
+
+impl<K> Target<K> {
     /// The kind asked for.
-    pub(crate) fn kind(&self) -> Kind {
+    pub(crate) fn kind(&self) -> &K {
         match self {
-            Self::All(kind) | Self::Named(kind, _) => *kind,
+            Self::All(kind) | Self::Named(kind, _) => kind,
         }
     }
 }
 
-/// The kinds a word stands for: one, several with commas, or the category `all`.
-pub(crate) fn kinds(word: &str) -> Result<Vec<Kind>, UsageError> {
+/// The kinds of a word such as `pods,jobs`. `lookup` finds those of each part.
+fn kinds<K>(word: &str, lookup: Lookup<'_, K>) -> Result<Vec<K>, UsageError> {
     let mut kinds = Vec::new();
     for part in word.split(',').filter(|part| !part.is_empty()) {
-        let category = Kind::in_category(part);
-        if category.is_empty() {
-            kinds.push(kind(part)?);
-        } else {
-            kinds.extend(category);
-        }
+        kinds.extend(lookup(part)?);
     }
     if kinds.is_empty() {
         Err(UsageError::new("the kind is missing; name one, for example pods"))
@@ -62,15 +64,57 @@ pub(crate) fn kind(word: &str) -> Result<Kind, UsageError> {
 
 /// Reads the words of a verb: `KIND/NAME ...`, `KIND NAME ...` or `KIND[,KIND]`.
 pub(crate) fn parse(words: &[String]) -> Result<Vec<Target>, UsageError> {
+    parse_with(words, &built_in)
+}
+
+/// Like [`parse`], with the custom kinds of the cluster. Asks for them only if a word is a category, or no kind of Kubernetes.
+pub(crate) async fn resolve(client: &Client, words: &[String]) -> anyhow::Result<Vec<Target<AnyKind>>> {
+    let is_known = |word: &str| Kind::parse_word(word).is_some() || AbsentKind::parse_word(word).is_some();
+    let known = parse_with(words, &|word: &str| Ok(vec![is_known(word)]))?;
+    let mut definitions = Vec::new();
+    if !known.iter().all(|target| *target.kind()) {
+        let found = match (client.custom_kinds("").await, parse(words)) {
+            (Err(error @ ApiError::Unreachable { .. }), Err(unknown)) => {
+                return Err(UsageError::new(format!(
+                    "{unknown}\nThe cluster may have more kinds, but did not answer: {error}"
+                ))
+                .into());
+            }
+            // An older server takes the call for one that only administrators may make.
+            (Err(error), _) if error.reason() == Some("Forbidden") => Vec::new(),
+            (found, _) => found?,
+        };
+        definitions.extend(
+            found
+                .into_iter()
+                .map(|found| Arc::new(Definition::new(Arc::new(found)))),
+        );
+    }
+    Ok(parse_with(words, &|word: &str| any(word, &definitions))?)
+}
+
+/// Whether a command about `all` goes on after this error. Roles that were written for an earlier release do not name the kinds
+/// that have joined the category since.
+pub(crate) fn is_left_out(words: &[String], kind: Kind, error: &ApiError) -> bool {
+    matches!(
+        kind,
+        Kind::HorizontalPodAutoscaler | Kind::ReplicationController | Kind::CustomObject
+    ) && words
+        .first()
+        .is_some_and(|word| word.split(',').any(|part| part == "all"))
+        && error.reason() == Some("Forbidden")
+}
+
+fn parse_with<K: Clone>(words: &[String], lookup: Lookup<'_, K>) -> Result<Vec<Target<K>>, UsageError> {
     let Some(first) = words.first() else {
         return Err(UsageError::new(
             "name what to act on: KIND, KIND NAME or KIND/NAME, for example job/x",
         ));
     };
     if words.iter().any(|word| word.contains('/')) {
-        return words.iter().map(|word| slashed(word)).collect();
+        return words.iter().map(|word| slashed(word, lookup)).collect();
     }
-    let kinds = kinds(first)?;
+    let kinds = kinds(first, lookup)?;
     let names = &words[1..];
     if names.is_empty() {
         return Ok(kinds.into_iter().map(Target::All).collect());
@@ -82,17 +126,24 @@ pub(crate) fn parse(words: &[String]) -> Result<Vec<Target>, UsageError> {
         let message = format!("a list of kinds has no spaces: write pods,jobs and not {word:?} alone");
         return Err(UsageError::new(message));
     }
-    let named = |kind: Kind| names.iter().map(move |name| Target::Named(kind, name.clone()));
+    let named = |kind: K| {
+        names
+            .iter()
+            .map(move |name| Target::Named(kind.clone(), name.clone()))
+    };
     Ok(kinds.into_iter().flat_map(named).collect())
 }
 
-/// Like [`parse`], for what need not be there. Objects of kinds that Bosun does not have are left out.
-pub(crate) fn parse_if_found(words: &[String]) -> Result<Vec<Target>, UsageError> {
+/// Like [`resolve`], for what need not be there. Objects of kinds that Bosun does not have are left out.
+pub(crate) async fn resolve_if_found(
+    client: &Client,
+    words: &[String],
+) -> anyhow::Result<Vec<Target<AnyKind>>> {
     let left = without_absent_kinds(words);
     if left.is_empty() && !words.is_empty() {
         Ok(Vec::new())
     } else {
-        parse(&left)
+        resolve(client, &left).await
     }
 }
 
@@ -114,15 +165,67 @@ fn without_absent_kinds(words: &[String]) -> Vec<String> {
     words
 }
 
-fn slashed(word: &str) -> Result<Target, UsageError> {
-    match word.split_once('/') {
-        Some((kind, name)) if !name.is_empty() && !name.contains('/') => {
-            Ok(Target::Named(self::kind(kind)?, name.to_owned()))
-        }
-        Some(_) | None => Err(UsageError::new(format!(
-            "{word:?} is not KIND/NAME; once one argument is written KIND/NAME, all must be"
-        ))),
+fn slashed<K: Clone>(word: &str, lookup: Lookup<'_, K>) -> Result<Target<K>, UsageError> {
+    if let Some((kind, name)) = word.split_once('/')
+        && !name.is_empty()
+        && !name.contains('/')
+        && let [kind] = &lookup(kind)?[..]
+    {
+        return Ok(Target::Named(kind.clone(), name.to_owned()));
     }
+    Err(UsageError::new(format!(
+        "{word:?} is not KIND/NAME; once one argument is written KIND/NAME, all must be"
+    )))
+}
+
+/// The built-in kind of a word, or those of a category such as `all`.
+fn built_in(word: &str) -> Result<Vec<Kind>, UsageError> {
+    let category = Kind::in_category(word);
+    if category.is_empty() {
+        Ok(vec![kind(word)?])
+    } else {
+        Ok(category)
+    }
+}
+
+/// The kinds of a word. A built-in kind comes before a custom one of the same name.
+fn any(word: &str, definitions: &[Arc<Definition>]) -> Result<Vec<AnyKind>, UsageError> {
+    if let Some(kind) = Kind::parse_word(word) {
+        return Ok(vec![AnyKind::BuiltIn(kind)]);
+    }
+    let mut kinds: Vec<AnyKind> = Kind::in_category(word)
+        .into_iter()
+        .map(AnyKind::BuiltIn)
+        .collect();
+    let named: Vec<AnyKind> = definitions
+        .iter()
+        .filter_map(|definition| AnyKind::named(definition, word))
+        .collect();
+    if kinds.is_empty() && !named.is_empty() {
+        if named.len() == 1 {
+            return Ok(named);
+        }
+        let names: Vec<String> = named
+            .iter()
+            .map(|kind| [kind.plural(), kind.group()].join("."))
+            .collect();
+        return Err(UsageError::new(format!(
+            "{word:?} names several kinds; write one of: {}",
+            names.join(", ")
+        )));
+    }
+    let in_category = definitions.iter().filter(|definition| {
+        definition
+            .names()
+            .categories
+            .iter()
+            .any(|category| category == word)
+    });
+    kinds.extend(in_category.filter_map(AnyKind::preferred));
+    if kinds.is_empty() {
+        kinds.push(AnyKind::BuiltIn(kind(word)?));
+    }
+    Ok(kinds)
 }
 
 #[cfg(test)]
@@ -163,12 +266,45 @@ mod tests {
     }
 
     #[test]
+    fn words_mean_custom_kinds() {
+        let definitions = [("a.dev", "Widget"), ("b.dev", "Widget"), ("a.dev", "Job")].map(|(group, kind)| {
+            let definition = serde_json::json!({"spec": {
+                "group": group,
+                "names": {"kind": kind, "plural": format!("{}s", kind.to_lowercase()), "categories": [&group[..1]]},
+                "versions": [{"name": "v1", "served": true}, {"name": "v2", "served": true}],
+            }});
+            Arc::new(Definition::new(Arc::new(serde_json::from_value(definition).unwrap())))
+        });
+        for (word, expected) in [
+            ("jobs", "x"),
+            ("jobs.a.dev", "Job.a.dev/v2/x"),
+            ("Widget.v1.b.dev", "Widget.b.dev/v1/x"),
+            ("a", "Widget.a.dev/v2/x Job.a.dev/v2/x"),
+            (
+                "widgets",
+                "\"widgets\" names several kinds; write one of: widgets.a.dev, widgets.b.dev",
+            ),
+            ("widgets.v3.a.dev", "there is no kind"),
+        ] {
+            let found = match any(word, &definitions) {
+                Ok(kinds) => kinds
+                    .iter()
+                    .map(|kind| kind.key("", "x").name.to_string())
+                    .collect::<Vec<_>>()
+                    .join(" "),
+                Err(error) => error.to_string(),
+            };
+            assert!(found.starts_with(expected), "{word}: {found}");
+        }
+    }
+
+    #[test]
     fn absent_kinds_are_left_out() {
         for (line, expected) in [
-            ("hpa x", ""),
-            ("hpa,pod x", "pod x"),
-            ("pod/x hpa/x job/y", "pod/x job/y"),
-            ("pod hpa", "pod hpa"),
+            ("csr x", ""),
+            ("csr,pod x", "pod x"),
+            ("pod/x csr/x job/y", "pod/x job/y"),
+            ("pod csr", "pod csr"),
         ] {
             let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
             assert_eq!(without_absent_kinds(&words).join(" "), expected, "{line}");
@@ -180,7 +316,7 @@ mod tests {
         let cases = [
             ("", "name what to act on"),
             ("jbos", "Did you mean \"jobs\"?"),
-            ("podtemplates", "put the template into a Deployment or a Job"),
+            ("csinodes", "use local volumes or NFS"),
             ("widgets", "The kinds are:"),
             ("pod/x y", "all must be"),
             ("pod/", "KIND/NAME"),

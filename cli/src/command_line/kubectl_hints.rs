@@ -255,8 +255,8 @@ mod tests {
             ("bosun restart deploy/x", "bosun rollout restart"),
             ("bosun pods", "bosun get pods"),
             (
-                "bosun create podtemplate x --image=y",
-                "no objects of the kind PodTemplate",
+                "bosun create componentstatus x --image=y",
+                "no objects of the kind ComponentStatus",
             ),
             ("bosun create deployment x --image=y", "kubectl create deployment"),
             (

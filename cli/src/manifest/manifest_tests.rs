@@ -137,12 +137,12 @@ fn kinds_that_do_not_exist() {
         ),
         ("apiVersion: batch/v1beta1\nkind: CronJob\n", "write \"batch/v1\""),
         (
-            "apiVersion: v1\nkind: PodTemplate\nmetadata: {name: web}\n",
-            "x.yaml:2: PodTemplate web not applied: kind: Bosun has no objects of the kind PodTemplate: put the template into a Deployment or a Job",
+            "apiVersion: v1\nkind: ComponentStatus\nmetadata: {name: web}\n",
+            "x.yaml:2: ComponentStatus web not applied: kind: Bosun has no objects of the kind ComponentStatus: leave it out, because it is about the servers of Kubernetes",
         ),
         (
-            "kind: PodTemplate\n",
-            "of the kind PodTemplate: put the template into a Deployment or a Job",
+            "kind: ComponentStatus\n",
+            "of the kind ComponentStatus: leave it out, because it is about the servers of Kubernetes",
         ),
         (
             "apiVersion: policy/v1beta1\nkind: PodSecurityPolicy\n",
@@ -187,7 +187,7 @@ fn what_is_no_object_at_all() {
 #[test]
 fn a_refused_document_does_not_keep_the_others_back() {
     let text = format!(
-        "{POD}---\napiVersion: v1\nkind: PodTemplate\nmetadata: {{name: s}}\n---\nkind: [\n---\napiVersion: v1\nkind: Namespace\nmetadata: {{name: n}}\n---\n{POD}x: 1\n"
+        "{POD}---\napiVersion: v1\nkind: ComponentStatus\nmetadata: {{name: s}}\n---\nkind: [\n---\napiVersion: v1\nkind: Namespace\nmetadata: {{name: n}}\n---\n{POD}x: 1\n"
     );
     let Manifests { objects, refused } = read_as(&text, DEFAULT, Purpose::Apply);
     assert_eq!(names_of(&objects), "pod/a@default namespace/n@");
@@ -196,7 +196,7 @@ fn a_refused_document_does_not_keep_the_others_back() {
     assert_eq!(lines.len(), 3, "{told}");
     assert_eq!(
         lines[0],
-        "x.yaml:7 (document 2): PodTemplate s not applied: kind: Bosun has no objects of the kind PodTemplate: put the template into a Deployment or a Job"
+        "x.yaml:7 (document 2): ComponentStatus s not applied: kind: Bosun has no objects of the kind ComponentStatus: leave it out, because it is about the servers of Kubernetes"
     );
     assert!(
         lines[1].contains("(document 3): not applied: not valid YAML"),
@@ -214,7 +214,10 @@ fn a_refused_document_may_be_work_unless_its_kind_says_otherwise() {
         ("apiVersion: batch/v1\nkind: Job\nmetadata: {nmae: a}\n", true),
         ("apiVersion: batch/v1\nkind: Jbo\nmetadata: {name: a}\n", true),
         ("kind: [\n", true),
-        ("apiVersion: v1\nkind: PodTemplate\nmetadata: {name: a}\n", false),
+        (
+            "apiVersion: v1\nkind: ComponentStatus\nmetadata: {name: a}\n",
+            false,
+        ),
         ("apiVersion: v1\nkind: ConfigMap\nmetadata: {nmae: a}\n", false),
     ] {
         let refused = read_as(text, DEFAULT, Purpose::Run).refused;
@@ -237,7 +240,7 @@ fn to_be_deleted_an_object_needs_no_more_than_its_name() {
 
 #[test]
 fn an_absent_kind_has_nothing_to_delete() {
-    let text = format!("apiVersion: v1\nkind: PodTemplate\nmetadata: {{name: s}}\n---\n{POD}");
+    let text = format!("apiVersion: v1\nkind: ComponentStatus\nmetadata: {{name: s}}\n---\n{POD}");
     let Manifests { objects, refused } = read_as(&text, DEFAULT, Purpose::DeleteIfFound);
     assert_eq!(
         (names_of(&objects), lines(&refused)),

@@ -17,6 +17,7 @@ pub(crate) use strict::ManifestObject;
 
 use crate::failure::UsageError;
 use anyhow::{Result, bail};
+use bosun_proto::Kind;
 use std::path::PathBuf;
 
 /// What a command reads manifests for.
@@ -89,11 +90,14 @@ pub(crate) fn load(
 }
 
 impl Manifests {
-    /// The same manifests if a command can go on with them.
+    /// The same manifests if a command can go on with them. Definitions come first, or last if they are deleted.
     ///
     /// # Errors
     /// No object remains: the reasons, or the text of `nothing_found` if no document was refused.
-    fn checked(self, purpose: Purpose, nothing_found: impl FnOnce() -> String) -> Result<Self> {
+    fn checked(mut self, purpose: Purpose, nothing_found: impl FnOnce() -> String) -> Result<Self> {
+        self.objects.sort_by_key(|manifest| {
+            (manifest.object.kind() == Kind::CustomResourceDefinition) == purpose.deletes()
+        });
         let may_be_empty = purpose == Purpose::DeleteIfFound && self.refused.is_empty();
         if !self.objects.is_empty() || may_be_empty {
             return Ok(self);

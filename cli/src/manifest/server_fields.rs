@@ -2,6 +2,7 @@
 //! wants, and some would keep the object from being created again.
 
 use bosun_proto::Object;
+use bosun_proto::custom::{is_custom_group, split_api_version};
 use serde_json::{Map, Value};
 
 /// What the server writes into the metadata of every object. `uid` and `resourceVersion` stay: they say which object, and which
@@ -23,19 +24,26 @@ const JOB_NAME: &[&str] = &["batch.kubernetes.io/job-name", "job-name"];
 pub(super) fn remove(object: &mut Value) {
     let kind = object.get("kind").and_then(Value::as_str).unwrap_or_default();
     let (is_job, is_node) = (kind == "Job", kind == "Node");
+    let is_custom = is_custom(object["apiVersion"].as_str());
     if let Some(fields) = object.as_object_mut()
         && !is_node
+        && !is_custom
     {
-        // A Node is created with its status, which says what it can hold.
+        // A Node is created with its status, which says what it can hold. Only the definition of a custom object says who writes its status.
         fields.remove("status");
     }
     if let Some(metadata) = fields_at(object, "/metadata") {
         metadata.retain(|field, _| !METADATA.contains(&field.as_str()));
     }
     let manual = object.pointer("/spec/manualSelector") == Some(&Value::Bool(true));
-    if is_job && !manual {
+    if is_job && !manual && !is_custom {
         remove_generated_selector(object);
     }
+}
+
+/// Whether a document with this `apiVersion` is a custom object. Only the cluster knows whether it has the kind.
+pub(super) fn is_custom(api_version: Option<&str>) -> bool {
+    is_custom_group(split_api_version(api_version.unwrap_or_default()).0)
 }
 
 /// A stored object as its author would write it.

@@ -2,9 +2,9 @@
 
 use super::terminal::{print_bytes, print_line};
 use super::yaml;
-use crate::json_path::Template;
-use crate::output::names::reference;
+use crate::output::names::reference_to;
 use anyhow::Result;
+use bosun_core::json_path::Template;
 use bosun_proto::Object;
 use serde_json::{Value, json};
 
@@ -51,7 +51,7 @@ impl Format {
     pub(crate) fn print(&self, objects: &[Object], single: bool) -> Result<()> {
         if let Self::Name = self {
             for object in objects {
-                print_line(&reference(object.kind(), &object.metadata().name))?;
+                print_line(&reference_to(object))?;
             }
             return Ok(());
         }

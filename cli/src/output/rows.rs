@@ -1,7 +1,9 @@
 //! Owns the rows of objects: which columns a call shows, around the cells that each kind in bosun-core gives.
 
 use super::table::Table;
-use crate::output::names::reference;
+use crate::any_kind::AnyKind;
+use crate::output::names::reference_to;
+use bosun_core::json_path;
 use bosun_core::kinds;
 use bosun_proto::core_v1::Event;
 use bosun_proto::{Kind, Object, Resource as _, Time};
@@ -22,39 +24,46 @@ pub(crate) struct Columns {
 impl Columns {
     /// A table with the headings of a kind.
     pub(crate) fn table(self, kind: Kind) -> Table {
-        let own = kinds::columns(kind)
-            .iter()
-            .filter(|column| self.wide || !column.wide);
+        self.table_of(&AnyKind::BuiltIn(kind))
+    }
+
+    /// The same for a kind that may be a custom one.
+    pub(crate) fn table_of(self, kind: &AnyKind) -> Table {
+        let own = headings(kind).into_iter().filter(|(_, wide)| self.wide || !wide);
         let namespace = self.shows_namespace(kind).then_some("Namespace");
         let labels = self.labels.then_some("Labels");
-        let name = Some("Name").filter(|_| kinds::name_first(kind));
+        let name = Some("Name").filter(|_| kinds::name_first(kind.row()));
         Table::new(
             namespace
                 .into_iter()
                 .chain(name)
-                .chain(own.map(|column| column.name))
+                .chain(own.map(|(name, _)| name))
                 .chain(labels),
         )
     }
 
     /// The row of an object.
     pub(crate) fn row(self, object: &Object, now: Time) -> Vec<String> {
-        let kind = object.kind();
+        self.row_of(&AnyKind::BuiltIn(object.kind()), object, now)
+    }
+
+    /// The same for an object that may be a custom one.
+    pub(crate) fn row_of(self, kind: &AnyKind, object: &Object, now: Time) -> Vec<String> {
         let metadata = object.metadata();
         let mut row = Vec::new();
         if self.shows_namespace(kind) {
             row.push(metadata.namespace.clone());
         }
-        if kinds::name_first(kind) {
+        if kinds::name_first(kind.row()) {
             row.push(if self.kinds {
-                reference(kind, &metadata.name)
+                reference_to(object)
             } else {
                 metadata.name.clone()
             });
         }
-        let own = kinds::columns(kind).iter().zip(kinds::cells(object, now));
+        let own = headings(kind).into_iter().zip(cells(kind, object, now));
         row.extend(
-            own.filter(|(column, _)| self.wide || !column.wide)
+            own.filter(|((_, wide), _)| self.wide || !wide)
                 .map(|(_, cell)| cell),
         );
         if self.labels {
@@ -72,9 +81,41 @@ impl Columns {
         row
     }
 
-    fn shows_namespace(self, kind: Kind) -> bool {
-        self.namespaces && kind.info().namespaced
+    fn shows_namespace(self, kind: &AnyKind) -> bool {
+        self.namespaces && kind.is_namespaced()
     }
+}
+
+/// The columns after the name, each with whether only `-o wide` shows it.
+fn headings(kind: &AnyKind) -> Vec<(&str, bool)> {
+    match kind.version() {
+        Some(version) => version
+            .columns()
+            .iter()
+            .map(|column| (column.name.as_str(), column.priority > 0))
+            .collect(),
+        None => kinds::columns(kind.row())
+            .iter()
+            .map(|column| (column.name, column.wide))
+            .collect(),
+    }
+}
+
+fn cells(kind: &AnyKind, object: &Object, now: Time) -> Vec<String> {
+    let Some(version) = kind.version() else {
+        return kinds::cells(object, now);
+    };
+    let cells = version.cells(&object.to_json(), now);
+    cells
+        .iter()
+        .map(|cell| {
+            if cell.is_null() {
+                "<none>".to_owned()
+            } else {
+                json_path::text(cell)
+            }
+        })
+        .collect()
 }
 
 /// When an event happened last.

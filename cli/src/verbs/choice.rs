@@ -32,15 +32,21 @@ impl Choice {
         purpose: &str,
     ) -> Result<Vec<Key>> {
         let mut keys = Vec::new();
-        for target in target::parse(words)? {
+        for target in target::resolve(client, words).await? {
             match target {
-                Target::Named(kind, name) => keys.push(Key::new(kind, context.namespace_of(kind), name)),
+                Target::Named(kind, name) => keys.push(kind.key(context.namespace(), &name)),
                 Target::All(kind) if self.selection.has_selector() || self.all => {
-                    let found = client.list(&context.query(kind, &self.selection)).await?;
-                    keys.extend(found.items.iter().map(Object::key));
+                    let found = client.list(&context.query(&kind, &self.selection)).await?;
+                    keys.extend(
+                        found
+                            .items
+                            .iter()
+                            .map(Object::metadata)
+                            .map(|found| kind.key(&found.namespace, &found.name)),
+                    );
                 }
                 Target::All(kind) => {
-                    let plural = kind.info().plural;
+                    let plural = kind.plural();
                     let message =
                         format!("name the {plural} to {purpose}, or choose them by -l LABELS, or say --all");
                     return Err(UsageError::new(message).into());

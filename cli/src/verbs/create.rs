@@ -3,7 +3,7 @@
 use crate::command_context::CommandContext;
 use crate::failure::{AlreadyReported, UsageError};
 use crate::manifest::{ManifestObject, Manifests, Purpose};
-use crate::output::names::reference;
+use crate::output::names::reference_to;
 use crate::output::terminal::print_line;
 use crate::target;
 use crate::verbs::command_pod::CommandPod;
@@ -161,7 +161,7 @@ async fn create_from(context: &CommandContext, manifest: &ManifestObject, dry_ru
 
 async fn create(context: &CommandContext, object: &Object, dry_run: DryRun) -> Result<()> {
     let written = context.client()?.create(object, dry_run.on()).await?;
-    let name = reference(written.object.kind(), &written.object.metadata().name);
+    let name = reference_to(&written.object);
     context.warn_all(&name, &written.warnings);
     Ok(print_line(&format!("{name} created{}", dry_run.suffix()))?)
 }

@@ -5,7 +5,7 @@ use crate::command_context::CommandContext;
 use crate::failure::{AlreadyReported, UsageError, render_api};
 use crate::manifest::{self, Purpose, RejectedDocument};
 use crate::options::Selection;
-use crate::output::names::{qualified, reference};
+use crate::output::names::{kind_and_name, reference};
 use crate::output::terminal::print_line;
 use crate::target::{self, Target};
 use anyhow::{Result, bail};
@@ -93,7 +93,7 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
         return Err(UsageError::new("--grace-period=0 needs --force; to stop pods quickly use --now").into());
     }
     let client = context.client()?;
-    let (what, refused) = what(context, &args)?;
+    let (what, refused) = what(context, &client, &args).await?;
     context.tell_refused(&refused);
     let done = match what {
         DeleteTarget::Named(keys) => delete_named(context, &client, &args, keys).await?,
@@ -152,10 +152,11 @@ async fn delete_named(
                     });
                 }
             }
-            Err(error) if error.is_not_found() && args.ignore_not_found => {}
-            Err(error) if error.is_not_found() => {
-                context.terminal.error(&render_api(&error));
-                done.failed = true;
+            Err(error) if error.is_not_found() || error.is_unknown_kind() => {
+                if !args.ignore_not_found {
+                    context.terminal.error(&render_api(&error));
+                    done.failed = true;
+                }
             }
             Err(error) => return Err(error.into()),
         }
@@ -175,6 +176,10 @@ async fn delete_chosen(
         loop {
             let part = match client.delete_part(query, &options, token.as_deref()).await {
                 Err(error) if error.is_unknown_kind() => break,
+                Err(error) if target::is_left_out(&args.words, query.kind, &error) => {
+                    context.terminal.warning(&render_api(&error));
+                    break;
+                }
                 part => part?,
             };
             context.warn_all(query.kind.info().plural, &part.warnings);
@@ -232,16 +237,21 @@ impl Args {
             reference(key.kind, &key.name)
         } else {
             let how = if self.force { "force deleted" } else { "deleted" };
-            format!("{} \"{}\" {how}", qualified(key.kind), key.name)
+            let (kind, name) = kind_and_name(key);
+            format!("{kind} \"{name}\" {how}")
         };
         Ok(print_line(&line)?)
     }
 }
 
 /// What the arguments name, and the documents of files that name nothing.
-fn what(context: &CommandContext, args: &Args) -> Result<(DeleteTarget, Vec<RejectedDocument>)> {
+async fn what(
+    context: &CommandContext,
+    client: &Client,
+    args: &Args,
+) -> Result<(DeleteTarget, Vec<RejectedDocument>)> {
     if args.files.is_empty() && args.kustomize.is_none() {
-        return Ok((what_words_name(context, args)?, Vec::new()));
+        return Ok((what_words_name(context, client, args).await?, Vec::new()));
     }
     let namespace = context.manifest_namespace();
     let purpose = if args.ignore_not_found {
@@ -257,22 +267,22 @@ fn what(context: &CommandContext, args: &Args) -> Result<(DeleteTarget, Vec<Reje
     Ok((DeleteTarget::Named(keys.collect()), manifests.refused))
 }
 
-fn what_words_name(context: &CommandContext, args: &Args) -> Result<DeleteTarget> {
+async fn what_words_name(context: &CommandContext, client: &Client, args: &Args) -> Result<DeleteTarget> {
     let (mut keys, mut queries) = (Vec::new(), Vec::new());
     let targets = if args.ignore_not_found {
-        target::parse_if_found(&args.words)?
+        target::resolve_if_found(client, &args.words).await?
     } else {
-        target::parse(&args.words)?
+        target::resolve(client, &args.words).await?
     };
     for target in targets {
         match target {
             Target::Named(..) if args.chooses() => {
                 return Err(UsageError::new("give either names, or -l or --all").into());
             }
-            Target::Named(kind, name) => keys.push(Key::new(kind, context.namespace_of(kind), &name)),
-            Target::All(kind) if args.chooses() => queries.push(context.query(kind, &args.selection)),
+            Target::Named(kind, name) => keys.push(kind.key(context.namespace(), &name)),
+            Target::All(kind) if args.chooses() => queries.push(context.query(&kind, &args.selection)),
             Target::All(kind) => {
-                let plural = kind.info().plural;
+                let plural = kind.plural();
                 let message =
                     format!("name the {plural} to delete, or choose them by -l LABELS, or say --all");
                 return Err(UsageError::new(message).into());
@@ -315,11 +325,14 @@ async fn wait(
 
 /// Waits until it is gone, or has made room for another of its name.
 pub(super) async fn gone(client: &Client, ending: &AwaitedDeletion) -> Result<()> {
-    let query = Query::new(ending.key.kind, &ending.key.namespace).named(&ending.key.name);
-    let mut follow = client.follow(query);
+    let mut follow = client.follow(Query::of(&ending.key));
     let mut caught_up = false;
     loop {
-        caught_up |= matches!(follow.next().await?, Step::CaughtUp);
+        caught_up |= match follow.next().await {
+            // A definition goes after its objects.
+            Err(error) if error.is_unknown_kind() => return Ok(()),
+            step => matches!(step?, Step::CaughtUp),
+        };
         let present = follow
             .known()
             .values()

@@ -64,7 +64,14 @@ async fn compare(client: &Client, manifest: &ManifestObject) -> Result<Vec<Strin
     let mut old = if applied.outcome == Outcome::Created {
         Value::Null
     } else {
-        authored(&client.get(&manifest.object.key()).await?)
+        authored(
+            &client
+                .get(&bosun_client::in_version(
+                    &manifest.object.key(),
+                    manifest.object.api_version(),
+                ))
+                .await?,
+        )
     };
     let mut new = authored(&applied.object);
     remove_last_applied(&mut old);

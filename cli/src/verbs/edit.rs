@@ -10,7 +10,7 @@ use crate::output::yaml;
 use crate::target::{self, Target};
 use crate::three_way_merge;
 use anyhow::{Context as _, Result, anyhow, bail};
-use bosun_client::Client;
+use bosun_client::{Client, in_version};
 use bosun_proto::{Key, Object};
 use clap::Args as ClapArgs;
 use serde_json::Value;
@@ -35,11 +35,11 @@ pub(crate) struct Args {
 /// Edits one object after the other.
 pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     let client = context.client()?;
-    for target in target::parse(&args.words)? {
+    for target in target::resolve(&client, &args.words).await? {
         let Target::Named(kind, name) = &target else {
             return Err(UsageError::new("name the object to edit, for example cronjob/nightly").into());
         };
-        let key = Key::new(*kind, context.namespace_of(*kind), name);
+        let key = kind.key(context.namespace(), name);
         Edit::begin(context, &client, key).await?.run().await?;
     }
     Ok(())
@@ -166,7 +166,10 @@ impl<'a> Edit<'a> {
             return Err(anyhow!("{refused}"));
         }
         match manifests.objects.pop() {
-            Some(manifest) if manifests.objects.is_empty() && manifest.object.key() == self.key => {
+            Some(manifest)
+                if manifests.objects.is_empty()
+                    && in_version(&manifest.object.key(), manifest.object.api_version()) == self.key =>
+            {
                 Ok(manifest)
             }
             Some(_) | None => {

@@ -4,6 +4,7 @@ use super::ownership::OWNER_STEPS_MAX;
 use crate::command_context::CommandContext;
 use crate::failure::UsageError;
 use crate::output::format::{self, Format};
+use crate::output::names::kind_and_name;
 use crate::output::rows::{Columns, last_seen};
 use crate::output::terminal::print_lines;
 use crate::signals::Stop;
@@ -53,14 +54,11 @@ pub(crate) struct Args {
 /// Shows the events.
 pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     let client = context.client()?;
-    let family = match subject(&args)? {
-        Some((kind, name)) => Some(Family::find(context, &client, kind, &name).await?),
+    let family = match subject(context, &client, &args).await? {
+        Some(key) => Some(Family::find(context, &client, key).await?),
         None => None,
     };
-    let everywhere = args.all_namespaces
-        || family
-            .as_ref()
-            .is_some_and(|family| !family.kind.info().namespaced);
+    let everywhere = args.all_namespaces || family.as_ref().is_some_and(|family| !family.key.is_namespaced());
     let query = Query::new(Kind::Event, if everywhere { "" } else { context.namespace() });
     let mut printer = Printer::new(&args);
     if args.watch {
@@ -76,14 +74,14 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
 }
 
 /// The object that the command line names.
-fn subject(args: &Args) -> Result<Option<(Kind, String)>, UsageError> {
+async fn subject(context: &CommandContext, client: &Client, args: &Args) -> Result<Option<Key>> {
     let words: Vec<String> = args.words.iter().chain(&args.about).cloned().collect();
     if words.is_empty() {
         return Ok(None);
     }
-    match target::parse(&words)?.as_slice() {
-        [Target::Named(kind, name)] => Ok(Some((*kind, name.clone()))),
-        _ => Err(UsageError::new("name one object, for example job/import")),
+    match target::resolve(client, &words).await?.as_slice() {
+        [Target::Named(kind, name)] => Ok(Some(kind.key(context.namespace(), name))),
+        _ => Err(UsageError::new("name one object, for example job/import").into()),
     }
 }
 
@@ -108,8 +106,7 @@ impl Args {
 /// An object and what it owns, directly or not.
 #[derive(Debug)]
 struct Family {
-    kind: Kind,
-    name: String,
+    key: Key,
     /// Empty if the object is gone.
     uid: String,
     /// By uid: the uid of the controlling owner; empty for objects without one.
@@ -117,17 +114,13 @@ struct Family {
 }
 
 impl Family {
-    async fn find(context: &CommandContext, client: &Client, kind: Kind, name: &str) -> Result<Self> {
+    async fn find(context: &CommandContext, client: &Client, key: Key) -> Result<Self> {
         let mut family = Self {
-            kind,
-            name: name.to_owned(),
+            key,
             uid: String::new(),
             owners: BTreeMap::new(),
         };
-        match client
-            .get(&Key::new(kind, context.namespace_of(kind), name))
-            .await
-        {
+        match client.get(&family.key).await {
             Ok(object) => family.uid.clone_from(&object.metadata().uid),
             // Its events may still be there.
             Err(error) if error.is_not_found() => return Ok(family),
@@ -167,7 +160,7 @@ impl Family {
     }
 
     fn includes(&self, about: &ObjectReference) -> bool {
-        if about.kind == self.kind.info().kind && about.name == self.name {
+        if about.kind == self.key.kind_name() && about.name == kind_and_name(&self.key).1 {
             return true;
         }
         let mut uid = &about.uid;
@@ -278,8 +271,7 @@ mod tests {
     fn what_an_object_owns_belongs_to_it() {
         let owners = [("job", "cron"), ("pod", "job"), ("other", "")];
         let family = Family {
-            kind: Kind::CronJob,
-            name: "nightly".to_owned(),
+            key: Key::new(Kind::CronJob, "default", "nightly"),
             uid: "cron".to_owned(),
             owners: owners
                 .map(|(uid, owner)| (uid.to_owned(), owner.to_owned()))

@@ -1,5 +1,7 @@
 //! Owns `bosun explain`: what the fields of objects mean, from the schema in this program.
 
+use super::explain_custom;
+use crate::command_context::CommandContext;
 use crate::failure::UsageError;
 use crate::output::table::Table;
 use crate::output::terminal::print_lines;
@@ -31,7 +33,16 @@ pub(crate) struct Args {
 }
 
 /// Prints the explanation.
-pub(crate) fn run(args: &Args) -> Result<()> {
+pub(crate) async fn run(context: &CommandContext, args: &Args) -> Result<()> {
+    if let Some(path) = &args.path
+        && path
+            .split('.')
+            .next()
+            .is_some_and(|word| !word.is_empty() && Kind::parse_word(word).is_none())
+        && let Some(lines) = explain_custom::explain(context, path, args.recursive).await?
+    {
+        return Ok(print_lines(lines)?);
+    }
     let lines = match &args.path {
         Some(path) => explain(path, args.recursive)?,
         None => kinds(),
@@ -145,7 +156,7 @@ fn type_of(field: &Field) -> String {
 }
 
 /// Wraps a text into lines that are indented by `indent` blanks.
-fn wrapped(text: &str, indent: usize) -> Vec<String> {
+pub(super) fn wrapped(text: &str, indent: usize) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for word in text.split_whitespace() {
         match lines.last_mut() {
@@ -190,7 +201,7 @@ mod tests {
         for (path, expected) in [
             ("job.spec.completion", "did you mean \"completions\"?"),
             ("job.metadata.name.x", "job.metadata.name has no field \"x\""),
-            ("podtemplates", "put the template into a Deployment or a Job"),
+            ("csinodes", "use local volumes or NFS"),
         ] {
             let told = explain(path, false).unwrap_err().to_string();
             assert!(told.contains(expected), "{told}");

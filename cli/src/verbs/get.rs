@@ -1,8 +1,8 @@
 //! Owns `bosun get`: objects as rows, whole, or by name; once, or again with each change.
 
+use crate::any_kind::AnyKind;
 use crate::command_context::CommandContext;
 use crate::failure::{AlreadyReported, UsageError, render_api};
-use crate::json_path::{Path, text};
 use crate::options::Selection;
 use crate::output::format::{self, Format};
 use crate::output::rows::{Columns, last_seen};
@@ -11,8 +11,9 @@ use crate::signals::Stop;
 use crate::target::{self, Target};
 use anyhow::Result;
 use bosun_client::{ApiError, Client, Query, Step};
+use bosun_core::json_path::{Path, text};
 use bosun_proto::core_v1::Event;
-use bosun_proto::{Key, Kind, Object, Resource as _};
+use bosun_proto::{Object, Resource as _};
 use clap::Args as ClapArgs;
 use serde_json::Value;
 use std::cmp::Ordering;
@@ -50,15 +51,15 @@ pub(crate) struct Args {
 
 /// Shows what was asked for.
 pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
+    let client = context.client()?;
     let targets = if args.ignore_not_found {
-        target::parse_if_found(&args.words)?
+        target::resolve_if_found(&client, &args.words).await?
     } else {
-        target::parse(&args.words)?
+        target::resolve(&client, &args.words).await?
     };
     if targets.is_empty() {
         return Ok(());
     }
-    let client = context.client()?;
     if args.watch {
         return watch(context, &client, &args, &targets).await;
     }
@@ -67,7 +68,10 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     for target in &targets {
         match fetch(context, &client, &args.selection, target).await {
             Ok(found) => objects.extend(found),
-            Err(error) if error.is_not_found() => {
+            Err(error) if target::is_left_out(&args.words, target.kind().row(), &error) => {
+                context.terminal.warning(&render_api(&error));
+            }
+            Err(error) if error.is_not_found() || error.is_unknown_kind() => {
                 missing += 1;
                 if !args.ignore_not_found {
                     context.terminal.error(&render_api(&error));
@@ -93,22 +97,23 @@ async fn fetch(
     context: &CommandContext,
     client: &Client,
     selection: &Selection,
-    target: &Target,
+    target: &Target<AnyKind>,
 ) -> Result<Vec<Object>, ApiError> {
     match target {
-        Target::All(kind) => match client.list(&context.query(*kind, selection)).await {
+        Target::All(kind) => match client.list(&context.query(kind, selection)).await {
             Err(error) if error.is_unknown_kind() => Ok(Vec::new()),
             found => Ok(found?.items),
         },
-        Target::Named(kind, name) => Ok(vec![
-            client
-                .get(&Key::new(*kind, context.namespace_of(*kind), name))
-                .await?,
-        ]),
+        Target::Named(kind, name) => Ok(vec![client.get(&kind.key(context.namespace(), name)).await?]),
     }
 }
 
-fn show(context: &CommandContext, args: &Args, targets: &[Target], objects: &[Object]) -> Result<()> {
+fn show(
+    context: &CommandContext,
+    args: &Args,
+    targets: &[Target<AnyKind>],
+    objects: &[Object],
+) -> Result<()> {
     let format = args.output.clone().unwrap_or_default();
     if !format.is_table() {
         let single = matches!(targets, [Target::Named(..)]);
@@ -121,14 +126,14 @@ fn show(context: &CommandContext, args: &Args, targets: &[Target], objects: &[Ob
         context.terminal.note(&nothing_found(context, args, targets));
         return Ok(());
     }
-    let mut kinds: Vec<Kind> = targets.iter().map(Target::kind).collect();
-    kinds.dedup();
+    let mut kinds: Vec<&AnyKind> = targets.iter().map(Target::kind).collect();
+    kinds.dedup_by(|one, other| (one.group(), one.plural()) == (other.group(), other.plural()));
     let columns = columns(args, &format, kinds.len() > 1);
     let mut first = true;
     for kind in kinds {
-        let mut table = columns.table(kind);
-        for object in objects.iter().filter(|object| object.kind() == kind) {
-            table.push(columns.row(object, context.now()));
+        let mut table = columns.table_of(kind);
+        for object in objects.iter().filter(|object| kind.includes(object)) {
+            table.push(columns.row_of(kind, object, context.now()));
         }
         if table.is_empty() {
             continue;
@@ -150,8 +155,8 @@ fn columns(args: &Args, format: &Format, several_kinds: bool) -> Columns {
     }
 }
 
-fn nothing_found(context: &CommandContext, args: &Args, targets: &[Target]) -> String {
-    let namespaced = targets.iter().any(|target| target.kind().info().namespaced);
+fn nothing_found(context: &CommandContext, args: &Args, targets: &[Target<AnyKind>]) -> String {
+    let namespaced = targets.iter().any(|target| target.kind().is_namespaced());
     let fitting = if args.selection.has_selector() {
         " that fit the selector"
     } else {
@@ -176,23 +181,27 @@ fn compare(path: &Path, one: &Object, other: &Object) -> Ordering {
     }
 }
 
-async fn watch(context: &CommandContext, client: &Client, args: &Args, targets: &[Target]) -> Result<()> {
-    let query = match targets {
-        [Target::All(kind)] => context.query(*kind, &args.selection),
-        [Target::Named(kind, name)] => Query::new(*kind, context.namespace_of(*kind)).named(name),
+async fn watch(
+    context: &CommandContext,
+    client: &Client,
+    args: &Args,
+    targets: &[Target<AnyKind>],
+) -> Result<()> {
+    let (kind, query) = match targets {
+        [Target::All(kind)] => (kind, context.query(kind, &args.selection)),
+        [Target::Named(kind, name)] => (kind, Query::of(&kind.key(context.namespace(), name))),
         _ => {
             return Err(
                 UsageError::new("--watch follows one kind or one object; leave out the others").into(),
             );
         }
     };
-    let kind = query.kind;
     let format = args.output.clone().unwrap_or_default();
     let columns = columns(args, &format, false);
     let mut follow = client.follow(query);
     let mut widths = Vec::new();
     let mut headings = !args.no_headers;
-    let mut present = columns.table(kind);
+    let mut present = columns.table_of(kind);
     let mut caught_up = false;
     let mut documents = false;
     let stop = Stop::listen();
@@ -209,12 +218,12 @@ async fn watch(context: &CommandContext, client: &Client, args: &Args, targets: 
                 }
                 format.print(&[change.object], true)?;
             }
-            Step::Change(change) => present.push(columns.row(&change.object, context.now())),
+            Step::Change(change) => present.push(columns.row_of(kind, &change.object, context.now())),
         }
         // Until the present state is complete its rows are laid out together.
         if caught_up && !present.is_empty() {
             print_lines(present.lines_with(&mut widths, std::mem::take(&mut headings)))?;
-            present = columns.table(kind);
+            present = columns.table_of(kind);
         }
     }
 }

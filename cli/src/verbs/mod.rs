@@ -31,6 +31,7 @@ pub(crate) mod edit;
 pub(crate) mod events;
 pub(crate) mod exec;
 pub(crate) mod explain;
+mod explain_custom;
 pub(crate) mod gateway;
 pub(crate) mod get;
 pub(crate) mod history;

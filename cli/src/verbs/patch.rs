@@ -12,7 +12,7 @@ use crate::verbs::shared_options::DryRun;
 use anyhow::{Context as _, Result, anyhow};
 use bosun_client::{Client, PatchKind, Written};
 use bosun_core::admission::{Patch, PatchType, patched};
-use bosun_proto::{Key, Object};
+use bosun_proto::{Key, Kind, Object};
 use clap::{Args as ClapArgs, ValueEnum};
 use serde_json::Value;
 use std::path::PathBuf;
@@ -58,12 +58,12 @@ enum Type {
 pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     let patch = read(context, &args)?;
     let client = context.client()?;
-    for target in target::parse(&args.words)? {
+    for target in target::resolve(&client, &args.words).await? {
         let Target::Named(kind, name) = &target else {
             return Err(UsageError::new("name the object to patch, for example job/import").into());
         };
-        let key = Key::new(*kind, context.namespace_of(*kind), name);
-        let name = reference(*kind, name);
+        let key = kind.key(context.namespace(), name);
+        let name = reference(key.kind, &key.name);
         let (object, note) = match send(&client, &key, &patch, &args).await? {
             Some(written) => {
                 context.warn_all(&name, &written.warnings);
@@ -105,6 +105,12 @@ fn read(context: &CommandContext, args: &Args) -> Result<Value> {
 async fn send(client: &Client, key: &Key, patch: &Value, args: &Args) -> Result<Option<Written>> {
     let dry_run = args.dry_run.on();
     let kind = match args.patch_type {
+        Type::Strategic if key.kind == Kind::CustomObject => {
+            return Err(UsageError::new(
+                "a custom object takes no strategic patch; add --type=merge or --type=json",
+            )
+            .into());
+        }
         Type::Strategic => {
             return change(client, key, dry_run, |current| strategic(current, patch)).await;
         }

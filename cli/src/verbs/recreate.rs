@@ -3,6 +3,7 @@
 use crate::manifest::ManifestObject;
 use anyhow::Result;
 use bosun_client::Client;
+use bosun_proto::custom::{is_custom_group, split_api_version};
 use bosun_proto::meta_v1::OwnerReference;
 use bosun_proto::{Key, Kind};
 
@@ -26,15 +27,18 @@ pub(super) async fn as_new(
     Ok((new, warnings))
 }
 
-/// Whether there is no such owner. Of kinds that Bosun lacks nobody can tell.
+/// Whether there is no such owner. Of kinds that the cluster lacks nobody can tell.
 async fn is_gone(client: &Client, namespace: &str, owner: &OwnerReference) -> Result<bool> {
-    let Some(kind) = Kind::from_api(&owner.api_version, &owner.kind) else {
-        return Ok(false);
+    let (group, _) = split_api_version(&owner.api_version);
+    let key = match Kind::from_api(&owner.api_version, &owner.kind) {
+        Some(kind) => Key::new(kind, namespace, &owner.name),
+        None if is_custom_group(group) => Key::custom(group, &owner.kind, namespace, &owner.name),
+        None => return Ok(false),
     };
-    let namespace = if kind.info().namespaced { namespace } else { "" };
-    match client.get(&Key::new(kind, namespace, &owner.name)).await {
+    match client.get(&key).await {
         Ok(found) => Ok(found.metadata().uid != owner.uid),
         Err(error) if error.is_not_found() => Ok(true),
+        Err(error) if error.is_unknown_kind() => Ok(false),
         Err(error) => Err(error.into()),
     }
 }

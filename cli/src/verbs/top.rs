@@ -1,5 +1,6 @@
 //! Owns `bosun top`: what nodes and pods take of processor and memory at the moment.
 
+use crate::any_kind::AnyKind;
 use crate::command_context::CommandContext;
 use crate::failure::UsageError;
 use crate::options::Selection;
@@ -108,7 +109,7 @@ async fn top_nodes(
     name: Option<&str>,
 ) -> Result<Table> {
     let nodes = client
-        .list_as::<Node>(context.query(Kind::Node, &args.selection))
+        .list_as::<Node>(context.query(&AnyKind::BuiltIn(Kind::Node), &args.selection))
         .await?;
     let mut measured = measurements(&client.document(&format!("{METRICS}/nodes")).await?, false);
     sort(&mut measured, args.sort_by);
@@ -152,7 +153,11 @@ async fn top_pods(
     };
     let mut measured = measurements(&client.document(&path).await?, args.containers);
     if args.selection.has_selector() {
-        let chosen = names_of_pods(client, context.query(Kind::Pod, &args.selection)).await?;
+        let chosen = names_of_pods(
+            client,
+            context.query(&AnyKind::BuiltIn(Kind::Pod), &args.selection),
+        )
+        .await?;
         measured.retain(|one| chosen.contains(&(one.namespace.clone(), one.name.clone())));
     }
     if let Some(name) = name {

@@ -3,14 +3,15 @@
 use super::choice::Choice;
 use crate::command_context::CommandContext;
 use crate::failure::AlreadyReported;
-use crate::json_path::{Path, text};
 use crate::output::job_progress;
 use crate::output::live_lines::LiveLines;
 use crate::output::names::reference;
 use crate::output::terminal::print_line;
 use anyhow::{Result, anyhow, bail};
 use bosun_client::{ApiError, ChangeKind, Client, Follow, Query, Step};
+use bosun_core::json_path::{Path, text};
 use bosun_core::kinds::pod::phase;
+use bosun_proto::custom::{is_custom_group, split_api_version};
 use bosun_proto::{Key, Kind, Object, Resource as _, Time};
 use clap::Args as ClapArgs;
 use serde_json::{Value, json};
@@ -128,14 +129,14 @@ fn minimum_deadline() -> tokio::time::Instant {
 /// Waits for one object; gives the word to say when the goal is met. Meanwhile, a terminal shows how far a Job is.
 async fn one(context: &CommandContext, client: &Client, key: &Key, args: &Args) -> Result<&'static str> {
     let goal = &args.goal;
-    let mut follow = client.follow(Query::new(key.kind, &key.namespace).named(&key.name));
+    let mut follow = client.follow(Query::of(key));
     let mut caught_up = false;
     let mut progress = LiveLines::new(context.terminal);
     loop {
         let step = next_step(context, &mut follow, key, &mut progress).await?;
         caught_up |= matches!(step, Step::CaughtUp);
         let deleted = matches!(&step, Step::Change(change) if change.kind == ChangeKind::Deleted);
-        let present = follow.known().get(key);
+        let present = follow.known().values().next();
         match (goal, present) {
             _ if !caught_up => continue,
             (Goal::Gone, None) => return Ok("deleted"),
@@ -249,7 +250,9 @@ fn condition(object: &Value, name: &str, status: &str) -> Verdict {
         let condition = find(end)?;
         (field(condition, "status") == "True").then_some((end, condition))
     });
-    match end.filter(|_| is_among(&OF_JOBS)) {
+    // A custom kind may have conditions of these names that are not final.
+    let is_custom = is_custom_group(split_api_version(object["apiVersion"].as_str().unwrap_or_default()).0);
+    match end.filter(|_| is_among(&OF_JOBS) && !is_custom) {
         Some((end, condition)) => Verdict::Never(format!(
             "it will never be {wanted}: it is {end} ({}: {})",
             field(condition, "reason"),

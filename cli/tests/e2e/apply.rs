@@ -13,7 +13,7 @@ fn config_map(name: &str, data: &Value) -> Value {
 #[test]
 fn a_refused_document_does_not_keep_the_others_back() {
     let cluster = Cluster::up();
-    let absent = json!({"apiVersion": "v1", "kind": "PodTemplate", "metadata": {"name": "web"}});
+    let absent = json!({"apiVersion": "v1", "kind": "ComponentStatus", "metadata": {"name": "web"}});
     let mut misspelt = config_map("misspelt", &json!({}));
     misspelt["dataa"] = json!({});
     let documents = [
@@ -37,8 +37,8 @@ fn a_refused_document_does_not_keep_the_others_back() {
         let told: Vec<&str> = answer.stderr.lines().collect();
         assert!(
             told[0].contains(&format!(
-                "all.yaml:3 (document 2): PodTemplate web not {participle}: kind: Bosun has no objects of the kind PodTemplate: \
-                 put the template into a Deployment or a Job"
+                "all.yaml:3 (document 2): ComponentStatus web not {participle}: kind: Bosun has no objects of the kind ComponentStatus: \
+                 leave it out, because it is about the servers of Kubernetes"
             )),
             "{answer:#?}"
         );

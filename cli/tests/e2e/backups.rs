@@ -36,6 +36,13 @@ fn a_cluster_whose_disk_is_lost_goes_on_with_its_backup() {
     late["spec"]["backoffLimit"] = json!(3);
     cluster.apply(late);
     cluster.wait_pod_of("late");
+    cluster.apply(crate::custom_objects::POOL);
+    let pool = |cluster: &Cluster| {
+        let mut pool = cluster.get("pool/a");
+        pool["metadata"]["resourceVersion"].take();
+        pool
+    };
+    let saved_pool = pool(&cluster);
 
     cluster
         .bosun(&format!("backup {backup}/no/folder --key {backup}.key"))
@@ -57,6 +64,7 @@ fn a_cluster_whose_disk_is_lost_goes_on_with_its_backup() {
     cluster.start_as(&restored, "listening on ");
     cluster.place.bosun("get pods --context there").succeeded();
     cluster.wait("node/n", "condition=Ready");
+    assert_eq!(pool(&cluster), saved_pool);
     // The backup does not know that it has ended, and the node does not know any more how.
     cluster.wait("job/late", "condition=Complete");
     assert_eq!(container_of_web(&cluster), before, "it went on running");

@@ -76,8 +76,8 @@ fn get_chooses_and_prints() {
         .refused(&["spec.color"]);
     cluster.bosun("get pods -l a=b=c").refused(&["a=b=c"]);
     cluster
-        .bosun("get podtemplates")
-        .refused(&["podtemplates", "The kinds are:"]);
+        .bosun("get componentstatuses")
+        .refused(&["componentstatuses", "The kinds are:"]);
 }
 
 #[test]

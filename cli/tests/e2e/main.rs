@@ -21,6 +21,7 @@ mod cp;
 mod cron_jobs;
 mod crontab;
 mod crowded_node;
+mod custom_objects;
 mod deployments;
 mod devices;
 mod durability;

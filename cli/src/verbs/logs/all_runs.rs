@@ -240,7 +240,15 @@ fn never_started(pod: &Pod, args: &Args) -> Vec<String> {
 fn last_runs(pod: &Pod) -> impl Iterator<Item = Run> {
     let has_begun = |container: &&ContainerStatus| {
         let state = container.state.clone().unwrap_or_default();
-        let has_ended = state.terminated.as_ref().is_some_and(kinds::pod::has_run);
+        let last = container
+            .last_state
+            .as_ref()
+            .and_then(|last| last.terminated.as_ref());
+        let has_ended = state
+            .terminated
+            .as_ref()
+            .or(last)
+            .is_some_and(kinds::pod::has_run);
         has_ended || state.running.is_some() || container.restart_count > 0
     };
     let begun = kinds::pod::container_statuses(pod).filter(has_begun);

@@ -98,6 +98,8 @@ enum What {
     KubernetesApi(kubernetes_api::Settings),
     /// Bosun beside Nomad and Kubernetes, where they are installed: idle memory, short tasks, binding of pods.
     Peers(peers::Settings),
+    /// Large definitions and many custom objects, beside kube-apiserver with etcd where they are installed: writes, lists, memory.
+    CustomResources(peers::custom::Settings),
     /// Services and the tunnel, on three nodes in network namespaces. Needs root, wireguard-go and wg.
     Network(network::Settings),
     /// The core alone, without disk, network and processes: its time per pod of a Job, for few and for many pods.
@@ -137,6 +139,7 @@ async fn main() -> anyhow::Result<()> {
         What::Writes(settings) => writes::measure(&settings).await,
         What::KubernetesApi(settings) => kubernetes_api::measure(&settings).await,
         What::Peers(settings) => peers::measure(&settings).await,
+        What::CustomResources(settings) => peers::custom::measure(settings).await,
         What::Network(settings) => network::measure(&settings),
         What::Core(settings) => core::measure(&settings),
         What::Shares(settings) => shares::measure(&settings),

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, ensure};
 use reqwest::{Client, RequestBuilder};
 use rustls::{ClientConfig, RootCertStore};
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 
 /// The shortest pause between two polls.
@@ -17,6 +18,7 @@ const PAUSE_DIVISOR: u32 = 50;
 const WAIT_MAX: Duration = Duration::from_mins(10);
 
 /// A client of one server.
+#[derive(Clone)]
 pub(super) struct Api {
     client: Client,
     url: String,
@@ -44,6 +46,11 @@ impl Api {
 
     /// Reads a document. Fails unless the status is 2xx.
     pub(super) async fn get(&self, path: &str) -> anyhow::Result<Value> {
+        self.get_as(path).await
+    }
+
+    /// Reads only the parts of a document that a type has, so that the client takes little CPU time from the server.
+    pub(super) async fn get_as<T: DeserializeOwned>(&self, path: &str) -> anyhow::Result<T> {
         let request = self.client.get(format!("{}{path}", self.url));
         self.send(request).await.with_context(|| format!("GET {path}"))
     }
@@ -54,7 +61,9 @@ impl Api {
         let request = request
             .header("content-type", "application/json")
             .body(body.to_string());
-        self.send(request).await.with_context(|| format!("POST {path}"))?;
+        self.send::<IgnoredAny>(request)
+            .await
+            .with_context(|| format!("POST {path}"))?;
         Ok(())
     }
 
@@ -79,7 +88,7 @@ impl Api {
         }
     }
 
-    async fn send(&self, mut request: RequestBuilder) -> anyhow::Result<Value> {
+    async fn send<T: DeserializeOwned>(&self, mut request: RequestBuilder) -> anyhow::Result<T> {
         if let Some(token) = &self.token {
             request = request.bearer_auth(token);
         }

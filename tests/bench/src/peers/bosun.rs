@@ -41,7 +41,7 @@ pub(super) async fn measure_binding(programs: &mut Programs, settings: &Settings
 }
 
 /// Starts a server and returns its address.
-fn start_server(programs: &mut Programs) -> anyhow::Result<String> {
+pub(super) fn start_server(programs: &mut Programs) -> anyhow::Result<String> {
     let address = free_addresses(1)?.remove(0);
     let arguments = [
         "server".to_owned(),

@@ -32,6 +32,21 @@ const SERVICE_ACCOUNT: &str = "/api/v1/namespaces/default/serviceaccounts/defaul
 
 /// Prints the idle memory, and the time to create and bind pods.
 pub(super) async fn measure(programs: &mut Programs, settings: &Settings) -> anyhow::Result<()> {
+    let (api, address, token) = start_api(programs).await?;
+    start_controllers(programs, &address, &token)?;
+    awaited("kube-controller-manager did not start", async || {
+        api.get(SERVICE_ACCOUNT).await
+    })
+    .await?;
+    print_idle_memory(programs).await?;
+    for number in 0..settings.nodes {
+        api.post(jobs::NODES, &ready_node(number)).await?;
+    }
+    jobs::print_binding_time(&api, settings).await
+}
+
+/// Starts etcd and the API server. Returns a client, and the address and token that it uses.
+pub(super) async fn start_api(programs: &mut Programs) -> anyhow::Result<(Api, String, String)> {
     let host = Host::system();
     let addresses = free_addresses(3)?;
     let (address, etcd, etcd_peer) = (&addresses[0], &addresses[1], &addresses[2]);
@@ -48,16 +63,7 @@ pub(super) async fn measure(programs: &mut Programs, settings: &Settings) -> any
         Ok(api)
     })
     .await?;
-    start_controllers(programs, address, &token)?;
-    awaited("kube-controller-manager did not start", async || {
-        api.get(SERVICE_ACCOUNT).await
-    })
-    .await?;
-    print_idle_memory(programs).await?;
-    for number in 0..settings.nodes {
-        api.post(jobs::NODES, &ready_node(number)).await?;
-    }
-    jobs::print_binding_time(&api, settings).await
+    Ok((api, address.clone(), token))
 }
 
 fn start_etcd(programs: &mut Programs, address: &str, peer_address: &str) -> anyhow::Result<()> {

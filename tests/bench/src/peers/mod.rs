@@ -4,6 +4,7 @@
 
 mod api;
 mod bosun;
+pub(crate) mod custom;
 mod jobs;
 mod kubernetes;
 mod nomad;

@@ -23,7 +23,7 @@ pub fn update_ephemeral_containers(
     now: Time,
 ) -> Result<Admitted, Refusal> {
     let stored = stored_for(snapshot, &asked)?;
-    let mut object = with_ephemeral_containers_of(&stored, &asked);
+    let mut object = with_ephemeral_containers_of(snapshot, &stored, &asked);
     if object.spec_equal(&stored) {
         return Ok(Admitted {
             writes: Vec::new(),
@@ -58,7 +58,7 @@ pub fn update_ephemeral_containers(
 }
 
 /// The stored object with the changes that a write to the subresource can make.
-pub(super) fn with_ephemeral_containers_of(stored: &Object, asked: &Object) -> Object {
+pub(super) fn with_ephemeral_containers_of(snapshot: &Snapshot, stored: &Object, asked: &Object) -> Object {
     let (Some(old), Some(new)) = (Pod::from_object(stored), Pod::from_object(asked)) else {
         return stored.clone();
     };
@@ -73,7 +73,7 @@ pub(super) fn with_ephemeral_containers_of(stored: &Object, asked: &Object) -> O
         .metadata_mut()
         .managed_fields
         .clone_from(&asked.metadata().managed_fields);
-    completed(stored, changed)
+    completed(snapshot, stored, changed)
 }
 
 /// Why a new container of this pod might never start. `kubectl debug` would wait for it without a word.

@@ -104,7 +104,7 @@ fn runs_of(container: &ContainerStatus) -> impl Iterator<Item = Run<'_>> {
     let present = container.state.as_ref();
     let present = present.and_then(|state| state.terminated.as_ref());
     let count = container.restart_count;
-    let ended = [(count.saturating_sub(1), last), (count, present)];
+    let ended = [(count.max(1) - 1, last), (count, present)];
     ended.into_iter().filter_map(move |(number, result)| {
         let result = result?;
         Some(Run {

@@ -229,7 +229,7 @@ impl Engine for Containerd {
             create_requests::container(owner, spec, &mounts, &sandbox, parent, &self.logs_root)?;
         devices::add(request.config.get_or_insert_default(), &spec.devices, &settings)?;
         if let Some(target) = &spec.target {
-            let handle = self.handle_of(owner, target).await?;
+            let handle = Box::pin(self.handle_of(owner, target)).await?;
             let handle =
                 handle.ok_or_else(|| EngineError::Refused("its target container has ended".to_owned()))?;
             create_requests::set_target(request.config.get_or_insert_default(), handle);
@@ -243,7 +243,7 @@ impl Engine for Containerd {
             Ok(created) => Ok(created.container_id),
             Err(EngineError::Refused(message)) => {
                 // An earlier request may have created it, whose response was lost.
-                self.handle_of(owner, id)
+                Box::pin(self.handle_of(owner, id))
                     .await?
                     .ok_or(EngineError::Refused(message))
             }

@@ -133,7 +133,7 @@ async fn a_sandbox_may_be_slow_and_its_control_groups_are_in_a_slice() {
         host_network: true,
         ..ContainerSpec::default()
     };
-    containerd.create("o", &spec, &[]).await.unwrap();
+    Box::pin(containerd.create("o", &spec, &[])).await.unwrap();
     let configs = fake.0.lock().unwrap();
     let parents = configs
         .iter()

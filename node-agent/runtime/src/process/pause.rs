@@ -90,7 +90,7 @@ impl Shared {
     pub(super) fn add_to_target(&self, spec: &ContainerSpec, process: ProcessMark) {
         if let Some(target) = &spec.target {
             self.runs.with_running(target, |running| {
-                running.container.add_command(&*self.host.disk, process)
+                running.container.add_command(&*self.host.disk, process);
             });
         }
     }

@@ -64,6 +64,10 @@ fn has_begun(pod: &Pod) -> bool {
     let has_run = |container: &ContainerStatus| {
         let state = container.state.as_ref();
         container.restart_count > 0
+            || container
+                .last_state
+                .as_ref()
+                .is_some_and(|last| last.terminated.is_some())
             || state.is_some_and(|state| state.running.is_some() || state.terminated.is_some())
     };
     pod::status(pod).phase == pod::phase::RUNNING || pod::container_statuses(pod).any(has_run)

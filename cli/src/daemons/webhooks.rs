@@ -36,7 +36,7 @@ const REVIEW_CLIENTS_MAX: usize = 64;
 /// `--allow-local-webhooks`.
 #[derive(Clone, Copy, Debug, ClapArgs)]
 pub(crate) struct WebhooksOption {
-    /// Let Notifications and pings of CronJobs also go to this machine itself and to link-local addresses. Everybody who may write them can
+    /// Let webhooks, Notifications and pings also go to this machine itself and to link-local addresses. Everybody who may write them can
     /// choose the address
     #[arg(long)]
     allow_local_webhooks: bool,

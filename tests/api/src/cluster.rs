@@ -47,6 +47,13 @@ impl Network for Named {
 
     async fn connect(&self, address: &str) -> io::Result<Connection> {
         let found = self.book.lock().expect("no panic").get(address).copied();
+        // The port of a pod.
+        let found = found.or_else(|| {
+            address
+                .parse::<SocketAddr>()
+                .ok()
+                .filter(|port| port.ip().is_loopback())
+        });
         let found = found.ok_or_else(|| io::Error::other(format!("{address} does not listen yet")))?;
         let connection = self.network.connect(&found.to_string()).await?;
         // As if it was another machine: servers never fall back to plain text there by themselves.
@@ -139,6 +146,14 @@ impl Cluster {
     /// Where the servers are, for those that have a [`Cluster::host`].
     pub(crate) fn addresses() -> Vec<String> {
         (1..=3).map(|number| format!("server-{number}:1")).collect()
+    }
+
+    /// A client of each server.
+    pub(crate) fn http_clients(&self) -> Vec<Http> {
+        self.members
+            .values()
+            .map(|member| Http(member.server.address()))
+            .collect()
     }
 
     /// A host that finds the servers.

@@ -46,3 +46,4 @@ mod tls;
 mod tokens;
 mod watches;
 mod web_page;
+mod webhooks;

@@ -21,6 +21,7 @@ impl Node {
         let shutdown = Shutdown::default();
         let config = bosun_node_agent::Config {
             insecure_plaintext: true,
+            address: Some(std::net::Ipv4Addr::LOCALHOST.into()),
             shutdown: shutdown.clone(),
             ..bosun_node_agent::Config::new("n1", Cluster::addresses(), directory.path())
         };

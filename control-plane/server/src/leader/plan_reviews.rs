@@ -1,6 +1,6 @@
 //! Which plans are under review, which wait for their turn, and which owners were refused a moment ago.
 //!
-//! A review runs in the driver's future, and is never spawned. It has to end with the term: the preconditions of a Job's plan do not
+//! A review only returns a plan, and the driver proposes it. So no plan outlives its term: the preconditions of a Job's plan would not
 //! notice that another leader has created the same number of pods.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -16,6 +16,8 @@ use bosun_host::Host;
 use bosun_proto::{Backoff, Time};
 use futures::future::BoxFuture;
 use serde_json::json;
+use tokio::task::JoinError;
+use tokio_util::task::AbortOnDropHandle;
 
 use super::review_plan::{Decision, to_review};
 use crate::reviews::Transport;
@@ -123,13 +125,22 @@ impl PlanReviews {
             limits,
         };
         let (item, transport, host) = (item.clone(), self.transport.clone(), self.host.clone());
-        Decided::InReview(Box::pin(async move {
+        // A task of its own, because the monitor of the nodes runs in the driver's task.
+        let task = AbortOnDropHandle::new(bosun_host::spawn(async move {
             let plan = decision.review(plan, &transport, &host).await;
             ReviewedPlan {
                 item,
                 lane: lane_key,
                 plan,
                 limits: decision.limits,
+            }
+        }));
+        Decided::InReview(Box::pin(async {
+            match task.await.map_err(JoinError::try_into_panic) {
+                Ok(reviewed) => reviewed,
+                Err(Ok(panic)) => std::panic::resume_unwind(panic),
+                // The runtime shuts down.
+                Err(Err(_)) => std::future::pending().await,
             }
         }))
     }

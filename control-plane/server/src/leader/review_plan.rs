@@ -118,7 +118,7 @@ impl Decision {
                 plan.writes[*position] = Write::Create(object);
             }
             begin.get_or_insert_with(Instant::now);
-            // Policies never wait, and the monitor of the nodes runs in the same task.
+            // A batch that no webhook matches has not waited.
             tokio::task::yield_now().await;
         }
         // The controller has counted the objects as they were before the webhooks.

@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 use serde_json::Value;
 
 use super::transport::{CallError, Transport};
+use crate::audit::AuditedRequest;
 use crate::shared_value::SharedValue;
 
 /// The most warnings of one review.
@@ -46,6 +47,7 @@ pub(crate) struct Review<'a> {
     converter: Option<&'a dyn Converter>,
     /// By position in `webhooks`. These are not called again, so that a plan waits once, and not for each of its pods.
     timeouts: Mutex<BTreeMap<usize, CallError>>,
+    audited: AuditedRequest,
     warnings: Mutex<Vec<String>>,
     skipped: Mutex<BTreeSet<&'a str>>,
 }
@@ -62,9 +64,16 @@ impl<'a> Review<'a> {
             webhooks: review::webhooks(snapshot),
             converter,
             timeouts: Mutex::default(),
+            audited: AuditedRequest::default(),
             warnings: Mutex::default(),
             skipped: Mutex::default(),
         }
+    }
+
+    /// Lets policies and webhooks annotate the line of a request in the audit log.
+    pub(crate) fn audited_in(mut self, audited: &AuditedRequest) -> Self {
+        self.audited = audited.clone();
+        self
     }
 
     /// What webhooks and policies want to tell the client.
@@ -143,15 +152,8 @@ impl<'a> Review<'a> {
     }
 
     /// Asks the policies and the validating webhooks. The first refusal counts.
-    pub(crate) async fn validate(&self, mut request: Request, on_failure: OnFailure) -> Result<(), Refusal> {
-        let mut conversions = Vec::new();
-        for version in review::policy_versions(self.snapshot, &request) {
-            if let Cow::Owned(converted) = self.in_version(&request, version).await? {
-                conversions.push(converted);
-            }
-        }
-        request.conversions = conversions;
-        self.warn(policies::evaluate(self.snapshot, &request)?);
+    pub(crate) async fn validate(&self, request: Request, on_failure: OnFailure) -> Result<(), Refusal> {
+        self.check_policies(&request).await?;
         let mut calls = Vec::new();
         for (position, webhook) in self.webhooks.iter().enumerate() {
             if !webhook.is_mutating() && request.version_for(self.snapshot, webhook).is_some() {
@@ -159,6 +161,27 @@ impl<'a> Review<'a> {
             }
         }
         try_join_all(calls).await.map(drop)
+    }
+
+    async fn check_policies(&self, request: &Request) -> Result<(), Refusal> {
+        let versions = review::policy_versions(self.snapshot, request);
+        if versions.is_empty() {
+            return Ok(());
+        }
+        let (snapshot, mut complete) = (self.snapshot.clone(), request.clone());
+        for version in versions {
+            if let Cow::Owned(converted) = self.in_version(request, version).await? {
+                complete.conversions.push(converted);
+            }
+        }
+        let findings = self
+            .transport
+            .evaluate(move || policies::evaluate(&snapshot, &complete))
+            .await;
+        let findings = findings.map_err(|error| internal_error(&error.to_string()))?;
+        self.warn(findings.warnings);
+        self.audited.annotate(findings.audit_annotations);
+        findings.refusal.map_or(Ok(()), Err)
     }
 
     fn validate_by<'r>(
@@ -201,6 +224,8 @@ impl<'a> Review<'a> {
             Err(why) => return Err(internal_error(&format!("failed calling webhook {name:?}: {why}"))),
         };
         self.warn(std::mem::take(&mut answer.warnings));
+        self.audited
+            .annotate(std::mem::take(&mut answer.audit_annotations));
         answer.refusal.take().map_or(Ok(Some((sent, answer))), Err)
     }
 

@@ -27,6 +27,9 @@ const SHORT_TIMEOUT: Duration = Duration::from_millis(250);
 /// With more addresses than this, the idle ones are forgotten.
 const ADDRESSES_MAX: usize = 1_024;
 
+/// The most threads that evaluate policies.
+const EVALUATIONS_MAX: usize = 8;
+
 /// Why a call has no answer.
 #[derive(Clone, Debug, thiserror::Error)]
 pub(crate) enum CallError {
@@ -43,6 +46,7 @@ pub(crate) struct Transport(SharedValue<Parts>);
 
 struct Parts {
     host: Host,
+    evaluations: Arc<Semaphore>,
     services: Services,
     urls: Option<Arc<dyn WebhookClient>>,
     /// By URL and `caBundle`.
@@ -67,6 +71,7 @@ impl Transport {
             host: host.clone(),
             services: Services::new(replica.clone(), pods),
             urls,
+            evaluations: Arc::new(Semaphore::new(EVALUATIONS_MAX)),
             addresses: Mutex::default(),
         }))
     }
@@ -74,6 +79,19 @@ impl Transport {
     /// The uid for a review.
     pub(super) fn new_uid(&self) -> String {
         self.0.host.entropy.uuid().to_string()
+    }
+
+    /// Evaluates policies on a worker thread. On a large object, they can take so long that heartbeats would wait behind them.
+    pub(super) async fn evaluate<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> std::io::Result<T> {
+        let permit = Arc::clone(&self.0.evaluations).acquire_owned().await;
+        let work = move || {
+            let _permit = permit;
+            work()
+        };
+        self.0.host.workers.run("policies", work).await
     }
 
     /// Posts JSON, and returns the body of a successful answer.

@@ -1,5 +1,7 @@
 //! Reads the answer of a webhook. The error texts begin as those of Kubernetes do, because programs match on them.
 
+use std::collections::BTreeMap;
+
 use bosun_proto::json::ReadJson;
 use bosun_proto::{Key, Kind, Object, request_size};
 use bytes::Bytes;
@@ -11,8 +13,8 @@ use crate::kinds;
 use crate::refusal::{Refusal, ReviewRefusal};
 
 /// Messages and warnings travel in headers, whose size clients limit.
-const MESSAGE_BYTES_MAX: usize = 2_048;
-const WARNING_BYTES_MAX: usize = 512;
+pub(crate) const MESSAGE_BYTES_MAX: usize = 2_048;
+pub(crate) const WARNING_BYTES_MAX: usize = 512;
 const WARNINGS_MAX: usize = 8;
 
 /// What a webhook has decided.
@@ -24,6 +26,8 @@ pub struct Answer {
     pub patch: Bytes,
     /// For the client.
     pub warnings: Vec<String>,
+    /// For the audit log, within the limits of warnings. Each key begins with the webhook's name.
+    pub audit_annotations: BTreeMap<String, String>,
 }
 
 impl Answer {
@@ -63,7 +67,19 @@ impl Answer {
             .into_iter()
             .flatten()
             .take(WARNINGS_MAX);
+        let annotations = response["auditAnnotations"].as_object().into_iter().flatten();
+        let annotations = annotations
+            .filter(|(key, _)| key.len() <= WARNING_BYTES_MAX)
+            .take(WARNINGS_MAX);
         Ok(Self {
+            audit_annotations: annotations
+                .map(|(key, value)| {
+                    (
+                        format!("{}/{key}", webhook.name),
+                        text(value, WARNING_BYTES_MAX).to_owned(),
+                    )
+                })
+                .collect(),
             refusal: (response["allowed"].as_bool() != Some(true))
                 .then(|| denial(webhook, &response["status"])),
             patch,
@@ -135,4 +151,57 @@ pub fn patched(webhook: &Webhook<'_>, mut document: Value, patch: &[u8]) -> Resu
     };
     kinds::fill_defaults(&mut object);
     Ok(object.to_json())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::test_manifests::objects_from_yaml;
+
+    #[test]
+    fn only_a_well_formed_consent_allows_a_request() {
+        let yaml = "{apiVersion: admissionregistration.k8s.io/v1, kind: ValidatingWebhookConfiguration, metadata: {name: c}, \
+                    webhooks: [{name: a.b.c, admissionReviewVersions: [v2, v1]}]}";
+        let configuration = objects_from_yaml(yaml).unwrap().remove(0);
+        let webhook = Webhook::all_of(&configuration)[0];
+        for (response, expected) in [
+            (
+                json!({"uid": "u", "allowed": true, "auditAnnotations": {"k": "v"}}),
+                r#"{"a.b.c/k": "v"}"#,
+            ),
+            (json!({"uid": "u", "allowed": "true"}), "400 admission webhook"),
+            (
+                json!({"uid": "u", "status": {"code": 200, "message": "€".repeat(999)}}),
+                "400 admission webhook",
+            ),
+            (
+                json!({"uid": "u", "status": {"code": 429, "details": 1}}),
+                "429 admission webhook",
+            ),
+            (json!({"uid": "other", "allowed": true}), "response.uid"),
+            (
+                json!({"uid": "u", "allowed": true, "patch": "W10="}),
+                "a validating webhook",
+            ),
+            (
+                json!({"uid": "u", "allowed": true, "patch": []}),
+                "response.patch",
+            ),
+            (json!([]), "the answer has no response"),
+        ] {
+            let review =
+                json!({"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "response": response});
+            let found = match Answer::read(&webhook, "u", review.to_string().as_bytes()) {
+                Ok(Answer {
+                    refusal: Some(refusal),
+                    ..
+                }) => format!("{} {refusal}", refusal.to_status().code),
+                Ok(answer) => format!("{:?}", answer.audit_annotations),
+                Err(why) => why,
+            };
+            assert!(found.starts_with(expected), "{response}: {found}");
+        }
+    }
 }

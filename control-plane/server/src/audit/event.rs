@@ -54,7 +54,7 @@ struct Event<'a> {
     response_status: Option<ResponseStatus<'a>>,
     request_received_timestamp: MicroTime,
     stage_timestamp: MicroTime,
-    annotations: &'a BTreeMap<&'static str, Cow<'static, str>>,
+    annotations: &'a BTreeMap<Cow<'static, str>, Cow<'static, str>>,
 }
 
 #[derive(Serialize)]
@@ -159,7 +159,7 @@ fn impersonated_user(decided: &Decided) -> Option<User<'_>> {
 
 /// The line that says how many others are missing.
 pub(super) fn lost_lines(count: u64, id: &str, now: WallTime) -> Vec<u8> {
-    let annotations = BTreeMap::from([(LOST, Cow::Owned(count.to_string()))]);
+    let annotations = BTreeMap::from([(LOST.into(), Cow::Owned(count.to_string()))]);
     let mut event = Event::new(&annotations, now, now);
     event.audit_id = id;
     event.user.username = LOG;
@@ -169,7 +169,7 @@ pub(super) fn lost_lines(count: u64, id: &str, now: WallTime) -> Vec<u8> {
 impl<'a> Event<'a> {
     /// An event without a request.
     fn new(
-        annotations: &'a BTreeMap<&'static str, Cow<'static, str>>,
+        annotations: &'a BTreeMap<Cow<'static, str>, Cow<'static, str>>,
         received: WallTime,
         now: WallTime,
     ) -> Self {

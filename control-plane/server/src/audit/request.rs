@@ -61,7 +61,7 @@ pub(super) struct AuditRecord {
     pub(super) created: String,
     /// The HTTP status of the answer; `None` if there was none.
     pub(super) code: Option<u16>,
-    pub(super) annotations: BTreeMap<&'static str, Cow<'static, str>>,
+    pub(super) annotations: BTreeMap<Cow<'static, str>, Cow<'static, str>>,
 }
 
 /// Who wants to do what.
@@ -124,10 +124,10 @@ impl AuditedRequest {
             Err(refusal) => ("forbid", String::new(), refusal),
         };
         let mut record = pending.lock();
-        record.annotations.insert(DECISION, decision.into());
-        record.annotations.insert(REASON, reason.into());
+        record.annotations.insert(DECISION.into(), decision.into());
+        record.annotations.insert(REASON.into(), reason.into());
         if let Some(uid) = record.client.local_user {
-            record.annotations.insert(LOCAL_USER, uid.to_string().into());
+            record.annotations.insert(LOCAL_USER.into(), uid.to_string().into());
         }
         record.decided = Some(Decided {
             request: OwnedRequest::from(request),
@@ -149,10 +149,20 @@ impl AuditedRequest {
             record.created.clone_from(&object.metadata().name);
         }
         if may_violate && let Some(violation) = audit_violation(snapshot, object) {
-            record.annotations.insert(VIOLATIONS, violation.into());
+            record.annotations.insert(VIOLATIONS.into(), violation.into());
         }
         if dry_run {
-            record.annotations.insert(DRY_RUN, "true".into());
+            record.annotations.insert(DRY_RUN.into(), "true".into());
+        }
+    }
+
+    /// Notes what admission policies say about the request.
+    pub(crate) fn annotate(&self, annotations: BTreeMap<String, String>) {
+        let Some(pending) = &self.0 else { return };
+        let mut record = pending.lock();
+        for (key, value) in annotations {
+            // A policy cannot replace what the server has noted.
+            record.annotations.entry(key.into()).or_insert(value.into());
         }
     }
 
@@ -163,7 +173,7 @@ impl AuditedRequest {
         if !words.is_empty() {
             let words: Vec<_> = words.iter().map(|word| String::from_utf8_lossy(word)).collect();
             let command = json!(words).to_string();
-            pending.lock().annotations.insert(COMMAND, command.into());
+            pending.lock().annotations.insert(COMMAND.into(), command.into());
         }
     }
 

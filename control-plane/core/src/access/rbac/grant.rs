@@ -38,6 +38,9 @@ pub fn check_grant(
             ("bind", role_key(&role, namespace))
         }
         Kind::User | Kind::Credential | Kind::Invitation => return check_identity(snapshot, subject, new),
+        Kind::ValidatingAdmissionPolicy | Kind::ValidatingAdmissionPolicyBinding => {
+            return super::policy_parameters::check_parameters(snapshot, subject, old, new);
+        }
         _ => return Ok(()),
     };
     let permission = AccessRequest {

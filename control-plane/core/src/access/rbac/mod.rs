@@ -9,6 +9,7 @@ mod denial;
 mod grant;
 mod held_roles;
 mod impersonation;
+mod policy_parameters;
 mod rule;
 
 use std::fmt;

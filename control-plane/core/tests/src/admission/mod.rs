@@ -12,5 +12,6 @@ mod missing_role_tests;
 mod node_join_tests;
 mod node_pressure_tests;
 mod pod_security_tests;
+mod policies_tests;
 mod priority_tests;
 mod runtime_class_tests;

@@ -111,6 +111,12 @@ pub(crate) struct Notes {
     pub(crate) started_by_key: Vec<(Duration, String)>,
     /// When the servers lost their disks, before the restore.
     pub(crate) restored: Option<Duration>,
+    /// The uids of the objects that the validating webhook has allowed.
+    pub(crate) approved: BTreeSet<String>,
+    /// The last acknowledged count of the custom object that counts.
+    pub(crate) counted: Option<u64>,
+    /// A custom object that was still there after its definition had been deleted and created again.
+    pub(crate) outlived_definition: Option<Key>,
     /// The servers kept writing after everything had converged.
     pub(crate) is_restless: bool,
     /// When all was over.

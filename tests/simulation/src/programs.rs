@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use bosun_control_plane::{Config, Keys, RestoreFrom, Server, StorageLimits};
+use bosun_control_plane::{Config, Keys, RestoreFrom, Server, StorageLimits, WebhookClient};
 use bosun_core::network::RangeSettings;
 use bosun_host::{Disk, OpenMode, PeerIdentity};
 use bosun_host_testing::SimulatedDisk;
@@ -56,7 +56,11 @@ fn server_number(disk: &SimulatedDisk) -> u64 {
 }
 
 /// A server, for as long as its machine lets it.
-pub(crate) async fn serve(machine: Machine, servers: Vec<String>) -> turmoil::Result {
+pub(crate) async fn serve(
+    machine: Machine,
+    servers: Vec<String>,
+    webhooks: Option<Arc<dyn WebhookClient>>,
+) -> turmoil::Result {
     let (disk, key) = (machine.disk.clone(), key_of(&machine.name));
     // As the operator does before the server first starts there.
     provide(&disk, KEYS, KEYRING);
@@ -87,6 +91,7 @@ pub(crate) async fn serve(machine: Machine, servers: Vec<String>) -> turmoil::Re
         nodes: node_times(),
         servers,
         restore,
+        webhooks,
         name: Some(machine.name.to_string()),
         advertise: Some(format!("{}:{PORT}", machine.name)),
         ..Config::new("/data", listen)

@@ -35,6 +35,8 @@ pub(crate) enum RarePath {
     /// A server has answered that a key has started its Job before.
     KnownKey,
     Restored,
+    HangingWebhook,
+    DeadWebhook,
 }
 
 impl RarePath {
@@ -57,10 +59,13 @@ impl RarePath {
             Self::RetriedRun,
             Self::KnownKey,
             Self::Restored,
+            Self::HangingWebhook,
+            Self::DeadWebhook,
         ];
         all.extend([1, 3, 5].map(Self::Servers));
         all.extend(FaultKind::ALL.map(Self::Fault));
-        all.extend(Feature::ALL.map(Self::Feature));
+        all.extend(Feature::BASIC.map(Self::Feature));
+        all.extend(Feature::EXTENSIONS.map(Self::Feature));
         all
     }
 

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bosun_control_plane::WebhookClient;
 use bosun_host::Disk;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::fmt::format::Writer;
@@ -18,6 +19,7 @@ use crate::rare_paths::RarePath;
 use crate::report::{Broken, Report};
 use crate::settings::{CLIENTS, CONVERGENCE_MAX, TICK, address, names};
 use crate::shape::{Feature, Shape};
+use crate::workload::webhooks::PlayedWebhooks;
 use crate::workload::{GUEST, Operator, WORD};
 use crate::world::{Trace, World, elapsed, epoch};
 use crate::{invariants, programs, workload};
@@ -192,9 +194,13 @@ fn populate(world: &World, plan: &Plan, evidence: &Arc<Evidence>) -> Sim<'static
         .tcp_capacity(65_536)
         .enable_random_order()
         .build();
+    let webhooks: Arc<dyn WebhookClient> = Arc::new(PlayedWebhooks::new(evidence, &world.trace));
     for name in shape.server_names() {
         let (machine, servers) = (world.machine(&name).clone(), shape.addresses());
-        sim.host(name, move || programs::serve(machine.clone(), servers.clone()));
+        let webhooks = shape.has(Feature::Webhooks).then(|| Arc::clone(&webhooks));
+        sim.host(name, move || {
+            programs::serve(machine.clone(), servers.clone(), webhooks.clone())
+        });
     }
     for (index, name) in shape.node_names().into_iter().enumerate() {
         let (machine, servers) = (world.machine(&name).clone(), shape.addresses());

@@ -16,6 +16,8 @@ use crate::settings::{CONVERGENCE_MAX, address, names};
 pub(crate) const PINNED_FAULTS_END: Duration = Duration::from_secs(9);
 /// A transfer over a narrow link takes seconds, so a run that shall judge one needs this long.
 const NARROW_FAULTS_END_MIN: Duration = Duration::from_secs(18);
+/// When agents first report what their containers use.
+const FIRST_MEASUREMENT: Duration = Duration::from_secs(15);
 
 /// A part of the product that a run uses. Clients use registers in each run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,10 +49,18 @@ pub(crate) enum Feature {
     Keys,
     /// All servers lose their disks, and the cluster goes on with a backup.
     Restore,
+    CustomResources,
+    /// Admission webhooks that are slow, deny, hang or die.
+    Webhooks,
+    Autoscalers,
 }
 
 impl Feature {
-    pub(crate) const ALL: [Self; 17] = [
+    /// These have dice of their own, and odds that suit their cost.
+    pub(crate) const EXTENSIONS: [Self; 3] = [Self::CustomResources, Self::Webhooks, Self::Autoscalers];
+
+    /// All others. Any change to this list gives each seed another shape.
+    pub(crate) const BASIC: [Self; 17] = [
         Self::Jobs,
         Self::Rollouts,
         Self::CronJobs,
@@ -137,6 +147,7 @@ impl Shape {
             }
         }
         shape.draw_faults(&dice);
+        shape.draw_extensions(&Dice::new(seed, "extensions"));
         if shape.has(Feature::CronJobs) && faults_end < Duration::from_mins(1) {
             // Only frequent answers show that the servers were able to fire.
             shape.client_pause_max = Duration::from_millis(120);
@@ -156,6 +167,22 @@ impl Shape {
             fault_interval: PINNED_FAULTS_END,
             features: features.iter().copied().collect(),
             client_pause_max: Duration::from_millis(120),
+        }
+    }
+
+    fn draw_extensions(&mut self, dice: &Dice) {
+        let rarities = [
+            if self.has(Feature::Restore) { 4 } else { 16 },
+            12,
+            // In a shorter run, an autoscaler would act only after the faults, and the run would wait for it.
+            if self.faults_end >= FIRST_MEASUREMENT {
+                3
+            } else {
+                150
+            },
+        ];
+        for (feature, rarity) in Feature::EXTENSIONS.into_iter().zip(rarities) {
+            self.features.extend(dice.one_in(rarity).then_some(feature));
         }
     }
 
@@ -226,7 +253,10 @@ fn draw_features(dice: &Dice) -> BTreeSet<Feature> {
         1..=5 => 4,
         _ => 12,
     };
-    let mut features: BTreeSet<_> = Feature::ALL.into_iter().filter(|_| dice.one_in(rarity)).collect();
+    let mut features: BTreeSet<_> = Feature::BASIC
+        .into_iter()
+        .filter(|_| dice.one_in(rarity))
+        .collect();
     // Most faults matter only to pods.
     features.insert(dice.one_of(&[Feature::Jobs, Feature::Rollouts, Feature::Teams, Feature::Keys]));
     for (feature, needed) in Feature::NEEDS {

@@ -10,7 +10,7 @@ use bosun_proto::{Kind, Resource};
 
 use crate::evidence::{Evidence, Notes};
 use crate::settings::{CRON_PERIOD, PIPELINE_NAMESPACE, RARE_CRON_JOB};
-use crate::workload::branches;
+use crate::workload::{branches, webhooks};
 use crate::world::epoch;
 
 /// The annotation of a Job with the time it was made for.
@@ -39,6 +39,10 @@ pub(super) fn check(evidence: &Evidence, notes: &Notes) -> Result<(), String> {
         let out_of_step = |time: &&i64| **time <= created || (**time - created) % period() != 0;
         if let Some(time) = fired.iter().find(out_of_step) {
             return Err(format!("{key}, made at {created} s, fired for {time} s"));
+        }
+        // A webhook may have refused the Job until the next due time.
+        if &*key.namespace == webhooks::NAMESPACE {
+            continue;
         }
         // While a wall clock is wrong, nobody can say what was due when.
         let end = notes.in_time_until.min(evidence.shape.faults_end);

@@ -7,6 +7,7 @@ mod claim_users;
 mod convergence;
 mod copies;
 mod counters;
+mod custom_objects;
 mod devices;
 mod encrypted;
 mod ended_access;
@@ -25,6 +26,8 @@ mod progress;
 mod quotas;
 mod replicas;
 mod rest;
+mod reviews;
+mod scaling;
 mod slow_leader;
 mod starvation;
 mod unknown_keys;
@@ -68,6 +71,8 @@ const ALL: &[(&str, Check)] = &[
     ("a wrong clock does nothing early", wrong_clock::check),
     ("slow servers elect a leader", slow_leader::check),
     ("no quota is exceeded", quotas::check),
+    ("nothing gets past its webhooks", reviews::check),
+    ("an autoscaler keeps to its policy", scaling::check),
     ("no address or port has two Services", allocations::check),
     ("a pod has one node", one_node::check),
     ("no gang is bound in part", gangs::check),
@@ -100,6 +105,7 @@ const ALL: &[(&str, Check)] = &[
     ("rest: when faults and work end, writes end", rest::check),
     ("a deleted volume leaves no data", volume_removal::check),
     ("what was acknowledged is there", acknowledged::check),
+    ("custom objects keep writes and rules", custom_objects::check),
     ("registers are linearizable", linearizable::check),
     ("Jobs count the ends of their pods", counters::check),
     (

@@ -33,7 +33,7 @@ const VALUE: &str = "value";
 const MARK: &str = "made-by";
 
 pub(super) fn object(value: Value) -> Object {
-    Object::from_json(value).expect("a manifest").0
+    Object::from_any_json(value).expect("a manifest").0
 }
 
 /// A ConfigMap with these metadata in the namespace `default`: one of the smallest objects there are.

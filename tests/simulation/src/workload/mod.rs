@@ -1,8 +1,10 @@
 //! What clients ask of the cluster while it fails under them.
 
+pub(crate) mod autoscaler;
 pub(crate) mod branches;
 mod claims;
 mod client;
+mod custom_resources;
 mod devices;
 mod guest;
 pub(crate) mod keys;
@@ -18,6 +20,7 @@ mod services;
 mod settled;
 mod tasks;
 pub(crate) mod teams;
+pub(crate) mod webhooks;
 
 use bosun_host::PeerIdentity;
 

@@ -8,6 +8,7 @@ use bosun_proto::{Kind, Object};
 use futures::future::try_join_all;
 use tokio::time::{sleep, timeout};
 
+use super::custom_resources::counters;
 use super::keys::repeat_keys;
 use super::operator::{Operator, all_vote};
 use super::restore::restore;
@@ -53,11 +54,11 @@ pub(crate) async fn observe(operator: &Operator) {
     let (shape, evidence) = (operator.shape(), &operator.evidence);
     for address in shape.addresses() {
         let client = client(operator, &address);
-        for kind in WATCHED {
+        for query in queries(operator, &WATCHED) {
             tokio::spawn(follow(
                 client.clone(),
                 address.clone(),
-                kind,
+                query,
                 Arc::clone(evidence),
             ));
         }
@@ -116,14 +117,24 @@ async fn comes_to_rest(operator: &Operator) -> bool {
     }
 }
 
+/// For all objects of these kinds, and for the run's custom objects.
+fn queries(operator: &Operator, kinds: &[Kind]) -> Vec<Query> {
+    let custom = operator.shape().has(Feature::CustomResources).then(counters);
+    kinds
+        .iter()
+        .map(|kind| Query::new(*kind, ""))
+        .chain(custom)
+        .collect()
+}
+
 fn client(operator: &Operator, address: &str) -> Client {
     let client = Client::new(&operator.host, &[address.to_owned()]).expect("an address");
     client.with_retry_timeout(RetryTimeout(operator.shape().healed() * 2))
 }
 
 /// Notes what one server tells of one kind.
-async fn follow(client: Client, address: String, kind: Kind, evidence: Arc<Evidence>) {
-    let mut follow = client.follow(Query::new(kind, ""));
+async fn follow(client: Client, address: String, query: Query, evidence: Arc<Evidence>) {
+    let mut follow = client.follow(query);
     loop {
         match follow.next().await {
             Ok(Step::Change(change)) if change.kind != ChangeKind::Deleted => {
@@ -187,14 +198,17 @@ async fn everything(operator: &Operator, address: &str) -> Result<Vec<Listed>, S
         return Err(format!("not all servers vote, says {address}"));
     }
     let mut all = Vec::new();
-    for kind in Kind::ALL {
-        let list = client.list(&Query::new(*kind, "")).await.map_err(silent)?;
-        all.push(Listed {
+    // Two at a time, because all machines take steps while a list is under way.
+    for pair in queries(operator, Kind::ALL).chunks(2) {
+        let lists = try_join_all(pair.iter().map(|query| client.list(query)))
+            .await
+            .map_err(silent)?;
+        all.extend(pair.iter().zip(lists).map(|(query, list)| Listed {
             server: address.to_owned(),
-            kind: *kind,
+            kind: query.kind,
             version: list.resource_version,
             objects: list.items,
-        });
+        }));
     }
     Ok(all)
 }

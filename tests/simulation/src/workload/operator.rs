@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bosun_client::{ApiError, Client, RetryTimeout};
+use bosun_client::{ApiError, Client, PatchKind, RetryTimeout};
 use bosun_host::Host;
 use bosun_proto::meta_v1::DeleteOptions;
 use bosun_proto::{Key, Object};
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
 use super::manifests::object;
@@ -87,6 +87,11 @@ impl Operator {
     pub(super) async fn create_namespace(&self, name: &str) {
         let namespace = json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}});
         self.create(&object(namespace)).await;
+    }
+
+    pub(super) async fn merge(&self, key: &Key, patch: &Value) {
+        let merge = |client: Client| async move { client.patch(key, PatchKind::Merge, patch, false).await };
+        self.until_done(merge).await;
     }
 
     pub(super) async fn delete(&self, key: &Key, options: &DeleteOptions) {

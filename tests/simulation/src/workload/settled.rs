@@ -10,8 +10,8 @@ use bosun_proto::batch_v1::Job;
 use bosun_proto::core_v1::{Node, NodeCondition, PersistentVolume, Pod, PodTemplateSpec};
 use bosun_proto::{Object, Resource};
 
-use super::branches;
 use super::manifests::{is_pod_of, release_of};
+use super::{autoscaler, branches, custom_resources};
 
 /// Why one object is not as it has to be.
 pub(super) fn unsettled(object: &Object) -> Option<String> {
@@ -24,7 +24,10 @@ pub(super) fn unsettled(object: &Object) -> Option<String> {
         Object::Job(job) => is_complete(job),
         Object::CronJob(cron_job) => triggers::of(cron_job).is_empty(),
         Object::ReplicaSet(set) => is_full(set),
-        Object::Deployment(deployment) => is_rolled_out(deployment),
+        Object::Deployment(deployment) => {
+            is_rolled_out(deployment) && autoscaler::replicas(object) != Some(1)
+        }
+        Object::ConfigMap(map) => map.metadata().name != custom_resources::DEPENDENT,
         Object::StatefulSet(set) => is_updated(set),
         Object::Node(node) => is_ready(node),
         Object::Pod(pod) => is_settled(pod),

@@ -15,7 +15,8 @@ use tokio::time::{sleep, timeout};
 
 use super::operator::{ANSWER_MAX, LOOK, Operator, all_vote};
 use super::{
-    GUEST, branches, claims, devices, keys, large_objects, manifests, pipeline, queue, quota, services, teams,
+    GUEST, autoscaler, branches, claims, custom_resources, devices, keys, large_objects, manifests, pipeline,
+    queue, quota, services, teams, webhooks,
 };
 use crate::faults::{Change, FaultKind, Jump, Plan};
 use crate::rare_paths::RarePath;
@@ -57,6 +58,9 @@ fn workload_of(feature: Feature, operator: &Operator) -> Option<LocalBoxFuture<'
         Feature::Devices => devices::compete_for_devices(operator).boxed_local(),
         Feature::LargeObjects => large_objects::write_large_objects(operator).boxed_local(),
         Feature::Keys => keys::run_with_keys(operator).boxed_local(),
+        Feature::CustomResources => custom_resources::use_custom_resources(operator).boxed_local(),
+        Feature::Webhooks => webhooks::run_reviewed_jobs(operator).boxed_local(),
+        Feature::Autoscalers => autoscaler::autoscale(operator).boxed_local(),
         Feature::Jobs
         | Feature::Rollouts
         | Feature::CronJobs

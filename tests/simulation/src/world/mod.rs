@@ -28,6 +28,9 @@ pub(crate) use machine::{Care, Machine};
 pub(crate) use trace::Trace;
 pub(crate) use volumes::{VolumeData, Volumes};
 
+/// What each running container uses.
+pub(crate) const MEMORY_BYTES: u64 = 4 << 20;
+
 /// The simulated time since the beginning, the same on all machines. Outside of a machine it stands still at zero.
 pub(crate) fn elapsed() -> Duration {
     turmoil::sim_elapsed().unwrap_or_default()

@@ -10,7 +10,7 @@ use bosun_host::Host;
 use bosun_runtime::{
     BuiltinImages, Cleanup, ContainerId, ContainerSpec, Ended, HostPathError, HostPathKind, Inventory,
     LEASE_EXPIRED, LogRequest, LogStream, Mount, MountSource, Preparation, PrepareError, Prepared, Recovery,
-    RunState, Runtime, RuntimeError, RuntimeEvent, StopSignal, StreamError,
+    RunState, Runtime, RuntimeError, RuntimeEvent, StopSignal, StreamError, Usage,
 };
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
@@ -18,9 +18,9 @@ use tokio::time::{Instant, sleep};
 
 use super::{Container, Containers, End, State};
 use crate::rare_paths::RarePath;
-use crate::world::elapsed;
 use crate::world::lives::Life;
 use crate::world::script::script;
+use crate::world::{MEMORY_BYTES, elapsed};
 
 /// How long a container takes to end when it is asked to.
 const CLEAN_UP: Duration = Duration::from_millis(60);
@@ -326,6 +326,20 @@ impl Runtime for PlayedRuntime {
             }
             Cleanup::UnusedImages => {}
         }
+    }
+
+    async fn usage(&self) -> Option<Vec<(ContainerId, Usage)>> {
+        let usage = Usage {
+            cpu: Duration::ZERO,
+            memory_bytes: MEMORY_BYTES,
+            threads: 1,
+        };
+        let state = self.containers.lock();
+        let running = state
+            .containers
+            .iter()
+            .filter(|(_, container)| container.end.is_none());
+        Some(running.map(|(id, _)| (id.clone(), usage)).collect())
     }
 
     async fn logs(&self, _: LogRequest) -> Result<LogStream, StreamError> {

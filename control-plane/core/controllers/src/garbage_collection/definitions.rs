@@ -9,7 +9,7 @@ use bosun_proto::{Key, Object, Resource, Time};
 
 use super::{ends, owners};
 
-/// The keys that a new or removed definition, or a removed custom object, concerns.
+/// The keys that a new or removed definition, or the removal of its last object, concerns.
 pub(super) fn touched_by(change: &Change, snapshot: &Snapshot) -> Vec<Key> {
     match (&change.old, &change.new) {
         // Until now, owners of this kind have counted as present.
@@ -24,7 +24,17 @@ pub(super) fn touched_by(change: &Change, snapshot: &Snapshot) -> Vec<Key> {
         (Some(Object::CustomObject(_)), None) => {
             let definition = snapshot.definition_of(&change.key).map(|found| found.object());
             let ending = definition.filter(|found| found.metadata().deletion_timestamp.is_some());
-            ending.map(|found| found.key()).into_iter().collect()
+            let is_last = || {
+                snapshot
+                    .custom_objects(change.key.group(), change.key.kind_name(), None)
+                    .next()
+                    .is_none()
+            };
+            ending
+                .filter(|_| is_last())
+                .map(|found| found.key())
+                .into_iter()
+                .collect()
         }
         _ => Vec::new(),
     }

@@ -11,9 +11,6 @@ use libfuzzer_sys::fuzz_target;
 mod manifest;
 #[path = "../../../cli/src/spelling.rs"]
 mod spelling;
-#[allow(dead_code, reason = "the command line uses more of it")]
-#[path = "../../../cli/src/target.rs"]
-mod target;
 
 #[allow(dead_code, reason = "the command line uses more of it")]
 #[path = "../../../cli/src/output"]

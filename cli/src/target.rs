@@ -73,7 +73,10 @@ pub(crate) async fn resolve(client: &Client, words: &[String]) -> anyhow::Result
     let known = parse_with(words, &|word: &str| Ok(vec![is_known(word)]))?;
     let mut definitions = Vec::new();
     if !known.iter().all(|target| *target.kind()) {
-        let found = match (client.custom_kinds("").await, parse(words)) {
+        let found = match (
+            client.custom_kinds("").await,
+            parse_with(words, &|word: &str| any(word, &[])),
+        ) {
             (Err(error @ ApiError::Unreachable { .. }), Err(unknown)) => {
                 return Err(UsageError::new(format!(
                     "{unknown}\nThe cluster may have more kinds, but did not answer: {error}"
@@ -182,7 +185,8 @@ fn slashed<K: Clone>(word: &str, lookup: Lookup<'_, K>) -> Result<Target<K>, Usa
 fn built_in(word: &str) -> Result<Vec<Kind>, UsageError> {
     let category = Kind::in_category(word);
     if category.is_empty() {
-        Ok(vec![kind(word)?])
+        let explained = |error| UsageError::new(format!("{error}. This command takes no custom kinds"));
+        Ok(vec![kind(word).map_err(explained)?])
     } else {
         Ok(category)
     }

@@ -50,12 +50,14 @@ async fn calls_name_a_kind_and_may_name_its_version() {
     assert!(unserved.expect_err("no such version").is_unknown_kind());
     let unnamed = soon(client.list(&Query::new(Kind::CustomObject, ""))).await;
     assert_eq!(unnamed.expect_err("no kind").reason(), Some("BadRequest"));
-    let mut malformed = object(manifest("Widget", "b"));
-    CustomObject::from_object_mut(&mut malformed)
-        .expect("a custom object")
-        .content = "{".into();
-    let refused = soon(client.create(&malformed, false)).await;
-    assert_eq!(refused.expect_err("no JSON").reason(), Some("BadRequest"));
+    for content in ["{", r#"{"unknown": 1}"#] {
+        let mut malformed = object(manifest("Widget", "b"));
+        CustomObject::from_object_mut(&mut malformed)
+            .expect("a custom object")
+            .content = content.into();
+        let refused = soon(client.create(&malformed, false)).await;
+        assert_eq!(refused.expect_err(content).reason(), Some("BadRequest"));
+    }
 
     let all = Query::custom("example.com/v2", "Widget", "");
     let deleted = soon(client.delete_part(&all, &DeleteOptions::default(), None)).await;

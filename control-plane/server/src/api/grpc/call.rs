@@ -1,9 +1,10 @@
 //! Finds out which objects a call of the Objects service means, and authorizes it.
 
 use bosun_core::access::rbac::{AccessRequest, AccessTarget, AccessedObject};
-use bosun_core::admission::custom::undefined;
+use bosun_core::admission::custom::{undefined, unknown_fields};
 use bosun_core::admission::{request_key, without_stray_namespace};
 use bosun_core::refusal::Refusal;
+use bosun_core::unknown_fields::UnknownFields;
 use bosun_proto::custom_v1::CustomObject;
 use bosun_proto::selector::FieldSelector;
 use bosun_proto::{Key, Kind, Object, Resource, api};
@@ -82,6 +83,11 @@ impl<'a> Call<'a> {
         let (operations, placed) = self.custom(custom, or_default(&key.namespace), name).await?;
         sent.check()
             .map_err(|error| Refusal::BadField("object", error.to_string()))?;
+        // As in a patch. Pruning would hide a misspelt field.
+        let unknown = unknown_fields(&operations.replica().snapshot(), &object);
+        UnknownFields::Refuse
+            .warnings_or_error(&unknown)
+            .map_err(Refusal::BadRequest)?;
         let mut object = object;
         object.metadata_mut().namespace = placed.namespace.to_string();
         Ok((operations, object))

@@ -4,15 +4,15 @@
 
 use std::time::Duration;
 
-use bosun_core::kinds::custom_resource_definition::{Definition, Version};
+use bosun_core::kinds::custom_resource_definition::{Definition, Version, client_config};
 use bosun_core::refusal::{Refusal, ReviewRefusal};
-use bosun_proto::admissionregistration_v1::{ServiceReference, WebhookClientConfig};
 use bosun_proto::apiextensions_v1::WebhookConversion;
 use bosun_proto::custom_v1::CustomObject;
 use bosun_proto::{Object, Resource};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use prost::Message;
+use serde_json::Value;
 
 use super::{CustomVersion, conversion_review};
 use crate::api::operations::Operations;
@@ -133,28 +133,13 @@ fn webhook_of(definition: &Definition) -> Option<&WebhookConversion> {
         .filter(|_| conversion.strategy == "Webhook")
 }
 
-/// The address in the message of admission webhooks.
-fn client_config(webhook: &WebhookConversion) -> WebhookClientConfig {
-    let config = webhook.client_config.clone().unwrap_or_default();
-    WebhookClientConfig {
-        url: config.url,
-        ca_bundle: config.ca_bundle,
-        service: config.service.map(|service| ServiceReference {
-            namespace: service.namespace,
-            name: service.name,
-            path: service.path,
-            port: service.port,
-        }),
-    }
-}
-
 /// An object as today's schema of its own version has it.
 fn defaulted(definition: &Definition, object: &CustomObject) -> Result<CustomObject, String> {
     // Somebody may have removed the version from `status.storedVersions` too early. The object stays readable.
     let Some(version) = definition.version(&object.api_version) else {
         return Ok(object.clone());
     };
-    let mut document = object.to_json();
+    let mut document = without_metadata(object);
     version.prune(&mut document);
     version.fill_defaults(&mut document);
     conversion_review::with_content(object.clone(), document)
@@ -162,7 +147,7 @@ fn defaulted(definition: &Definition, object: &CustomObject) -> Result<CustomObj
 
 /// An object with this version, and only with the fields that its schema has.
 fn pruned(version: Version<'_>, object: &CustomObject) -> Result<CustomObject, String> {
-    let mut document = object.to_json();
+    let mut document = without_metadata(object);
     version.prune(&mut document);
     let converted = CustomObject {
         api_version: version.api_version(),
@@ -171,6 +156,18 @@ fn pruned(version: Version<'_>, object: &CustomObject) -> Result<CustomObject, S
         ..object.clone()
     };
     conversion_review::with_content(converted, document)
+}
+
+/// The part of the manifest that schemas change. The metadata is often the larger part.
+fn without_metadata(object: &CustomObject) -> Value {
+    let bare = CustomObject {
+        api_version: object.api_version.clone(),
+        kind: object.kind.clone(),
+        content: object.content.clone(),
+        status: object.status.clone(),
+        ..CustomObject::default()
+    };
+    bare.to_json()
 }
 
 fn failed(wanted: &CustomVersion, why: &str) -> Refusal {

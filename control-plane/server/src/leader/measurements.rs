@@ -8,6 +8,7 @@ use bosun_proto::{Kind, Time};
 use tokio::time::Instant;
 
 use crate::nodes::heartbeats::Sessions;
+use crate::shared_value::SharedValue;
 
 /// For this long, all decisions see the same measurements. Each write of a status causes another decision, and with many nodes, there
 /// would always be a newer measurement to write.
@@ -25,7 +26,12 @@ impl RecentMeasurements {
     }
 
     /// The snapshot with the measurements. `now` and `wall` are the present on the two clocks.
-    pub(super) fn attach(&mut self, snapshot: Snapshot, now: Instant, wall: Time) -> Snapshot {
+    pub(super) fn attach(
+        &mut self,
+        snapshot: SharedValue<Snapshot>,
+        now: Instant,
+        wall: Time,
+    ) -> SharedValue<Snapshot> {
         self.copy.take_if(|(copied, _)| *copied + REUSE <= now);
         if snapshot.count(Kind::HorizontalPodAutoscaler) == 0 {
             return snapshot;
@@ -33,6 +39,6 @@ impl RecentMeasurements {
         let (_, measurements) = self
             .copy
             .get_or_insert_with(|| (now, Arc::new(self.sessions.measurements(now, wall))));
-        snapshot.with_measurements(Arc::clone(measurements))
+        SharedValue::new(Snapshot::clone(&snapshot).with_measurements(Arc::clone(measurements)))
     }
 }

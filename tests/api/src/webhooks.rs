@@ -303,7 +303,7 @@ async fn the_changed_objects_of_controllers_are_admitted_again() {
             "ReplicaSet",
             "invalid",
             add("/spec/dnsPolicy", json!("x")),
-            "spec.dnsPolicy",
+            r#"invalid-\" is invalid: spec.dnsPolicy"#,
             0,
         ),
         (

@@ -170,12 +170,10 @@ impl Decision {
             let reviewed = review
                 .created(object.clone(), &user, false, on_failure, self.now)
                 .await;
-            let metadata = object.metadata();
-            reviewed.map_err(|refusal| match metadata.generate_name.as_str() {
-                "" => refusal.to_string(),
-                // Each attempt has another name. Without it, conditions and Events stay the same.
-                start => refusal.to_string().replace(&metadata.name, start),
-            })
+            // The next attempt may have another suffix. Without it, the reason still holds, and conditions and Events stay the same.
+            let name = &object.metadata().name;
+            let start = name.trim_end_matches(char::is_alphanumeric);
+            reviewed.map_err(|refusal| refusal.to_string().replace(name, start))
         })
     }
 

@@ -16,6 +16,7 @@ use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
+use tokio::sync::Notify;
 
 use crate::cluster::Cluster;
 use crate::http::{Http, Lines};
@@ -47,6 +48,8 @@ fn answer(url: &str, body: &[u8]) -> Vec<u8> {
         "first" => {
             json!({"allowed": text("/object/metadata/annotations/batch.kubernetes.io~1job-completion-index") == "0"})
         }
+        "gate" => json!({"allowed": true}),
+        "pad" => patch(&json!([add("/metadata/annotations/pad", "x".repeat(128 << 10).into())]).to_string()),
         "huge" => json!({"allowed": true, "warnings": ["x".repeat(3 << 20)]}),
         "converted" => json!({"result": {"status": "Failed", "message": "the pod was reached"}}),
         letter => {
@@ -61,6 +64,10 @@ fn answer(url: &str, body: &[u8]) -> Vec<u8> {
     review.to_string().into_bytes()
 }
 
+/// The webhook `gate` reports each call, and answers when it is told to.
+static GATE_CALLED: Notify = Notify::const_new();
+static GATE_OPENED: Notify = Notify::const_new();
+
 #[derive(Debug)]
 struct Webhooks;
 
@@ -73,7 +80,13 @@ impl WebhookClient for Webhooks {
         if call.url.contains("/hang") {
             return Box::pin(pending());
         }
-        Box::pin(ready(Ok(answer(&call.url, &call.body))))
+        Box::pin(async move {
+            if call.url.contains("/gate") {
+                GATE_CALLED.notify_one();
+                GATE_OPENED.notified().await;
+            }
+            Ok(answer(&call.url, &call.body))
+        })
     }
 }
 
@@ -412,10 +425,70 @@ async fn a_webhook_that_hangs_delays_only_what_it_reviews() {
         ))
         .await;
     until(http, "CORE/pods", &[r#""hostname":"x""#]).await;
+    // A Job that waits for its turn can still end.
+    server.create(job("last")).await;
+    check(http, &format!("MERGE BATCH/jobs/last {STOP} => 200")).await;
+    until(http, "BATCH/jobs", &["Stopped"]).await;
     assert_eq!(
         count(http, "CORE/events?fieldSelector=reason%3DFailedCreate").await,
         0
     );
+    server.stop().await;
+}
+
+const STOP: &str = r#"{"metadata": {"annotations": {"bosun.dev/stop": "true"}}}"#;
+
+#[tokio::test]
+async fn a_job_that_is_changed_during_its_review_gets_no_pod() {
+    let (server, http) = start().await;
+    let of_jobs = json!({"matchExpressions": [{"key": "job-name", "operator": "Exists"}]});
+    configure(
+        http,
+        "validating",
+        "gate",
+        "pods",
+        json!({"objectSelector": of_jobs}),
+    )
+    .await;
+    let mut pods = Lines::watch(http, &expanded("CORE/pods?watch=1"), "application/json").await;
+    for (name, change, end) in [
+        ("a", STOP, "Stopped"),
+        ("b", r#"{"spec": {"suspend": true}}"#, "JobSuspended"),
+    ] {
+        // Only the first plan of a Job depends on its version.
+        let mut idle = job(name);
+        idle["spec"]["parallelism"] = 0.into();
+        server.create(idle).await;
+        until(http, "BATCH/jobs", &[r#""parallelism":0"#, "startTime"]).await;
+        check(
+            http,
+            &format!(r#"MERGE BATCH/jobs/{name} {{"spec": {{"parallelism": 1}}}} => 200"#),
+        )
+        .await;
+        soon(GATE_CALLED.notified()).await;
+        check(http, &format!("MERGE BATCH/jobs/{name} {change} => 200")).await;
+        GATE_OPENED.notify_one();
+        until(http, "BATCH/jobs", &[end]).await;
+    }
+    server.create(idle_pod("only")).await;
+    assert_eq!(pods.told().await.1, "only");
+    server.stop().await;
+}
+
+/// A slow webhook cuts a plan in the same way.
+#[tokio::test]
+async fn a_plan_that_grows_too_large_is_cut_without_a_failure() {
+    let (server, http) = start().await;
+    configure(http, "mutating", "pad", "pods", json!({})).await;
+    let mut sets = Lines::watch(http, &expanded("APPS/replicasets?watch=1"), "application/json").await;
+    server.create(workload("ReplicaSet", "r", 18, Value::Null)).await;
+    for replicas in [0, 17, 18] {
+        let status = sets.next().await.unwrap()["object"]["status"].take();
+        assert!(
+            status["replicas"] == replicas && status["conditions"].is_null(),
+            "{status}"
+        );
+    }
     server.stop().await;
 }
 

@@ -332,7 +332,7 @@ impl Driver {
         let now = self.replica.now();
         match finished {
             FinishedWork::Reviewed(reviewed) => {
-                let (item, plan) = self.reviews.finish(reviewed, now);
+                let (item, plan) = self.reviews.finish(reviewed, &self.replica.snapshot(), now);
                 self.propose(item, plan);
             }
             FinishedWork::Controlled {

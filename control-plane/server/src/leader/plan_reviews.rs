@@ -19,7 +19,7 @@ use serde_json::json;
 use tokio::task::JoinError;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::review_plan::{Decision, to_review};
+use super::review_plan::{Decision, REVIEWED, to_review};
 use crate::reviews::Transport;
 use crate::shared_value::SharedValue;
 
@@ -61,6 +61,8 @@ struct Lane {
     waiting: VecDeque<Item>,
     /// The same items, for look-up.
     is_waiting: BTreeSet<Item>,
+    /// The items that were woken last. They keep their place if others take the room first.
+    woken: Vec<Item>,
 }
 
 struct Refused {
@@ -109,7 +111,12 @@ impl PlanReviews {
         let lane = self.lanes.entry(lane_key.clone()).or_default();
         if lane.running == PLANS_PER_LANE_MAX {
             if lane.is_waiting.insert(item.clone()) {
-                lane.waiting.push_back(item.clone());
+                let place = if lane.woken.contains(item) {
+                    0
+                } else {
+                    lane.waiting.len()
+                };
+                lane.waiting.insert(place, item.clone());
             }
             return Decided::Ready(Plan {
                 requeue_at: plan.requeue_at,
@@ -117,6 +124,7 @@ impl PlanReviews {
             });
         }
         lane.running += 1;
+        lane.woken.retain(|woken| woken != item);
         let mut decision = Decision {
             controller,
             key: item.key.clone(),
@@ -145,8 +153,8 @@ impl PlanReviews {
         }))
     }
 
-    /// Ends a review, and returns the plan to propose.
-    pub(super) fn finish(&mut self, reviewed: ReviewedPlan, now: Time) -> (Item, Plan) {
+    /// Ends a review, and returns the plan to propose. `snapshot` is the present state.
+    pub(super) fn finish(&mut self, reviewed: ReviewedPlan, snapshot: &Snapshot, now: Time) -> (Item, Plan) {
         let ReviewedPlan {
             item,
             lane,
@@ -155,6 +163,11 @@ impl PlanReviews {
         } = reviewed;
         if let Some(lane) = self.lanes.get_mut(&lane) {
             lane.running -= 1;
+        }
+        if is_outdated(&item, &plan, snapshot, now) {
+            plan = Plan::default();
+            plan.requeue_at(now);
+            return (item, plan);
         }
         let times = self
             .refused
@@ -184,7 +197,11 @@ impl PlanReviews {
     pub(super) fn wake(&mut self, queue: &mut WorkQueue) {
         self.lanes.retain(|_, lane| {
             let room = (PLANS_PER_LANE_MAX - lane.running).min(lane.waiting.len());
+            if room > 0 {
+                lane.woken.clear();
+            }
             for item in lane.waiting.drain(..room) {
+                lane.woken.push(item.clone());
                 lane.is_waiting.remove(&item);
                 queue.enqueue(item.controller, item.key);
             }
@@ -198,6 +215,16 @@ impl PlanReviews {
             .values()
             .any(|lane| lane.running < PLANS_PER_LANE_MAX && !lane.waiting.is_empty())
     }
+}
+
+/// Whether the controller now wants fewer new objects. No precondition notices a deadline that has passed during the review, or a Job
+/// that was stopped or has used up its retries.
+fn is_outdated(item: &Item, plan: &Plan, snapshot: &Snapshot, now: Time) -> bool {
+    let wanted = CONTROLLERS[item.controller].decide(snapshot, &item.key, now);
+    let count = |plan: &Plan, kind| plan.writes.iter().filter(|write| write.creates(kind)).count();
+    REVIEWED
+        .into_iter()
+        .any(|kind| count(&wanted, kind) < count(plan, kind))
 }
 
 /// `None` if the plan needs no review. Its first and last new object stand for all.

@@ -20,7 +20,7 @@ use crate::reviews::{OnFailure, Review, Transport};
 use crate::shared_value::SharedValue;
 
 /// The kinds that controllers make from users' templates. The others are Bosun's own records, which must not wait for a webhook.
-const REVIEWED: [Kind; 4] = [
+pub(super) const REVIEWED: [Kind; 4] = [
     Kind::Job,
     Kind::PersistentVolumeClaim,
     Kind::Pod,
@@ -98,6 +98,9 @@ impl Decision {
             .collect::<Vec<_>>()
         {
             if let Some((position, Object::Pod(_), _)) = batch.first()
+                && plan.writes[..*position]
+                    .iter()
+                    .any(|write| write.creates(Kind::Pod))
                 && (bytes > PLAN_BYTES_MAX || begin.is_some_and(|begin| begin.elapsed() > PLAN_TIME_MAX))
             {
                 return Err(limit_before(

@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
+use bytes::Bytes;
 use reqwest::{Client, RequestBuilder};
 use rustls::{ClientConfig, RootCertStore};
-use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 
 /// The shortest pause between two polls.
@@ -46,24 +46,26 @@ impl Api {
 
     /// Reads a document. Fails unless the status is 2xx.
     pub(super) async fn get(&self, path: &str) -> anyhow::Result<Value> {
-        self.get_as(path).await
+        let text = self.get_text(path).await?;
+        serde_json::from_slice(&text).with_context(|| format!("GET {path}"))
     }
 
-    /// Reads only the parts of a document that a type has, so that the client takes little CPU time from the server.
-    pub(super) async fn get_as<T: DeserializeOwned>(&self, path: &str) -> anyhow::Result<T> {
+    /// Reads a document without parsing it, so that the client takes little CPU time from the server.
+    pub(super) async fn get_text(&self, path: &str) -> anyhow::Result<Bytes> {
         let request = self.client.get(format!("{}{path}", self.url));
         self.send(request).await.with_context(|| format!("GET {path}"))
     }
 
     /// Sends a document. Fails unless the status is 2xx.
     pub(super) async fn post(&self, path: &str, body: &Value) -> anyhow::Result<()> {
+        self.post_text(path, body.to_string()).await
+    }
+
+    /// Sends a document that is JSON text already.
+    pub(super) async fn post_text(&self, path: &str, body: String) -> anyhow::Result<()> {
         let request = self.client.post(format!("{}{path}", self.url));
-        let request = request
-            .header("content-type", "application/json")
-            .body(body.to_string());
-        self.send::<IgnoredAny>(request)
-            .await
-            .with_context(|| format!("POST {path}"))?;
+        let request = request.header("content-type", "application/json").body(body);
+        self.send(request).await.with_context(|| format!("POST {path}"))?;
         Ok(())
     }
 
@@ -88,7 +90,7 @@ impl Api {
         }
     }
 
-    async fn send<T: DeserializeOwned>(&self, mut request: RequestBuilder) -> anyhow::Result<T> {
+    async fn send(&self, mut request: RequestBuilder) -> anyhow::Result<Bytes> {
         if let Some(token) = &self.token {
             request = request.bearer_auth(token);
         }
@@ -100,7 +102,7 @@ impl Api {
             "{status}: {}",
             String::from_utf8_lossy(&body)
         );
-        Ok(serde_json::from_slice(&body)?)
+        Ok(body)
     }
 }
 

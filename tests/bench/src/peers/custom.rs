@@ -70,20 +70,17 @@ async fn measure_both(settings: Settings) -> anyhow::Result<()> {
 
 async fn load(programs: &Programs, api: &Api, settings: Settings) -> anyhow::Result<()> {
     let Settings { definitions, objects } = settings;
-    let mut definition = definition();
+    let schema = schema();
     let start = Instant::now();
     for kind in 0..definitions {
-        definition["metadata"]["name"] = format!("kind{kind}s.example.com").into();
-        definition["spec"]["names"] =
-            json!({"kind": format!("Kind{kind}"), "plural": format!("kind{kind}s")});
-        api.post(DEFINITIONS, &definition).await?;
+        api.post_text(DEFINITIONS, definition(kind, &schema)).await?;
     }
     for kind in 0..definitions {
         awaited("a kind is not served", async || api.get(&collection(kind)).await).await?;
     }
     println!(
         "  {definitions} definitions of {} bytes, until all are served: {:.2?}",
-        definition.to_string().len(),
+        definition(0, &schema).len(),
         start.elapsed()
     );
     // The pause also ends the first seconds of a definition, in which kube-apiserver delays each create.
@@ -91,11 +88,12 @@ async fn load(programs: &Programs, api: &Api, settings: Settings) -> anyhow::Res
 
     let (start, mut writers) = (Instant::now(), JoinSet::new());
     for writer in 0..WRITERS {
-        let api = api.clone();
+        let (api, spec) = (api.clone(), spec());
         writers.spawn(async move {
             for number in (0..objects).skip(writer).step_by(WRITERS) {
                 let kind = number % definitions;
-                api.post(&collection(kind), &object(kind, number)).await?;
+                api.post_text(&collection(kind), object(kind, number, &spec))
+                    .await?;
             }
             anyhow::Ok(())
         });
@@ -105,16 +103,20 @@ async fn load(programs: &Programs, api: &Api, settings: Settings) -> anyhow::Res
     }
     println!(
         "  {objects} objects of {} bytes, {WRITERS} at a time: {:.2?}",
-        object(0, 0).to_string().len(),
+        object(0, 0, &spec()).len(),
         start.elapsed()
     );
 
-    let (start, mut listed) = (Instant::now(), 0);
+    let (start, mut lists) = (Instant::now(), Vec::new());
     for kind in 0..definitions {
-        listed += u32::try_from(api.get_as::<List>(&collection(kind)).await?.items.len())?;
+        lists.push(api.get_text(&collection(kind)).await?);
+    }
+    println!("  one list of each kind: {:.2?}", start.elapsed());
+    let mut listed = 0;
+    for list in lists {
+        listed += u32::try_from(serde_json::from_slice::<List>(&list)?.items.len())?;
     }
     ensure!(listed == objects, "the lists have {listed} of {objects} objects");
-    println!("  one list of each kind: {:.2?}", start.elapsed());
     print_idle_memory(programs).await
 }
 
@@ -129,29 +131,29 @@ fn repeated(name: &str, count: usize, value: &Value) -> Map<String, Value> {
         .collect()
 }
 
-/// A definition without its names.
-fn definition() -> Value {
+fn schema() -> String {
     let field = json!({"type": "string", "maxLength": 63, "description": "word ".repeat(55)});
     let part = json!({"type": "object", "properties": repeated("field", FIELDS, &field)});
     let spec = json!({"type": "object", "properties": repeated("part", PARTS, &part)});
-    let schema = json!({"openAPIV3Schema": {"type": "object", "properties": {"spec": spec}}});
-    json!({
-        "apiVersion": "apiextensions.k8s.io/v1",
-        "kind": "CustomResourceDefinition",
-        "spec": {
-            "group": "example.com",
-            "scope": "Namespaced",
-            "versions": [{"name": "v1", "served": true, "storage": true, "schema": schema}],
-        },
-    })
+    json!({"openAPIV3Schema": {"type": "object", "properties": {"spec": spec}}}).to_string()
 }
 
-fn object(kind: u32, number: u32) -> Value {
-    let part = repeated("field", 10, &format!("{number:030}").into());
-    json!({
-        "apiVersion": "example.com/v1",
-        "kind": format!("Kind{kind}"),
-        "metadata": {"name": format!("object-{number}")},
-        "spec": repeated("part", 2, &part.into()),
-    })
+/// The large part of each request is encoded only once, so that the client takes little CPU time from the server.
+fn definition(kind: u32, schema: &str) -> String {
+    format!(
+        r#"{{"apiVersion":"apiextensions.k8s.io/v1","kind":"CustomResourceDefinition","metadata":{{"name":"kind{kind}s.example.com"}},
+        "spec":{{"group":"example.com","scope":"Namespaced","names":{{"kind":"Kind{kind}","plural":"kind{kind}s"}},
+        "versions":[{{"name":"v1","served":true,"storage":true,"schema":{schema}}}]}}}}"#
+    )
+}
+
+fn spec() -> String {
+    let part = repeated("field", 10, &"x".repeat(30).into());
+    Value::from(repeated("part", 2, &part.into())).to_string()
+}
+
+fn object(kind: u32, number: u32, spec: &str) -> String {
+    format!(
+        r#"{{"apiVersion":"example.com/v1","kind":"Kind{kind}","metadata":{{"name":"object-{number}"}},"spec":{spec}}}"#
+    )
 }

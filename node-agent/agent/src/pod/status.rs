@@ -111,7 +111,8 @@ pub fn status(record: &mut PodRecord, node: &NodeFacts, now: WallTime) -> PodSta
     status
 }
 
-/// Shortens the messages, so that each container gets the same share of [`MESSAGES_BYTES_MAX`].
+/// Shortens the messages, so that each container gets the same share of [`MESSAGES_BYTES_MAX`]. Ephemeral containers get
+/// theirs on top, so that debugging does not cut the result of a step.
 fn shorten_messages(status: &mut PodStatus) {
     let count = status.init_container_statuses.len() + status.container_statuses.len();
     let share = MESSAGES_BYTES_MAX / count.max(1);

@@ -7,7 +7,7 @@ use bosun_proto::{Key, Kind, Object, Resource};
 
 use super::{
     Admitted, check_size, claims, custom, deletion, limits, missing_image, network, pipeline, pod_security,
-    pod_status, priority, template_ports, warnings,
+    pod_status, priority, runtime_class, template_ports, warnings,
 };
 use crate::field_error::FieldError;
 use crate::kinds::{self, metadata};
@@ -100,7 +100,9 @@ pub(super) fn completed(snapshot: &Snapshot, stored: &Object, mut object: Object
         object.copy_status_from(stored);
     }
     kinds::keep_omitted(stored, &mut object);
+    runtime_class::keep(snapshot, stored, &mut object);
     kinds::fill_defaults(&mut object);
+    template_ports::fill_for_older_servers(snapshot, &mut object);
     template_ports::keep(stored, &mut object);
     object
 }

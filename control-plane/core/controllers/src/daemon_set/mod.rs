@@ -49,6 +49,7 @@ impl Controller for DaemonSetController {
         let mut keys = match (change.object(), &change.new) {
             (Object::DaemonSet(_), _) => vec![change.key.clone()],
             (Object::Node(_), _) if node_differs(change) => self.keys(snapshot),
+            (Object::RuntimeClass(_), _) => self.keys(snapshot),
             // Its labels can ask for nodes that isolate pods.
             (Object::Namespace(_), _) => {
                 let sets = snapshot.list(Kind::DaemonSet, Some(&change.key.name));

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use bosun_core::admission::pod_security;
+use bosun_core::admission::{pod_security, runtime_class};
 use bosun_core::kinds::{named_node, node, pod, toleration};
 use bosun_core::state::Snapshot;
 use bosun_proto::core_v1::{Node, Pod, PodSpec, PodTemplateSpec, Toleration};
@@ -89,8 +89,10 @@ fn eligibility(snapshot: &Snapshot, spec: &PodSpec, need: ImageNeed, node: &Node
     if has_taint("NoExecute") {
         return Eligibility::MustNotRun;
     }
+    let of_class = runtime_class::of(snapshot, spec).and_then(|class| class.scheduling.as_ref());
     let is_suited = (need != ImageNeed::Isolation || node::isolates_pods(node, snapshot.entry_format()))
         && !node::lacks_runtime_class(node, need)
+        && of_class.is_none_or(|class| bosun_scheduler::selects(&class.node_selector, None, node))
         && (!pod::lacks_image(spec) || node::runs_processes(node));
     if is_suited && !has_taint("NoSchedule") {
         Eligibility::ShouldRun

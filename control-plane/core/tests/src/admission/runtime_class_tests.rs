@@ -63,3 +63,29 @@ fn pods_of_people_and_of_controllers_get_the_settings_of_their_class() {
         }
     }
 }
+
+#[test]
+fn the_manifest_of_a_pod_can_be_applied_again() {
+    let manifest = "{apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {runtimeClassName: vm, nodeSelector: {a: b}, \
+                    containers: [{name: a, image: a}]}}";
+    let mut fixture = Fixture::default();
+    fixture.apply(CLASS);
+    fixture.apply(manifest);
+    let before = fixture.pods();
+    fixture.apply(manifest);
+    assert_eq!(fixture.pods(), before);
+}
+
+#[test]
+fn a_daemon_set_has_pods_only_for_the_nodes_of_its_class() {
+    let mut fixture = Fixture::with_node();
+    fixture.apply(
+        "{apiVersion: apps/v1, kind: DaemonSet, metadata: {name: a}, spec: {selector: {matchLabels: {a: b}}, \
+         template: {metadata: {labels: {a: b}}, spec: {runtimeClassName: vm, containers: [{name: a, image: a}]}}}}",
+);
+    for (selector, pods) in [("pool: vm", 0), ("", 1)] {
+        fixture.apply(&CLASS.replace("pool: vm", selector));
+        fixture.settle();
+        assert_eq!(fixture.pods().len(), pods);
+    }
+}

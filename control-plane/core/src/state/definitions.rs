@@ -74,6 +74,15 @@ impl Snapshot {
         self.definition_of_kind(key.group(), key.kind_name())
     }
 
+    /// The definition of an admitted object, unless it was recreated with another plural or scope.
+    pub fn definition_serving(&self, object: &CustomObject) -> Option<&Arc<Definition>> {
+        self.definition_of_kind(object.group(), &object.kind)
+            .filter(|definition| {
+                definition.names().plural == object.plural
+                    && definition.is_namespaced() != object.metadata().namespace.is_empty()
+            })
+    }
+
     /// All definitions, by group and kind.
     pub fn definitions(&self) -> impl Iterator<Item = &Arc<Definition>> {
         self.index.definitions.by_kind.values(None)
@@ -134,15 +143,12 @@ impl Snapshot {
     }
 }
 
-/// The precondition of a new custom object: its definition is not being deleted, and was not recreated with another plural or scope.
+/// The precondition of a new custom object: it has a definition that is not being deleted.
 pub(super) fn accept(state: &Snapshot, object: &CustomObject) -> Result<(), Reason> {
-    let accepts = |definition: &&Arc<Definition>| {
-        definition.object().metadata().deletion_timestamp.is_none()
-            && definition.names().plural == object.plural
-            && definition.is_namespaced() != object.metadata().namespace.is_empty()
-    };
-    let definition = state.definition_of_kind(object.group(), &object.kind);
-    definition.filter(accepts).map(|_| ()).ok_or(Reason::NotFound)
+    match state.definition_serving(object) {
+        Some(definition) if definition.object().metadata().deletion_timestamp.is_none() => Ok(()),
+        Some(_) | None => Err(Reason::NotFound),
+    }
 }
 
 /// The precondition of storing a definition: no other one in its group has one of its names.

@@ -288,6 +288,7 @@ fn a_namespace_waits_for_custom_objects_as_long_as_they_have_a_definition() {
     assert!(told.contains("hold in widgets"), "{told}");
     fixture.delete(&widgets, None);
     release(&mut fixture, &widgets);
+    fixture.create(definition("Widget", "widgets", "Cluster"));
     assert!(!remains(&mut fixture, &namespace));
 }
 

@@ -43,7 +43,7 @@ pub(super) fn touched_by(change: &Change, snapshot: &Snapshot) -> Vec<Key> {
 /// True for a custom object that has outlived its definition, because somebody has removed the definition's finalizer. No client can
 /// reach the object to remove its own finalizers, so it would keep its namespace from ending.
 pub(super) fn is_undefined(snapshot: &Snapshot, object: &Object) -> bool {
-    matches!(object, Object::CustomObject(custom) if snapshot.definition_of_kind(custom.group(), &custom.kind).is_none())
+    matches!(object, Object::CustomObject(custom) if snapshot.definition_serving(custom).is_none())
 }
 
 /// One step for a definition that is being deleted: its objects, then their dependents, then the finalizer. Without the definition,

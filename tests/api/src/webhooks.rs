@@ -184,7 +184,15 @@ async fn every_route_is_reviewed_except_that_to_the_configuration() {
     let (server, http) = start().await;
     server.create(idle_pod("p")).await;
     server.create(workload("ReplicaSet", "r", 0, Value::Null)).await;
+    let without_status = server
+        .create(json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "s"}}))
+        .await;
     configure(http, "validating", "echo", "*/*", json!({})).await;
+    let refusal = soon(server.client.update_status(&without_status, false))
+        .await
+        .unwrap_err()
+        .to_string();
+    assert!(refusal.contains("UPDATE secrets - v1"), "{refusal}");
     for key in ["", "order-7"] {
         let request = bosun_client::command(key, &["true"]);
         let refusal = soon(server.client.run_job(request).next())

@@ -5,6 +5,7 @@ use std::time::Duration;
 use bosun_core::admission::Admitted;
 use bosun_core::admission::review::{self, Operation, Request, internal_error};
 use bosun_core::kinds::job::step;
+use bosun_core::managed_fields::STATUS;
 use bosun_core::refusal::{Refusal, ReviewRefusal};
 use bosun_core::scale;
 use bosun_core::state::{Snapshot, Write};
@@ -65,7 +66,11 @@ impl Operations {
             // Admission answers NotFound.
             (Steps::Update(..) | Steps::Action(..), None) => return Ok(None),
         };
-        let mut request = self.request(snapshot, operation, write.key, write.subresource)?;
+        // gRPC takes a write to the status of any kind, and it can change labels. No rule names a subresource that does not exist.
+        let is_whole =
+            write.subresource == STATUS && self.custom().is_none() && !write.key.kind.info().has_status;
+        let subresource = if is_whole { "" } else { write.subresource };
+        let mut request = self.request(snapshot, operation, write.key, subresource)?;
         if let Some(request) = request.as_mut().filter(|_| write.dry_run) {
             request.dry_run = true;
             request.options["dryRun"] = json!(["All"]);
@@ -178,7 +183,7 @@ impl Operations {
                 }
                 Some(_) | None => request.object = document,
             }
-            let review = Review::new(self.webhooks(), snapshot, Some(self));
+            let review = Review::new(self.webhooks(), snapshot, Some(self)).audited_in(self.audited());
             if review.mutate(&mut request, OnFailure::FollowPolicy).await? {
                 return Err(internal_error(
                     "a mutating webhook has sent a patch, but this request stores no object that it could change",
@@ -206,7 +211,7 @@ impl Operations {
             if let Some(stored) = stored {
                 request.old_object = document(snapshot, &request, stored)?;
             }
-            let review = Review::new(self.webhooks(), snapshot, Some(self));
+            let review = Review::new(self.webhooks(), snapshot, Some(self)).audited_in(self.audited());
             if review.mutate(&mut request, OnFailure::FollowPolicy).await? {
                 object = changed(snapshot, &mut request, &candidate)?;
             }

@@ -51,7 +51,7 @@ impl Operations {
         let deletions = page.items.into_iter().map(|object| async {
             let request = request_for(&object, options);
             // A repeated request finds the remaining objects, so it needs no id.
-            let end = self.delete(NO_REQUEST, &request).await;
+            let end = self.delete_unconverted(NO_REQUEST, &request).await;
             (object, end)
         });
         let mut part = DeletedPage {

@@ -278,6 +278,16 @@ impl Operations {
         request_id: RequestId,
         request: &DeleteRequest,
     ) -> Result<Written, Refusal> {
+        let written = self.delete_unconverted(request_id, request).await?;
+        Ok(self.shown_if_possible(written).await)
+    }
+
+    /// Like [`Self::delete`], but returns a custom object in its stored version.
+    pub(super) async fn delete_unconverted(
+        &self,
+        request_id: RequestId,
+        request: &DeleteRequest,
+    ) -> Result<Written, Refusal> {
         let write = WriteRequest {
             key: &request.key,
             subresource: "",
@@ -286,8 +296,7 @@ impl Operations {
                 admission::delete(snapshot, request, now)
             }),
         };
-        let written = self.write(request_id, is_stale, write).await?;
-        Ok(self.shown_if_possible(written).await)
+        self.write(request_id, is_stale, write).await
     }
 
     /// Deletes a pod, or begins to, if its disruption budgets allow it.

@@ -206,7 +206,7 @@ impl<'a> Review<'a> {
             return Ok(None);
         };
         let sent = self.in_version(request, version).await?;
-        match policies::conditions_match(self.snapshot, webhook.match_conditions, &sent) {
+        match self.conditions_match(webhook, &sent).await {
             Ok(true) => {}
             Err(why) if !webhook.ignores_failures() => {
                 let message = format!("the matchConditions of admission webhook {name:?} have failed: {why}");
@@ -227,6 +227,21 @@ impl<'a> Review<'a> {
         self.audited
             .annotate(std::mem::take(&mut answer.audit_annotations));
         answer.refusal.take().map_or(Ok(Some((sent, answer))), Err)
+    }
+
+    async fn conditions_match(&self, webhook: &Webhook<'_>, request: &Request) -> Result<bool, String> {
+        if webhook.match_conditions.is_empty() {
+            return Ok(true);
+        }
+        let (snapshot, conditions, request) = (
+            self.snapshot.clone(),
+            webhook.match_conditions.to_vec(),
+            request.clone(),
+        );
+        let matches = self
+            .transport
+            .evaluate(move || policies::conditions_match(&snapshot, &conditions, &request));
+        matches.await.map_err(|error| error.to_string())?
     }
 
     async fn call(&self, position: usize, request: &Request) -> Result<Answer, String> {

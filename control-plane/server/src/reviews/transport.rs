@@ -81,7 +81,7 @@ impl Transport {
         self.0.host.entropy.uuid().to_string()
     }
 
-    /// Evaluates policies on a worker thread. On a large object, they can take so long that heartbeats would wait behind them.
+    /// Evaluates policies or match conditions on a worker thread. On a large object, they can take so long that heartbeats would wait behind them.
     pub(super) async fn evaluate<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
@@ -121,7 +121,10 @@ impl Transport {
                 timeout
             };
             let ended = tokio::time::timeout(timeout, self.send(config, &call)).await;
-            address.hangs.store(ended.is_err(), Ordering::Relaxed);
+            // A short timeout proves nothing, and must not undo the success of a probe.
+            if ended.is_ok() || timeout != SHORT_TIMEOUT {
+                address.hangs.store(ended.is_err(), Ordering::Relaxed);
+            }
             let result = match ended {
                 Ok(result) => result.map_err(|why| CallError::Failed(call.url, why)),
                 Err(_) => Err(CallError::Timeout(call.url)),

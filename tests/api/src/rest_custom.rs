@@ -96,7 +96,11 @@ pub(crate) async fn define(http: Http, scope: &str, conversion: Value) {
         "names": {"plural": "widgets", "kind": "Widget", "listKind": "Widgets", "shortNames": ["wi"]},
         "versions": [version("v1", "size"), version("v2", "count")],
     }});
-    check(http, &format!("POST DEFINITIONS {definition} => 201")).await;
+    // No script: a caBundle may contain its abbreviations.
+    let answer = http
+        .put_json(Method::POST, &expanded("DEFINITIONS"), &definition)
+        .await;
+    assert_eq!(answer.code, 201, "{answer:?}");
 }
 
 pub(crate) async fn watch(http: Http, path: &str) -> Lines {

@@ -118,11 +118,10 @@ async fn configure(http: Http, kind: &str, path: &str, resource: &str, more: Val
         webhook[field] = value.clone();
     }
     let configuration = json!({"metadata": {"name": path}, "webhooks": [webhook]});
-    check(
-        http,
-        &format!("POST HOOKS/{kind}webhookconfigurations {configuration} => 201"),
-    )
-    .await;
+    // No script: base64 may contain its abbreviations.
+    let collection = expanded(&format!("HOOKS/{kind}webhookconfigurations"));
+    let answer = http.put_json(Method::POST, &collection, &configuration).await;
+    assert!(answer.code.is_success(), "{answer:?}");
 }
 
 /// Waits for an object of a collection whose JSON has all these parts.

@@ -224,7 +224,7 @@ fn annotate(scope: &mut Scope<'_>, policy: &ValidatingAdmissionPolicySpec, judge
             Ok(_) => {}
             Err(error) => {
                 judgement.misconfiguration =
-                    Some(Failure::new(0, explained(&annotation.value_expression, &error)))
+                    Some(Failure::new(0, explained(&annotation.value_expression, &error)));
             }
         }
     }

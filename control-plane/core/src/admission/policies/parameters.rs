@@ -16,12 +16,15 @@ pub(super) fn parameters<'a>(
     reference: Option<&ParamRef>,
     namespace: &str,
 ) -> Result<Vec<Option<&'a Object>>, String> {
-    let (Some(ParamKind { api_version, kind }), Some(reference)) = (kind, reference) else {
+    let Some(ParamKind { api_version, kind }) = kind else {
         return Ok(vec![None]);
     };
     let unknown =
         || format!("the cluster has no kind {kind} in {api_version}: correct paramKind, or define the kind");
     let is_namespaced = snapshot.has_namespaces(api_version, kind).ok_or_else(unknown)?;
+    let Some(reference) = reference else {
+        return Ok(vec![None]);
+    };
     let namespace = match (is_namespaced, reference.namespace.as_str()) {
         (true, "") if namespace.is_empty() => {
             return Err("the request has no namespace: set paramRef.namespace".to_owned());

@@ -104,7 +104,10 @@ fn quoted(rest: &mut &str, prefix: &str, quote: &'static str) -> Option<Value> {
         if quote.len() == 1 && matches!(letter, '\n' | '\r') {
             return None;
         }
-        if letter == '\\' && !is_raw {
+        if letter == '\r' {
+            take_any(rest, &["\n"]);
+            letter = '\n';
+        } else if letter == '\\' && !is_raw {
             letter = escape(rest)?;
             if is_bytes {
                 bytes.push(u8::try_from(letter).ok()?);

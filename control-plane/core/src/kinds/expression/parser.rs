@@ -166,6 +166,9 @@ impl<'a> Parser<'a> {
                 self.require(end)?;
                 break;
             }
+            if matches!(self.peek(), Token::Symbol(")")) {
+                return Err(self.expected("a value"));
+            }
         }
         Ok(elements)
     }

@@ -101,6 +101,8 @@ impl Type {
     pub(super) fn suits(&self, name: &'static str, parameter: &mut Self) -> bool {
         match split(name) {
             ("dyn", _) => true,
+            // So `a.orValue(true)` is a bool even if the type of `a` is unknown.
+            ("optional", _) if matches!(self, Self::Dyn) => true,
             ("T", _) => parameter.join(self).map(|joined| *parameter = joined).is_some(),
             (outer, element) => {
                 [outer, "dyn"].contains(&self.name())

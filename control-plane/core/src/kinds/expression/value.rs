@@ -176,6 +176,8 @@ impl Value {
         Some(Self::Type(match identifier {
             "google.protobuf.Duration" => "duration",
             "google.protobuf.Timestamp" => "timestamp",
+            "net.IP" => "IP",
+            "net.CIDR" => "CIDR",
             "optional_type" => "optional",
             _ => PLAIN.into_iter().find(|name| *name == identifier)?,
         }))

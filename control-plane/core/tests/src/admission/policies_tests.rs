@@ -115,6 +115,11 @@ fn an_error_counts_only_where_it_is_read_and_follows_the_failure_policy() {
         ),
         (failing, "'true'", "no such key: z"),
         (also_false, "'false'", "admitted"),
+        (
+            "paramKind: {apiVersion: a.b/v1, kind: Absent}",
+            "'true'",
+            "has no kind Absent",
+        ),
     ] {
         let policy = format!("{fields}, validations: [{{expression: {validation}}}]");
         check(&cluster(&policy, DENY), expected, &policy);

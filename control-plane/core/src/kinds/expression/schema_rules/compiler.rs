@@ -109,6 +109,9 @@ impl Compiler {
             let value = Value::from_json(default, declared);
             self.defaults
                 .visit(node, "default", &value, Some(&value), &|| false);
+            if self.defaults.errors.is_empty() {
+                self.defaults.visit(node, "default", &value, None, &|| false);
+            }
             for error in self.defaults.errors.drain(..) {
                 check.error(error.kind, &error.field, error.message);
             }

@@ -173,7 +173,12 @@ fn the_fields_beside_a_rule_are_checked_and_shape_its_error() {
 
 #[test]
 fn a_default_has_to_pass_the_rules() {
-    let mut schema = list_schema("map", &json!({"rule": "self.k > 0"}));
-    schema["properties"]["a"]["default"] = json!([{"k": 0}]);
-    assert!(first_error(&schema, &json!({}), None).starts_with("schema.properties[a].default[0]: "));
+    for rule in [
+        json!({"rule": "self.k > oldSelf.k"}),
+        json!({"rule": "oldSelf.hasValue()", "optionalOldSelf": true}),
+    ] {
+        let mut schema = list_schema("map", &rule);
+        schema["properties"]["a"]["default"] = json!([{"k": 0}]);
+        assert!(first_error(&schema, &json!({}), None).starts_with("schema.properties[a].default[0]: "));
+    }
 }

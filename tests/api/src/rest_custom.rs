@@ -131,6 +131,7 @@ APPLY V2/b?fieldManager=m {IS_V2, "metadata": {"name": "b"}, "spec": {"count": 2
 PATCH DEFINITIONS/widgets.a.example [{"op": "add", "path": "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/color/default", "value": "blue"}] => 200
 GET V1?fieldSelector=spec.color%3Dblue => 200 {"items": [{"spec": {"size": 5, "color": "blue"}}]}
 GET V1?fieldSelector=spec.color%3Dred&limit=1 => 200 {"items": [{"metadata": {"name": "b"}}]}
+GET V1?fieldSelector=spec.color!%3Dgreen&limit=1 => 200 {"items": [{"metadata": {"name": "a"}}]}
 GET V1?fieldSelector=spec.count%3D1 => 400 spec.size
 DELETE /apis/a.example/v1/widgets => 404
 DELETE V1?fieldSelector=spec.color%3Dblue => 200
@@ -191,6 +192,14 @@ async fn pages_reach_custom_objects_that_the_first_page_has_not_counted() {
         token = page["metadata"]["continue"].as_str().unwrap_or_default().into();
         assert_eq!(token.is_empty(), next.is_none());
     }
+    // A selection by content reads more objects than its page has.
+    for name in ["a", "b", "c"] {
+        let path = format!("V2?fieldSelector=spec.color!%3Dred&limit=1&continue={token}");
+        let page = http.get(&expanded(&path)).await.json();
+        assert_eq!(page["items"][0]["metadata"]["name"], name);
+        token = page["metadata"]["continue"].as_str().unwrap_or_default().into();
+    }
+    assert_eq!(token, "");
     server.stop().await;
 }
 

@@ -11,6 +11,9 @@ use super::custom_versions::CustomVersion;
 use super::operations::Operations;
 use crate::shared_value::SharedValue;
 
+/// A selection by content looks at this many custom objects at once, even for a smaller page. Each step may call a conversion webhook.
+const SCANNED_AT_ONCE_MIN: usize = 500;
+
 /// Which objects a request selects.
 #[derive(Clone, Debug)]
 pub(crate) struct Selection {
@@ -227,19 +230,29 @@ impl Operations {
         limit: usize,
         start: Option<&PageStart>,
     ) -> Result<Page, Refusal> {
-        let mut found = page(snapshot, selection, limit, start);
+        let scanned = if limit > 0 && selection.reads_content() {
+            limit.max(SCANNED_AT_ONCE_MIN)
+        } else {
+            limit
+        };
+        let mut found = page(snapshot, selection, scanned, start);
         loop {
             found.items = self.all_shown(found.items).await?;
             if selection.reads_content() {
                 found.items.retain(|object| selection.matches_content(object));
                 found.remaining = 0;
             }
+            if (1..found.items.len()).contains(&limit) {
+                found.items.truncate(limit);
+                found.continue_token = PageStart::token(found.version, &found.items[limit - 1], 0);
+            }
             // Some clients take an empty page for the end.
             if !found.items.is_empty() || found.continue_token.is_empty() {
                 return Ok(found);
             }
+            tokio::task::yield_now().await;
             let next = PageStart::parse(selection.kind, &found.continue_token)?;
-            found = page(snapshot, selection, limit, next.as_ref());
+            found = page(snapshot, selection, scanned, next.as_ref());
         }
     }
 }

@@ -25,6 +25,8 @@ const ANSWER_BYTES_MAX: usize = 8 << 20;
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// The largest size of all changed copies in one response. Defaults and webhooks can make objects much larger than they are stored.
 const COPIES_BYTES_MAX: usize = 512 << 20;
+/// A longer reason of a webhook is cut, because gRPC sends it in a header.
+const REASON_CHARACTERS_MAX: usize = 1_000;
 
 impl Operations {
     /// The same objects in a version, in the same order. Boxed, because requests for built-in kinds never need it.
@@ -172,7 +174,7 @@ fn without_metadata(object: &CustomObject) -> Value {
 
 fn failed(wanted: &CustomVersion, why: &str) -> Refusal {
     let message = format!(
-        "cannot convert a {} to {}: {why}; check the CustomResourceDefinition {}",
+        "cannot convert a {} to {}: {why:.REASON_CHARACTERS_MAX$}; check the CustomResourceDefinition {}",
         wanted.kind(),
         wanted.api_version(),
         wanted.definition().object().metadata().name

@@ -113,10 +113,8 @@ impl CustomVersion {
 
     /// A version as this state defines it, served or not. If the version is gone there, as it was when the request began.
     fn newest(&self, snapshot: &Snapshot, version: &str) -> Result<Self, Refusal> {
-        let mut definitions = self
-            .definition_in(snapshot)
-            .into_iter()
-            .chain([&*self.definition]);
+        let current = snapshot.definition_of_kind(self.definition.group(), self.kind());
+        let mut definitions = current.into_iter().chain([&*self.definition]);
         let found =
             definitions.find_map(|definition| Some(Self::new(definition, definition.version(version)?)));
         found.ok_or_else(|| Refusal::BadRequest(format!("a {} has no version {version}", self.kind())))

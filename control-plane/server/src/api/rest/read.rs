@@ -144,7 +144,7 @@ fn stream_list(
                 text.push(b',');
             }
             if text.len() >= CHUNK_BYTES {
-                start = Some(Vec::new());
+                start = Some(Vec::with_capacity(text.capacity().min(2 * CHUNK_BYTES)));
                 return Some(Bytes::from(text));
             }
         }

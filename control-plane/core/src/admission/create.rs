@@ -5,7 +5,7 @@ use bosun_proto::{Kind, Object, Resource};
 
 use super::{
     Admitted, check_size, claims, custom, default_account, job_retry, limit_ranges, limits, missing_image,
-    network, pipeline, pipeline_retry, pod_security, priority, runtime_class, warnings,
+    network, pipeline, pipeline_retry, pod_security, priority, runtime_class, template_ports, warnings,
 };
 use crate::field_error::FieldError;
 use crate::kinds::{self, metadata};
@@ -36,6 +36,7 @@ pub fn create(snapshot: &Snapshot, mut object: Object, stamp: &mut Stamp<'_>) ->
         );
         limit_ranges::fill_defaults(snapshot, &namespace, metadata, spec);
     }
+    template_ports::fill_for_older_servers(snapshot, &mut object);
     claims::choose_class(snapshot, &mut object);
     stamp.complete(&mut object);
     let wrong_metadata = metadata::validate(&object);

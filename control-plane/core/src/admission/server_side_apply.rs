@@ -4,7 +4,8 @@ use bosun_proto::{Key, Object, Time};
 use serde_json::{Map, Value};
 
 use super::{
-    Admitted, EPHEMERAL_CONTAINERS, create, custom, update, update_ephemeral_containers, update_status,
+    Admitted, EPHEMERAL_CONTAINERS, create, custom, template_ports, update, update_ephemeral_containers,
+    update_status,
 };
 use crate::managed_fields::{self, FieldManager, STATUS};
 use crate::refusal::Refusal;
@@ -45,7 +46,10 @@ pub fn applied_object(
     let document = addressed(key, request.document)?;
     let stored = snapshot.get(key);
     let model = custom::model(snapshot, key, document["apiVersion"].as_str().unwrap_or_default())?;
-    let object = managed_fields::applied(model, stored, &document, manager, request.force, now)?;
+    let mut object = managed_fields::applied(model, stored, &document, manager, request.force, now)?;
+    if let Some(stored) = stored {
+        template_ports::remove_unmanaged(stored, &mut object);
+    }
     if object.key() != *key {
         return Err(Refusal::BadRequest(format!(
             "the applied object is {}, the request is about {key}",

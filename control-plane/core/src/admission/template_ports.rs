@@ -1,4 +1,4 @@
-//! Keeps the `hostPort`s that releases up to d392794e wrote into templates with `hostNetwork`. Today only pods get this default.
+//! The `hostPort`s that releases up to d392794e wrote into templates with `hostNetwork`. Today only pods get this default.
 //! Without them, the same manifest would roll a stored workload out again, and a stored Job would refuse it.
 
 use std::sync::Arc;
@@ -7,6 +7,41 @@ use bosun_proto::Object;
 use bosun_proto::core_v1::{PodSpec, PodTemplateSpec};
 
 use crate::kinds::{pod, template};
+use crate::state::Snapshot;
+
+/// The first entry format whose servers all leave the default out.
+const PLAIN_TEMPLATES_FORMAT: u32 = 7;
+
+/// Writes the default during an upgrade. An older leader would add it with the next change, and so start a rollout.
+pub(super) fn fill_for_older_servers(snapshot: &Snapshot, object: &mut Object) {
+    if snapshot.entry_format() < PLAIN_TEMPLATES_FORMAT
+        && on_host_network(object).is_some()
+        && let Some(spec) = released_template(object).and_then(|template| template.spec.as_deref_mut())
+    {
+        pod::fill_host_ports(spec);
+    }
+}
+
+/// Removes the `hostPort`s when server-side apply turns `hostNetwork` off, unless a manager has set one.
+pub(super) fn remove_unmanaged(stored: &Object, applied: &mut Object) {
+    if on_host_network(stored).is_none() || on_host_network(applied).is_some() {
+        return;
+    }
+    let is_managed = applied
+        .metadata()
+        .managed_fields
+        .iter()
+        .filter_map(|entry| entry.fields_v1.as_ref())
+        .any(|fields| String::from_utf8_lossy(&fields.raw).contains(r#""f:hostPort""#));
+    if !is_managed
+        && let Some(spec) = released_template(applied).and_then(|template| template.spec.as_deref_mut())
+    {
+        let containers = spec.init_containers.iter_mut().chain(&mut spec.containers);
+        for port in containers.flat_map(|container| &mut container.ports) {
+            port.host_port = 0;
+        }
+    }
+}
 
 /// Gives an updated template the stored `hostPort`s, if its containers differ in nothing else. Both objects have their defaults.
 pub(super) fn keep(stored: &Object, object: &mut Object) {

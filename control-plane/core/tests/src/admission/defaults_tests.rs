@@ -1,11 +1,13 @@
 //! What the system adds to namespaces, pods and templates, and when it takes that back.
 
-use bosun_core::admission::default_account;
+use bosun_core::admission::{ServerSideApply, default_account, server_side_apply};
 use bosun_core::kinds::pod;
+use bosun_core::managed_fields::FieldManager;
 use bosun_core::root_ca;
-use bosun_proto::Resource as _;
 use bosun_proto::apps_v1::Deployment;
 use bosun_proto::core_v1::{ConfigMap, Event};
+use bosun_proto::{Key, Kind, Resource as _};
+use serde_json::json;
 
 use crate::Fixture;
 
@@ -85,13 +87,18 @@ fn an_emptied_root_certificate_is_filled_and_that_of_a_user_stays() {
     }
 }
 
-/// Applies a Deployment. Returns its generation and the `hostPort` of its template.
+/// Applies a Deployment. Returns [`deployed`].
 fn deploy(fixture: &mut Fixture, of_pod: &str, of_port: &str) -> (i64, i32) {
     fixture.apply(&format!(
         "{{apiVersion: apps/v1, kind: Deployment, metadata: {{name: d}}, spec: {{selector: {{matchLabels: {{a: b}}}}, template: {{\
          metadata: {{labels: {{a: b}}}}, spec: {{containers: [{{name: c, image: i, ports: [{{containerPort: 80, {of_port}}}]}}], {of_pod}}}}}}}}}"
     ));
     fixture.settle();
+    deployed(fixture)
+}
+
+/// The generation of the Deployment, and the `hostPort` of its template.
+fn deployed(fixture: &Fixture) -> (i64, i32) {
     let deployment = fixture.get::<Deployment>("d");
     let generation = deployment.metadata().generation;
     let spec = deployment.spec.unwrap().template.clone().unwrap().spec.unwrap();
@@ -111,6 +118,36 @@ fn host_ports_that_a_release_has_stored_cause_no_rollout() {
     deploy(&mut fixture, "hostNetwork: true", "hostPort: 80");
     assert_eq!(deploy(&mut fixture, "hostNetwork: true", ""), (1, 80));
     assert_eq!(deploy(&mut fixture, "", ""), (2, 0));
+}
+
+#[test]
+fn stored_host_ports_end_with_the_host_network_unless_the_manifest_has_them() {
+    let mut fixture = Fixture::default();
+    let (without, with) = (
+        json!({"containerPort": 80}),
+        json!({"containerPort": 80, "hostPort": 80}),
+    );
+    for (host_network, port, expected) in [
+        (true, &with, (1, 80)),
+        (true, &without, (1, 80)),
+        (false, &without, (2, 0)),
+        (true, &without, (3, 0)),
+        (false, &with, (4, 80)),
+    ] {
+        let spec = json!({"hostNetwork": host_network, "containers": [{"name": "c", "image": "i", "ports": [port]}]});
+        let template = json!({"metadata": {"labels": {"a": "b"}}, "spec": spec});
+        let spec = json!({"selector": {"matchLabels": {"a": "b"}}, "template": template});
+        let request = ServerSideApply {
+            key: &Key::new(Kind::Deployment, "default", "d"),
+            document: &json!({"apiVersion": "apps/v1", "kind": "Deployment", "spec": spec}),
+            manager: &FieldManager::new("bosun"),
+            force: true,
+        };
+        let snapshot = fixture.snapshot();
+        let admitted = fixture.stamp(|stamp| server_side_apply(&snapshot, &request, stamp));
+        fixture.must(admitted.unwrap().writes);
+        assert_eq!(deployed(&fixture), expected);
+    }
 }
 
 #[test]

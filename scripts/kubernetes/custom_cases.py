@@ -68,7 +68,8 @@ def applies(recorder: Recorder) -> None:
 
 def objects(recorder: Recorder) -> None:
     widget = CASES["widget"]
-    for kind, version in [("Widget", widget["version"]), ("Plain", {})]:
+    versions: dict[str, Json] = {"Widget": widget["version"], "Plain": {}}
+    for kind, version in versions.items():
         url = define(recorder, definition(kind, widget["spec"], **version))
         path, document = f"{url}/a", custom(kind, "a", **widget["object"])
         both = {"metadata": {"labels": {"a": "b"}}, "spec": {"replicas": 3}, "status": {"replicas": 3, "selector": "a=b"}}

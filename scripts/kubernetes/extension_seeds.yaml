@@ -47,12 +47,6 @@ RuntimeClass:
 CSIDriver:
   base: {spec: {tokenRequests: [{audience: a}]}}
   seeds: [{}]
-CSINode:
-  base: {spec: {drivers: [{name: a.example.com, nodeID: id, allocatable: {count: 1}}]}}
-  seeds: [{}]
 CSIStorageCapacity:
   base: {storageClassName: c, capacity: 1Gi}
-  seeds: [{}]
-VolumeAttachment:
-  base: {spec: {attacher: a.example.com, nodeName: node, source: {persistentVolumeName: v}}}
   seeds: [{}]

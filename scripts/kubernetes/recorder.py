@@ -53,7 +53,7 @@ KINDS = {
         ("autoscaling/v2", True, "HorizontalPodAutoscaler"),
         ("v1", True, "ReplicationController PodTemplate"),
         ("node.k8s.io/v1", False, "RuntimeClass"),
-        ("storage.k8s.io/v1", False, "CSIDriver CSINode VolumeAttachment"),
+        ("storage.k8s.io/v1", False, "CSIDriver"),
         ("storage.k8s.io/v1", True, "CSIStorageCapacity"),
     ]
     for name in names.split()

@@ -153,6 +153,9 @@ fn closing_bracket(text: &str) -> Option<usize> {
 }
 
 fn bracketed(text: &str) -> Option<Step> {
+    if text.is_empty() {
+        return Some(Step::Index(0));
+    }
     if text == "*" {
         return Some(Step::All);
     }
@@ -293,6 +296,7 @@ mod tests {
             (".conditions[-1:].type", "B"),
             (".conditions.[:9].type", "A B"),
             (".conditions[?(@.status != 'True')].type", "A"),
+            (".conditions[].type", "A"),
             ("{.a.nothing.here}", ""),
             ("{.a.b[9]}", ""),
             ("{.a.b[-9]}", ""),

@@ -148,7 +148,8 @@ fn check_finalizers(check: &mut Check, kind: Kind, finalizers: &[String]) {
             | Kind::PodDisruptionBudget
             | Kind::CustomObject
             | Kind::CustomResourceDefinition
-    );
+            | Kind::RuntimeClass
+    ) && kind.info().group != "admissionregistration.k8s.io";
     check.each("finalizers", finalizers, |check, finalizer| {
         check.text("", names::qualified_name(finalizer));
         if needs_domain && !finalizer.contains('/') && !BUILT_IN_FINALIZERS.contains(&finalizer.as_str()) {

@@ -117,13 +117,13 @@ fn check_selection(check: &mut Check, spec: &ValidatingAdmissionPolicySpec) {
         check.required_text(
             "paramKind.apiVersion",
             version,
-            names::dns_label,
+            names::lettered_label,
             "name a version, such as v1",
         );
         check.required_text(
             "paramKind.kind",
             &kind.to_lowercase(),
-            names::dns_label,
+            names::lettered_label,
             "name a kind, such as ConfigMap",
         );
     }

@@ -23,6 +23,7 @@ const INTENDED: &[(&str, &[&str])] = &[
             "| update: Service metadata.generateName*/ 422",
             "/ 422 Invalid: *restartPolicyRules are exceptions",
             "/ 422 Invalid: count: ",
+            "| custom schemas: *default[1]: Duplicate value",
             "/ 422 Invalid: spec.limits*is negative",
             "/ 422 Invalid: *only one owner may control",
             "/ 422 Invalid: *another template is called",
@@ -93,6 +94,7 @@ const INTENDED: &[(&str, &[&str])] = &[
             "Code | *| 422 Invalid*/ 400 BadRequest",
             r#"Code | patches: strategic {"$patch": "delete"}"#,
             "Object | tables: c",
+            "Object | with_fixed_names: columns: ",
             "Object | lists: delete a collection",
             "Code | create: Pod spec.runtimeClassName",
         ],
@@ -122,6 +124,7 @@ const INTENDED: &[(&str, &[&str])] = &[
             "Object | life: *: Deployment | .metadata.generation: ",
             "| *metadata.generation = *.metadata.generation: ",
             "| create: * metadata.generation = -1",
+            "Object | update: *WebhookConfiguration *.metadata.generation: 2 / 1",
             "Object | *EndpointSlice*| .metadata.generation: ",
             "Object | *: NetworkPolicy * = [] *.metadata.generation: 2 / 1",
         ],
@@ -167,6 +170,7 @@ const INTENDED: &[(&str, &[&str])] = &[
             "Decision | *Time = *| 400 ",
             "Decision | *spec.resources.claims = [] ",
             r#"Decision | patches: *"tolerations": [{"$patch": "replace"}]"#,
+            "Decision | *HorizontalPodAutoscaler *.policies: Required value*/ 20",
             "Decision | lists: *| 4*/ 200",
             "Decision | tables: *| 4*/ 200",
         ],
@@ -218,6 +222,18 @@ const INTENDED: &[(&str, &[&str])] = &[
         "Node ports are picked at random.",
         &[r#"Object | rows: Service *.Port(s): "80:3*/ "80:3"#],
     ),
+    (
+        "A definition that could not be served is refused. Kubernetes stores it, and only its status tells.",
+        &["Decision | custom changes: a taken name"],
+    ),
+    (
+        "All built-in kinds are updated and deleted alike, and each refusal is a Status.",
+        &[
+            "Decision | life: put without a version: *must be specified for an update / 200",
+            "Object | with_fixed_names: delete: CustomResourceDefinition | [2]: null / 0",
+            "Code | custom changes: *| 404 :  / 404 NotFound",
+        ],
+    ),
 ];
 
 /// Differences without a good reason.
@@ -228,7 +244,13 @@ const DEFECTS: &[&str] = &[
     "Object | apply: image: ",
     // Accepted without a warning, or with one for the older field.
     "Decision | subresources: status *| 422 Invalid",
+    "Decision | create: RuntimeClass overhead.podFixed = *| 422 Invalid: overhead.limits[",
+    "Decision | with_fixed_names: update *unable to load root certificates",
+    // Another spelling of the same number.
+    "Object | custom values: prepare *enum[0]: 1 / 1.0",
     // Refused.
+    r#"Decision | custom values: "192.0.02.0/24""#,
+    r#"Decision | custom values: "192.0.2.01""#,
     "Decision | update: *volumeClaimTemplate.metadata = {}",
     "Decision | tables: * as v1beta1 PartialObjectMetadata",
 ];

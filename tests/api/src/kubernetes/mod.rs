@@ -41,7 +41,7 @@ async fn bosun_answers_about_limits_as_kubernetes_does() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bosun_answers_about_extensions_as_kubernetes_does() {
-    check("extensions", [98.0, 95.0]).await;
+    check("extensions", [99.2, 97.6]).await;
 }
 
 /// Sends a case. A read of what a controller writes is repeated until the answers agree, or the time is over.

@@ -12,9 +12,9 @@ use bosun_proto::k8s::apiextensions::v1::{
 
 use super::spec;
 use super::version_checks::check_version;
-use crate::expression::Patterns;
 use crate::kinds::admission_rules::check_client_config;
 use crate::kinds::check::Check;
+use crate::kinds::expression::Patterns;
 use crate::kinds::names;
 
 /// The annotation that a definition in a group of the Kubernetes project needs.

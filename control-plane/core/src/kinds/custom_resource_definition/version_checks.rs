@@ -7,9 +7,9 @@ use bosun_proto::k8s::apiextensions::v1::{
     SelectableField,
 };
 
-use crate::expression::Patterns;
 use crate::kinds::check::Check;
 use crate::kinds::custom_schema::{Schema, Type, check_schema};
+use crate::kinds::expression::Patterns;
 use crate::kinds::names;
 
 const SELECTABLE_FIELDS_MAX: usize = 8;

@@ -9,7 +9,7 @@ use serde_json::{Number, Value};
 
 use super::formats::{self, Format};
 use super::{Schema, Type, elements, properties, text, texts};
-use crate::expression::Patterns;
+use crate::kinds::expression::Patterns;
 
 /// One keyword. It says nothing about values of another type than it is meant for.
 #[derive(Debug)]

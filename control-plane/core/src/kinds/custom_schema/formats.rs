@@ -8,7 +8,7 @@ use chrono::{DateTime, NaiveDate};
 use ipnet::IpNet;
 
 /// A name, and the test of a string.
-pub(super) type Format = (&'static str, fn(&str) -> bool);
+pub(crate) type Format = (&'static str, fn(&str) -> bool);
 
 static FORMATS: &[Format] = &[
     ("bsonobjectid", |text| is_hex(text, 24)),
@@ -57,7 +57,7 @@ static FORMATS: &[Format] = &[
 ];
 
 /// Hyphens in the name do not count.
-pub(super) fn named(name: &str) -> Option<&'static Format> {
+pub(crate) fn named(name: &str) -> Option<&'static Format> {
     let counts = |byte: &u8| *byte != b'-';
     FORMATS
         .iter()

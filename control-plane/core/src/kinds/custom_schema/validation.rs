@@ -202,9 +202,10 @@ impl Validation {
     }
 }
 
+/// `<nil>` is the name that Kubernetes has for the root.
 fn error_at(kind: FieldErrorKind, path: &FieldPath<'_>, message: String) -> FieldError {
     let field = if matches!(path, FieldPath::Root) {
-        "<object>".to_owned()
+        "<nil>".to_owned()
     } else {
         path.to_string()
     };

@@ -47,6 +47,8 @@ pub(super) fn warnings(object: &Object) -> Vec<String> {
         Object::ControllerRevision(_) if !object.to_json()["data"].is_object() => {
             found.push(("data".into(), "it has to be an object".into()));
         }
+        // The rules go by the names of fields, which mean something else in these.
+        Object::CustomObject(_) | Object::CustomResourceDefinition(_) => {}
         // These are large or many, and no rule is about them.
         _ if matches!(
             object.kind(),

@@ -51,9 +51,17 @@ pub(crate) async fn check(http: Http, script: &str) {
             },
         };
         let body = words.get(2).unwrap_or(&"").replace("\\n", "\n");
-        let answer = http
-            .send(method.parse().expect("a method"), words[1], &[header], body)
-            .await;
+        // Like clients of Kubernetes, this one repeats a request if the server asks for that, as it does during an election.
+        let answer = soon(async {
+            loop {
+                let method = method.parse().expect("a method");
+                let answer = http.send(method, words[1], &[header], body.clone()).await;
+                if !answer.headers.contains_key("retry-after") {
+                    break answer;
+                }
+            }
+        })
+        .await;
         let (code, expected) = expected.split_once(' ').unwrap_or((expected, ""));
         let fits = if expected.starts_with('{') {
             contains(&answer.json(), &serde_json::from_str(expected).expect("JSON"))

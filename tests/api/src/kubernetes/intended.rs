@@ -199,6 +199,7 @@ const INTENDED: &[(&str, &[&str])] = &[
         "The recorded Kubernetes gives pods no default ServiceAccount, and etcd does not know whether more objects follow.",
         &[
             "Decision | *serviceAccountToken: Forbidden",
+            "Object | create: Pod spec.automountServiceAccountToken = true *.spec.serviceAccount",
             "Object | lists: list limit=5",
         ],
     ),
@@ -233,6 +234,10 @@ const INTENDED: &[(&str, &[&str])] = &[
             "Object | with_fixed_names: delete: CustomResourceDefinition | [2]: null / 0",
             "Code | custom changes: *| 404 :  / 404 NotFound",
         ],
+    ),
+    (
+        "A quota counts a custom kind before it is defined, so that its first objects cannot slip through.",
+        &[r#".status.used.count/things.example.com: absent / "0""#],
     ),
 ];
 

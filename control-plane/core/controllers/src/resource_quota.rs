@@ -4,6 +4,7 @@ use bosun_core::kinds::resource_quota::spec;
 use bosun_core::plan::Plan;
 use bosun_core::state::{Change, Snapshot};
 use bosun_proto::core_v1::{ResourceQuota, ResourceQuotaStatus};
+use bosun_proto::custom::is_custom_group;
 use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Kind, Object};
 
@@ -29,6 +30,9 @@ impl Controller for ResourceQuotaController {
         if snapshot.count(Kind::ResourceQuota) == 0 {
             return Vec::new();
         }
+        if change.key.kind == Kind::CustomResourceDefinition && change.old.is_some() != change.new.is_some() {
+            return self.keys(snapshot);
+        }
         let mut keys = snapshot.quotas_touched_by(change);
         if change.key.kind == Kind::ResourceQuota {
             keys.push(change.key.clone());
@@ -40,12 +44,23 @@ impl Controller for ResourceQuotaController {
         let mut plan = Plan::default();
         if let Some(quota) = snapshot.find_key::<ResourceQuota>(key) {
             let mut counted = quota.as_ref().clone();
+            let mut used = snapshot.quota_used(key);
+            used.retain(|name, _| !counts_undefined_kind(snapshot, name));
             counted.status = Some(ResourceQuotaStatus {
                 hard: spec(quota).hard.clone(),
-                used: snapshot.quota_used(key),
+                used,
             });
             plan.conclude(snapshot, &quota.clone().into(), counted.into());
         }
         plan
     }
+}
+
+/// Such a limit has no usage, which shows a misspelt name. Source: Kubernetes.
+fn counts_undefined_kind(snapshot: &Snapshot, name: &str) -> bool {
+    let resource = name
+        .strip_prefix("count/")
+        .and_then(|resource| resource.split_once('.'));
+    resource
+        .is_some_and(|(plural, group)| is_custom_group(group) && snapshot.definition(group, plural).is_none())
 }

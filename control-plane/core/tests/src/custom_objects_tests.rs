@@ -202,6 +202,20 @@ fn a_restored_state_lists_and_counts_each_kind_by_itself() {
 }
 
 #[test]
+fn a_quota_reports_a_kind_while_it_is_defined() {
+    let (mut fixture, widgets) = with_widgets();
+    let quota = "{apiVersion: v1, kind: ResourceQuota, metadata: {name: q}, spec: {hard: {count/widgets.example.com: 2}}}";
+    let quota = fixture.try_apply(quota).unwrap().remove(0);
+    let used = |fixture: &mut Fixture| {
+        fixture.settle();
+        fixture.snapshot().get(&quota).unwrap().to_json()["status"]["used"].clone()
+    };
+    assert_eq!(used(&mut fixture), json!({"count/widgets.example.com": "0"}));
+    fixture.delete(&widgets, None);
+    assert_eq!(used(&mut fixture), Value::Null);
+}
+
+#[test]
 fn apply_rejects_what_another_write_has_overtaken() {
     let (mut fixture, widgets) = with_widgets();
     let [first, second] =

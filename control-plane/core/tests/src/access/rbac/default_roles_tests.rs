@@ -74,7 +74,11 @@ fn the_default_roles_allow_what_they_do_in_kubernetes() {
         } else if !verbs.1.ends_with("without a role") {
             let words: Vec<&str> = line.split_whitespace().collect();
             let callers = ["cluster-admin", "admin", "edit", "view", "person"];
-            let found = callers.map(|who| rights(&snapshot, who, words[0], verbs));
+            let found = callers.map(|who| match words[0] {
+                // Roles know this call as discovery.
+                "/bosun.api.v1.CustomKinds/List" => rights(&snapshot, who, "/apis", ("", "get")),
+                resource => rights(&snapshot, who, resource, verbs),
+            });
             assert_eq!(words[2..7], found, "{}", words[0]);
         }
     }

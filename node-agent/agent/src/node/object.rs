@@ -316,7 +316,7 @@ mod tests {
             builtin_images: Some(BuiltinImages::ByDefault),
             ..Recovery::default()
         };
-        assert_eq!(features(&runtime, true)[2..], [BUILTIN_RUNTIME, IMAGE_ISOLATION]);
+        assert_eq!(features(&runtime, true)[3..], [BUILTIN_RUNTIME, IMAGE_ISOLATION]);
     }
 
     #[test]

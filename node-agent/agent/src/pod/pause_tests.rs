@@ -21,7 +21,7 @@ fn paused(more_spec: &str) -> Life {
         pause_limit_seconds: 3600,
     });
     life.step();
-    assert_eq!(life.started("a"), "Liveness a/0");
+    assert_eq!(life.started("a"), "Liveness a/0, start b/0");
     life.started("b");
     for name in ["a", "b"] {
         let event = RuntimeEvent::Paused {

@@ -81,6 +81,7 @@ const CONTROLLERS: Floors = &[
         "waiting_limit",
     ],
     &[
+        "autoscaler",
         "cron_job",
         "disruption_budget",
         "endpoints",

@@ -97,6 +97,7 @@ const CONTROLLERS: Floors = &[
         "pod_cidr",
         "resource_quota",
         "ttl",
+        "webhook_backends",
     ],
     &[
         "deployment",

@@ -81,7 +81,6 @@ const CONTROLLERS: Floors = &[
         "waiting_limit",
     ],
     &[
-        "autoscaler",
         "cron_job",
         "disruption_budget",
         "endpoints",
@@ -100,6 +99,7 @@ const CONTROLLERS: Floors = &[
         "webhook_backends",
     ],
     &[
+        "autoscaler",
         "deployment",
         "garbage_collection",
         "job",

@@ -235,10 +235,6 @@ const INTENDED: &[(&str, &[&str])] = &[
             "Code | custom changes: *| 404 :  / 404 NotFound",
         ],
     ),
-    (
-        "A quota counts a custom kind before it is defined, so that its first objects cannot slip through.",
-        &[r#".status.used.count/things.example.com: absent / "0""#],
-    ),
 ];
 
 /// Differences without a good reason.

@@ -588,7 +588,11 @@ async fn every_server_reaches_a_service_through_the_agent_of_its_pod() {
         &json!({"metadata": {"name": "hook"}, "spec": spec}),
     )
     .await;
-    check(http, r#"POST CORE/pods {"metadata": {"name": "hook", "labels": {"app": "hook"}}, "spec": {"containers": [{"name": "c", "image": "i", "command": ["sleep", "600"]}]}} => 201"#).await;
+    let ports = json!([{"containerPort": spec["ports"][0]["targetPort"]}]);
+    let container = json!({"name": "c", "image": "i", "command": ["sleep", "600"], "ports": ports});
+    let pod =
+        json!({"metadata": {"name": "hook", "labels": {"app": "hook"}}, "spec": {"containers": [container]}});
+    check(http, &format!("POST CORE/pods {pod} => 201")).await;
     until(
         http,
         "/apis/discovery.k8s.io/v1/endpointslices",

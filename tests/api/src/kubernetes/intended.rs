@@ -250,8 +250,6 @@ const DEFECTS: &[&str] = &[
     // Another spelling of the same number.
     "Object | custom values: prepare *enum[0]: 1 / 1.0",
     // Refused.
-    r#"Decision | custom values: "192.0.02.0/24""#,
-    r#"Decision | custom values: "192.0.2.01""#,
     "Decision | update: *volumeClaimTemplate.metadata = {}",
     "Decision | tables: * as v1beta1 PartialObjectMetadata",
 ];

@@ -92,6 +92,15 @@ fn defaults_stop_when_the_object_is_too_large_to_be_stored() {
 }
 
 #[test]
+fn defaults_stop_at_the_values_of_one_request_and_the_object_is_refused() {
+    let mut numbers = list_of(json!({"type": "integer"}));
+    numbers["default"] = json!(vec![0; 10_000]);
+    let (object, errors) = admit(&list_of(numbers), &json!(vec![Value::Null; 30]));
+    assert!(object["spec"][26].is_null());
+    assert!(errors.contains("more than 250000 values"), "{errors}");
+}
+
+#[test]
 fn a_check_that_runs_out_of_steps_fails_even_below_not() {
     let schema = list_of(json!({"type": "string", "not": {"enum": ["a".repeat(160_000)]}}));
     assert_eq!(admit(&schema, &json!(vec!["b"; 990])).1, "");

@@ -1,5 +1,6 @@
 //! Fills the defaults of a schema into an object, and checks these defaults when the schema is written.
 
+use bosun_proto::request_size::VALUES_MAX;
 use serde_json::Value;
 
 use super::validation::Validation;
@@ -10,45 +11,63 @@ use crate::kinds::check::Check;
 /// Without a limit, a long default for each element of a long list would fill the memory.
 const ADDED_BYTES_MAX: usize = 3 << 19;
 
+/// What defaults have added to an object. Empty maps are short as text and large in memory, so values count too.
+#[derive(Default)]
+struct Added {
+    bytes: usize,
+    values: usize,
+}
+
+/// The values and field names inside of a value. Validation refuses an object with more than a request may have.
+pub(super) fn values_in(value: &Value) -> usize {
+    match value {
+        Value::Array(items) => items.iter().map(|item| 1 + values_in(item)).sum(),
+        Value::Object(fields) => fields.values().map(|field| 2 + values_in(field)).sum(),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => 0,
+    }
+}
+
 impl Schema {
     /// Sets the fields that are absent, or null without being nullable.
     pub(crate) fn fill_defaults(&self, value: &mut Value) {
-        self.fill(value, &mut 0);
+        self.fill(value, &mut Added::default());
     }
 
-    fn fill(&self, value: &mut Value, added_bytes: &mut usize) {
-        if *added_bytes > ADDED_BYTES_MAX {
+    fn fill(&self, value: &mut Value, added: &mut Added) {
+        if added.bytes > ADDED_BYTES_MAX || added.values > VALUES_MAX {
             return;
         }
         if value.is_null() && !self.is_nullable {
-            *value = self.counted_default(added_bytes);
+            *value = self.counted_default(added);
         }
         match value {
             Value::Object(fields) => {
                 for (name, property) in self.defaulted.iter().map(|at| &self.properties[*at]) {
                     if !fields.contains_key(&**name) {
-                        *added_bytes += name.len() + r#""":"#.len();
-                        fields.insert(name.to_string(), property.counted_default(added_bytes));
+                        added.values += 2;
+                        added.bytes += name.len() + r#""":"#.len();
+                        fields.insert(name.to_string(), property.counted_default(added));
                     }
                 }
                 for (name, value) in fields {
                     if let Some(schema) = self.field(name) {
-                        schema.fill(value, added_bytes);
+                        schema.fill(value, added);
                     }
                 }
             }
             Value::Array(items) => {
                 for item in items {
-                    self.items().fill(item, added_bytes);
+                    self.items().fill(item, added);
                 }
             }
             Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
         }
     }
 
-    fn counted_default(&self, added_bytes: &mut usize) -> Value {
+    fn counted_default(&self, added: &mut Added) -> Value {
         self.default.as_deref().map_or(Value::Null, |(value, bytes)| {
-            *added_bytes += bytes;
+            added.bytes += bytes;
+            added.values += values_in(value);
             value.clone()
         })
     }

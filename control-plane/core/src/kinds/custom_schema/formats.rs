@@ -15,7 +15,7 @@ static FORMATS: &[Format] = &[
     ("byte", |text| {
         !text.is_empty() && Bytes::read(text.into(), &mut Vec::new()).is_ok()
     }),
-    ("cidr", |text| text.parse::<IpNet>().is_ok()),
+    ("cidr", is_cidr),
     ("creditcard", is_credit_card),
     ("date", |text| {
         text.len() == 10 && text.parse::<NaiveDate>().is_ok()
@@ -31,9 +31,7 @@ static FORMATS: &[Format] = &[
             .any(|length| is_hex(text.strip_prefix('#').unwrap_or(text), *length))
     }),
     ("hostname", is_hostname),
-    ("ipv4", |text| {
-        text.contains('.') && format!("{text}/0").parse::<IpNet>().is_ok()
-    }),
+    ("ipv4", |text| text.contains('.') && is_cidr(&format!("{text}/0"))),
     ("ipv6", |text| {
         text.contains(':') && text.parse::<IpAddr>().is_ok()
     }),
@@ -62,6 +60,19 @@ pub(crate) fn named(name: &str) -> Option<&'static Format> {
     FORMATS
         .iter()
         .find(|format| format.0.bytes().filter(counts).eq(name.bytes().filter(counts)))
+}
+
+/// Like Kubernetes, this takes leading zeros in IPv4.
+fn is_cidr(text: &str) -> bool {
+    let number = |part: &str| part.parse::<u8>().ok().filter(|_| !part.starts_with('+'));
+    let is_ipv4 = text.split_once('/').is_some_and(|(address, bits)| {
+        address
+            .split('.')
+            .map(|part| number(part).is_some())
+            .eq([true; 4])
+            && number(bits).is_some_and(|bits| bits <= 32)
+    });
+    is_ipv4 || text.parse::<IpNet>().is_ok()
 }
 
 fn is_hex(text: &str, length: usize) -> bool {

@@ -5,9 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bosun_proto::json::ReadJson;
 use bosun_proto::meta_v1::ObjectMeta;
+use bosun_proto::request_size::VALUES_MAX;
 use serde_json::Value;
 
 use super::constraint::{Constraint, compare, is_multiple};
+use super::defaults::values_in;
 use super::{FieldPath, Merging, Role, Schema, Type, elements, text};
 use crate::field_error::FieldError;
 use crate::field_error::FieldErrorKind::{
@@ -23,6 +25,11 @@ const STEP_BYTES: usize = 16;
 impl Schema {
     /// What is wrong with a value that is pruned and has its defaults.
     pub(crate) fn validate(&self, value: &Value, old: Option<&Value>) -> Vec<FieldError> {
+        if values_in(value) > VALUES_MAX && old != Some(value) {
+            let message =
+                format!("with its defaults it has more than {VALUES_MAX} values: use shorter lists");
+            return vec![error_at(TooMany, &FieldPath::Root, message)];
+        }
         Validation::default().errors_of(self, value, old, &FieldPath::Root)
     }
 }
@@ -217,6 +224,8 @@ fn cost(constraint: &Constraint, value: &Value) -> usize {
         names.len()
     } else if let Constraint::Enum(_, bytes) = constraint {
         1 + bytes / STEP_BYTES
+    } else if let Constraint::Pattern(_, pattern) = constraint {
+        (1 + pattern.len() / STEP_BYTES) * (1 + text(value).len() / STEP_BYTES)
     } else {
         1 + text(value).len() / STEP_BYTES
     }

@@ -56,7 +56,8 @@ impl<'de> Deserializer<'de> for Full<'_> {
         match self.newtype {
             "FieldsV1" => json!({ "f:spec": {} }).deserialize_any(visitor),
             // Messages without fields.
-            "WorkloadPodGroupAllDisruptionMode"
+            "CustomResourceSubresourceStatus"
+            | "WorkloadPodGroupAllDisruptionMode"
             | "WorkloadPodGroupBasicSchedulingPolicy"
             | "WorkloadPodGroupSingleDisruptionMode" => json!({}).deserialize_any(visitor),
             "Quantity" => visitor.visit_string(self.text()),

@@ -197,7 +197,7 @@ pub struct WebhookClientConfig {
     /// A Service of this cluster. Its certificate must be valid for NAME.NAMESPACE.svc.
     #[prost(message, optional, tag = "1")]
     pub service: ::core::option::Option<ServiceReference>,
-    /// The trusted certificates, in PEM. Without any, those of the server's machine count.
+    /// The trusted certificates, in PEM. Only a URL can do without: then those of the server's machine count.
     #[prost(bytes = "bytes", tag = "2")]
     pub ca_bundle: ::prost::bytes::Bytes,
 }

@@ -2288,7 +2288,7 @@ Field { name: "timeoutSeconds", description: "How long a call may take, from 1 t
 ] };
 impl crate::schema::Described for crate::generated::k8s::io::api::admissionregistration::v1::ValidatingWebhook { fn schema() -> &'static Message { &M307 } }
 static M308: Message = Message { name: "io.k8s.api.admissionregistration.v1.WebhookClientConfig", description: "Where a webhook listens: at a URL, or behind a Service.", atomic: false, fields: &[
-Field { name: "caBundle", description: "The trusted certificates, in PEM. Without any, those of the server's machine count.", shape: Shape::One, value: Value::Bytes, is_required: false, merging: &PLAIN },
+Field { name: "caBundle", description: "The trusted certificates, in PEM. Only a URL can do without: then those of the server's machine count.", shape: Shape::One, value: Value::Bytes, is_required: false, merging: &PLAIN },
 Field { name: "service", description: "A Service of this cluster. Its certificate must be valid for NAME.NAMESPACE.svc.", shape: Shape::One, value: Value::Message(&M309), is_required: false, merging: &PLAIN },
 Field { name: "url", description: "An https URL that the servers can reach.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 ] };

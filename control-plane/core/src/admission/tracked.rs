@@ -18,7 +18,7 @@ pub fn tracked(snapshot: &Snapshot, mut object: Object, manager: &FieldManager, 
     let complete = match stored {
         Some(stored) if manager.subresource == STATUS => with_status_of(stored, &object),
         Some(stored) if manager.subresource == EPHEMERAL_CONTAINERS => {
-            with_ephemeral_containers_of(stored, &object)
+            with_ephemeral_containers_of(snapshot, stored, &object)
         }
         Some(stored) => completed(snapshot, stored, object.clone()),
         None => {

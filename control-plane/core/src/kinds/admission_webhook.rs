@@ -129,9 +129,7 @@ impl<'a> Webhook<'a> {
         if let Some(config) = self.client_config {
             check.at("clientConfig", |check| check_client_config(check, config));
         }
-        for error in match_conditions::validate(self.match_conditions, "matchConditions") {
-            check.error(error.kind, &error.field, error.message);
-        }
+        match_conditions::check(check, self.match_conditions, &mut match_conditions::checker());
         let (field, mut seen) = ("admissionReviewVersions", BTreeSet::new());
         check.each(field, self.review_versions, |check, version| {
             check.text("", names::dns_label(version));

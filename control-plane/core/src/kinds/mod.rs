@@ -21,9 +21,11 @@ pub(crate) mod bindings;
 mod check;
 pub(crate) mod custom_schema;
 mod difference;
+pub(crate) mod expression;
 #[cfg(test)]
 mod fixtures;
 pub mod image_copies;
+mod match_conditions;
 pub mod metadata;
 pub mod named_node;
 mod names;

@@ -127,7 +127,9 @@ impl AuditedRequest {
         record.annotations.insert(DECISION.into(), decision.into());
         record.annotations.insert(REASON.into(), reason.into());
         if let Some(uid) = record.client.local_user {
-            record.annotations.insert(LOCAL_USER.into(), uid.to_string().into());
+            record
+                .annotations
+                .insert(LOCAL_USER.into(), uid.to_string().into());
         }
         record.decided = Some(Decided {
             request: OwnedRequest::from(request),

@@ -10,6 +10,7 @@ mod request;
 use bosun_proto::Kind;
 
 pub use answer::{Answer, internal_error, patched};
+pub(super) use answer::{MESSAGE_BYTES_MAX, WARNING_BYTES_MAX};
 pub use backends::{may_change_answers, ready_backends, webhook_services};
 pub use matching::{concerns, policy_versions};
 pub use objects::{candidate, read_changed, readmit};

@@ -1,5 +1,6 @@
 //! What somebody hears who may not do something: the words of Kubernetes, which people search for, and a way out if there is one.
 
+use bosun_proto::custom::is_custom_group;
 use bosun_proto::{Key, Kind};
 
 use super::held_roles::{namespaces_with_roles, rules_of_role};
@@ -79,6 +80,10 @@ fn way_out(snapshot: &Snapshot, subject: &Subject, request: &AccessRequest<'_>) 
         let rules = rules_of_role(snapshot, &Key::new(Kind::ClusterRole, "", role));
         rules.is_some_and(|mut rules| rules.any(|known| rule::allows(known, request)))
     })?;
+    let is_custom = matches!(request.target, AccessTarget::Object(object) if is_custom_group(object.group));
+    if is_custom && role == STRONGEST_ROLE {
+        return Some("; ask an administrator for a role that names this custom resource".to_owned());
+    }
     let place = if role == STRONGEST_ROLE {
         ""
     } else if request.namespace().is_empty() {

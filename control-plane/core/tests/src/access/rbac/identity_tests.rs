@@ -51,6 +51,11 @@ fn a_refusal_says_what_is_missing_and_what_would_help() {
             r#"nodes "n1" is forbidden: User "admin" cannot delete resource "nodes" in API group "" at the cluster scope; the role cluster-admin allows it: ask an administrator"#,
         ),
         (
+            "admin",
+            "list pools.example.com default",
+            r#"pools.example.com is forbidden: User "admin" cannot list resource "pools" in API group "example.com" in the namespace "default"; ask an administrator for a role that names this custom resource"#,
+        ),
+        (
             "nobody",
             "get /metrics",
             r#"forbidden: User "nobody" cannot get path "/metrics"; the role system:monitoring in all namespaces allows it: ask an administrator"#,

@@ -21,9 +21,20 @@ pub(super) fn read(bytes: &[u8]) -> Result<(Value, Vec<String>), serde_json::Err
         path: &path,
         duplicates: &duplicates,
     }
-    .deserialize(&mut text)?;
+    .deserialize(&mut text)
+    .map_err(with_depth_limit)?;
     text.end()?;
     Ok((value, duplicates.into_inner()))
+}
+
+/// serde_json names neither its limit nor a way out, and tells this error from others only by its text.
+fn with_depth_limit(error: serde_json::Error) -> serde_json::Error {
+    if !error.to_string().starts_with("recursion limit") {
+        return error;
+    }
+    Error::custom(format!(
+        "{error}: a body may be nested 127 levels deep, and a schema or custom object 100; use fewer levels"
+    ))
 }
 
 /// A position in the document, linked to its parents. The text of a path is only made when it is needed.
@@ -178,6 +189,6 @@ mod tests {
     #[test]
     fn a_deep_document_is_refused_and_does_not_exhaust_the_stack() {
         let deep = [vec![b'['; 100_000], vec![b']'; 100_000]].concat();
-        assert!(read(&deep).is_err());
+        assert!(read(&deep).unwrap_err().to_string().contains("127 levels"));
     }
 }

@@ -219,3 +219,12 @@ fn a_name_that_makes_no_host_name_is_warned_of() {
             .any(|warning| warning.starts_with("metadata.name: "))
     );
 }
+
+#[test]
+fn a_selector_that_names_the_job_can_be_applied_again() {
+    let selector = r#"spec.selector = {"matchLabels": {"job-name": "j"}}"#;
+    let stored = created(changed(&object(GOOD), selector));
+    let mut applied = changed(&stored, selector);
+    kinds::keep_omitted(&stored, &mut applied);
+    assert_eq!(applied, stored);
+}

@@ -62,6 +62,10 @@ impl Rules for Job {
         }
     }
 
+    fn keep_omitted(&mut self, stored: &Self) {
+        selector::keep_generated(self, stored);
+    }
+
     fn prepare_create(&mut self, _now: Time) {
         self.status = Some(JobStatus::default());
         only_indexes::complete_others(self);

@@ -52,6 +52,26 @@ pub(super) fn generate(job: &mut Job) {
     selector.match_labels.entry(label.to_owned()).or_insert(uid);
 }
 
+/// Gives a selector that names its Job the generated label back. Applying a manifest again replaces the selector as a whole.
+pub(super) fn keep_generated(job: &mut Job, stored: &Job) {
+    let (kept, label) = (spec(stored), CONTROLLER_UID_LABELS[0]);
+    if kept.manual_selector != Some(true)
+        && let Some(uid) = kept
+            .selector
+            .as_ref()
+            .and_then(|kept| kept.match_labels.get(label))
+        && let Some(given) = &mut job.spec.get_or_insert_default().selector
+        && JOB_NAME_LABELS
+            .iter()
+            .any(|name| given.match_labels.contains_key(*name))
+    {
+        given
+            .match_labels
+            .entry(label.to_owned())
+            .or_insert_with(|| uid.clone());
+    }
+}
+
 /// Without `manualSelector`, the selector must match the generated labels; otherwise it must match the template.
 pub(super) fn check(check: &mut Check, job: &Job) {
     let spec = spec(job);

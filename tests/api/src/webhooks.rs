@@ -68,7 +68,7 @@ fn answer(url: &str, body: &[u8]) -> Vec<u8> {
     review.to_string().into_bytes()
 }
 
-/// The webhook `gate` reports each call, and answers when it is told to.
+/// The webhook `gate` reports each call, and waits for the test before it answers.
 static GATE_CALLED: Notify = Notify::const_new();
 static GATE_OPENED: Notify = Notify::const_new();
 

@@ -81,7 +81,7 @@ impl Transport {
         self.0.host.entropy.uuid().to_string()
     }
 
-    /// Evaluates policies or match conditions on a worker thread. On a large object, they can take so long that heartbeats would wait behind them.
+    /// Evaluates policies or match conditions on a worker thread. On a large object, they would delay heartbeats.
     pub(super) async fn evaluate<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,

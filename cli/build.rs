@@ -12,9 +12,9 @@ fn main() {
     println!("cargo::rerun-if-changed=build.rs");
 }
 
-/// `0.1.0+COMMIT` for the builds that others get: those of `scripts/package`, which sets the variable, and of
+/// `VERSION+COMMIT` for the builds that others get: those of `scripts/package`, which sets the variable, and of
 /// `cargo install --git`. In a working tree, each commit would compile this crate again, and there may be changes that no
-/// commit has. So it is `0.1.0` there.
+/// commit has. So it is only `VERSION` there.
 fn version() -> String {
     const COMMIT: &str = "BOSUN_COMMIT";
     println!("cargo::rerun-if-env-changed={COMMIT}");

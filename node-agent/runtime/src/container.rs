@@ -210,7 +210,7 @@ impl RunState {
 /// What [`super::Runtime::recover`] finds.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Recovery {
-    /// The name and version of the runtime as the Node object shows them, such as `process://0.1.0`.
+    /// The name and version of the runtime as the Node object shows them, such as `process://0.4.0`.
     pub version: String,
     /// Whether containers need an image, and [`super::Runtime::prepare`] before they start.
     pub has_images: bool,

@@ -10,6 +10,7 @@
 mod builtin_images;
 mod catch_up;
 mod cluster;
+mod comparison;
 mod containers;
 mod core;
 mod core_leader;

@@ -83,17 +83,16 @@ pub(crate) fn free_addresses(count: u8) -> anyhow::Result<Vec<String>> {
 
 /// Resident memory in bytes of a process by its number, or of this one (`self`).
 pub(crate) fn resident_bytes_of(process: &str) -> anyhow::Result<u64> {
-    let path = format!("/proc/{process}/status");
-    let status = std::fs::read_to_string(&path).with_context(|| path.clone())?;
-    let kibibytes = status.lines().find_map(|line| {
-        line.strip_prefix("VmRSS:")?
-            .trim()
-            .split(' ')
-            .next()?
-            .parse()
-            .ok()
-    });
+    bytes_in(&format!("/proc/{process}/status"), "VmRSS:")
+}
+
+/// The size in the line of a file of /proc that begins with `label`.
+pub(crate) fn bytes_in(path: &str, label: &str) -> anyhow::Result<u64> {
+    let text = std::fs::read_to_string(path).with_context(|| path.to_owned())?;
+    let kibibytes = text
+        .lines()
+        .find_map(|line| line.strip_prefix(label)?.trim().split(' ').next()?.parse().ok());
     kibibytes
         .map(|kibibytes: u64| kibibytes * 1024)
-        .with_context(|| format!("{path} has no VmRSS"))
+        .with_context(|| format!("{path} has no line `{label}`"))
 }

@@ -86,7 +86,8 @@ impl Api {
                 submitted.elapsed() < WAIT_MAX,
                 "timed out after {WAIT_MAX:?} of polling {path}; the last response was {document}"
             );
-            tokio::time::sleep(PAUSE_MIN.max(submitted.elapsed() / PAUSE_DIVISOR)).await;
+            // The timers of tokio round up to the next millisecond, which would double the shortest pause.
+            std::thread::sleep(PAUSE_MIN.max(submitted.elapsed() / PAUSE_DIVISOR));
         }
     }
 

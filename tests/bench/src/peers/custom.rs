@@ -11,7 +11,8 @@ use tokio::task::JoinSet;
 
 use super::api::Api;
 use super::programs::Programs;
-use super::{announce, bosun, kubernetes, print_idle_memory};
+use super::{announce, bosun, idle_memory, kubernetes};
+use crate::process::program;
 use crate::scale::until_interrupted;
 use crate::servers::awaited;
 
@@ -50,7 +51,7 @@ pub(crate) async fn measure(settings: Settings) -> anyhow::Result<()> {
 async fn measure_both(settings: Settings) -> anyhow::Result<()> {
     println!("Bosun");
     Programs::scope(async |programs| {
-        let api = Api::plain(&bosun::start_server(programs)?)?;
+        let api = Api::plain(&bosun::start_server(programs, &program()?)?)?;
         awaited("the server did not answer", async || {
             api.get("/api/v1/namespaces/default").await
         })
@@ -118,6 +119,13 @@ async fn load(programs: &Programs, api: &Api, settings: Settings) -> anyhow::Res
     }
     ensure!(listed == objects, "the lists have {listed} of {objects} objects");
     print_idle_memory(programs).await
+}
+
+async fn print_idle_memory(programs: &Programs) -> anyhow::Result<()> {
+    for (figure, sample) in idle_memory(programs).await? {
+        println!("  {figure}: {sample:.0}");
+    }
+    Ok(())
 }
 
 fn collection(kind: u32) -> String {

@@ -5,8 +5,8 @@ use std::time::Instant;
 use anyhow::ensure;
 use serde_json::{Value, json};
 
-use super::Settings;
 use super::api::Api;
+use super::{Sample, Settings};
 use crate::servers::awaited;
 
 /// The path of the nodes.
@@ -39,20 +39,15 @@ pub(super) async fn run(api: &Api, name: &str, count: u32, parallelism: u32) -> 
     wait_for_pods(api, name, submitted, "succeeded", count).await
 }
 
-/// Prints the time from submitting a Job until all its pods exist and have a node.
-pub(super) async fn print_binding_time(api: &Api, settings: &Settings) -> anyhow::Result<()> {
+/// Measures the time from submitting a Job until all its pods exist and have a node.
+pub(super) async fn binding_time(api: &Api, settings: &Settings) -> anyhow::Result<Sample> {
     wait_for_nodes(api, settings.nodes).await?;
     // The scheduler and the Job controller of Kubernetes may still be starting.
     bind(api, "warm-up", 1).await?;
     let start = Instant::now();
     bind(api, "bound", settings.pods).await?;
-    println!(
-        "  {} pods of a Job created and bound to {} nodes: {:.2?}",
-        settings.pods,
-        settings.nodes,
-        start.elapsed()
-    );
-    Ok(())
+    let figure = format!("{} pods created and bound, s", settings.pods);
+    Ok((figure, start.elapsed().as_secs_f64()))
 }
 
 async fn bind(api: &Api, name: &str, count: u32) -> anyhow::Result<()> {

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::api::Api;
 use super::programs::Programs;
-use super::{PODS_PER_NODE_MAX, Settings, jobs, print_idle_memory};
+use super::{PODS_PER_NODE_MAX, Sample, Settings, idle_memory, jobs};
 use crate::process::free_addresses;
 use crate::servers::awaited;
 
@@ -30,19 +30,20 @@ const KEY: &str = "certificates/apiserver.key";
 /// The controller manager creates this account. The API server refuses pods until then.
 const SERVICE_ACCOUNT: &str = "/api/v1/namespaces/default/serviceaccounts/default";
 
-/// Prints the idle memory, and the time to create and bind pods.
-pub(super) async fn measure(programs: &mut Programs, settings: &Settings) -> anyhow::Result<()> {
+/// Measures the idle memory, and the time to create and bind pods.
+pub(super) async fn measure(programs: &mut Programs, settings: &Settings) -> anyhow::Result<Vec<Sample>> {
     let (api, address, token) = start_api(programs).await?;
     start_controllers(programs, &address, &token)?;
     awaited("kube-controller-manager did not start", async || {
         api.get(SERVICE_ACCOUNT).await
     })
     .await?;
-    print_idle_memory(programs).await?;
+    let mut samples = idle_memory(programs).await?;
     for number in 0..settings.nodes {
         api.post(jobs::NODES, &ready_node(number)).await?;
     }
-    jobs::print_binding_time(&api, settings).await
+    samples.push(jobs::binding_time(&api, settings).await?);
+    Ok(samples)
 }
 
 /// Starts etcd and the API server. Returns a client, and the address and token that it uses.

@@ -7,8 +7,8 @@ use anyhow::ensure;
 use serde_json::{Value, json};
 
 use super::api::Api;
-use super::programs::Programs;
-use super::{Settings, print_idle_memory, print_task_times};
+use super::programs::{AGENT, Programs};
+use super::{Sample, Settings, idle_memory, task_times};
 use crate::process::free_addresses;
 use crate::servers::awaited;
 
@@ -21,8 +21,8 @@ pub(super) const PACKAGES: &str = "nomad";
 /// `--parallelism` tasks.
 const TASK_SIZE: u64 = 100;
 
-/// Prints the idle memory and the times of tasks.
-pub(super) async fn measure(programs: &mut Programs, settings: &Settings) -> anyhow::Result<()> {
+/// Measures the idle memory and the times of tasks.
+pub(super) async fn measure(programs: &mut Programs, settings: &Settings) -> anyhow::Result<Vec<Sample>> {
     let mut ports = Vec::new();
     for address in free_addresses(4)? {
         ports.push(address.parse::<SocketAddr>()?.port());
@@ -35,7 +35,7 @@ pub(super) async fn measure(programs: &mut Programs, settings: &Settings) -> any
         api.get("/v1/nodes").await
     })
     .await?;
-    start_agent(programs, "client", &client_config(client_http, rpc, settings))?;
+    start_agent(programs, AGENT, &client_config(client_http, rpc, settings))?;
     awaited("the node of Nomad was not ready", async || {
         let node = &api.get("/v1/nodes").await?[0];
         let is_ready = node["Status"] == "ready" && node["Drivers"]["raw_exec"]["Healthy"] == true;
@@ -43,8 +43,9 @@ pub(super) async fn measure(programs: &mut Programs, settings: &Settings) -> any
         Ok(())
     })
     .await?;
-    print_idle_memory(programs).await?;
-    print_task_times(settings, async |name: &str, count| run(&api, name, count).await).await
+    let mut samples = idle_memory(programs).await?;
+    samples.extend(task_times(settings, async |name: &str, count| run(&api, name, count).await).await?);
+    Ok(samples)
 }
 
 /// Starts an agent that stays on loopback. `role` is the rest of its configuration; Nomad merges the two files.

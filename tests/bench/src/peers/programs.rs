@@ -11,8 +11,10 @@ use rustix::mount::{UnmountFlags, unmount};
 use rustix::process::{Pid, Signal, WaitOptions, getpid, kill_process, set_child_subreaper, waitpid};
 use tempfile::TempDir;
 
-use crate::process::{resident_bytes, spawn};
+use crate::process::spawn;
 
+/// The name of the program that runs a node.
+pub(super) const AGENT: &str = "agent";
 /// How many lines of each log an error shows.
 const LOG_LINES_MAX: usize = 5;
 
@@ -24,15 +26,17 @@ pub(super) struct Programs {
 
 impl Programs {
     /// Runs a measurement, and then ends the programs that it has started. If the measurement fails, the error has the end of each log.
-    pub(super) async fn scope(
-        measure: impl AsyncFnOnce(&mut Self) -> anyhow::Result<()>,
-    ) -> anyhow::Result<()> {
+    pub(super) async fn scope<T>(
+        measure: impl AsyncFnOnce(&mut Self) -> anyhow::Result<T>,
+    ) -> anyhow::Result<T> {
         // Pods of Bosun and the executors of Nomad outlive their agents. The kernel reparents them to the nearest subreaper.
         set_child_subreaper(Some(getpid())).context("cannot become a subreaper")?;
         let mut programs = Self {
             processes: Vec::new(),
             directory: tempfile::tempdir().context("cannot create a temporary directory")?,
         };
+        // Otherwise this system's calls of fsync would wait for what the previous system has written and deleted.
+        rustix::fs::syncfs(File::open(programs.directory.path())?).context("cannot flush the disk")?;
         let measured = measure(&mut programs).await;
         measured.with_context(|| format!("the measurement failed{}", programs.log_tails()))
     }
@@ -71,12 +75,20 @@ impl Programs {
         Ok(())
     }
 
-    /// The name of each program, with its resident memory in bytes.
-    pub(super) fn resident_bytes(&self) -> anyhow::Result<Vec<(&str, u64)>> {
-        let processes = self.processes.iter();
-        processes
-            .map(|(name, process)| Ok((name.as_str(), resident_bytes(process)?)))
-            .collect()
+    /// The processes of the control plane, and those of the node: the program [`AGENT`] and all helper processes.
+    pub(super) fn control_plane_and_node(&self) -> (Vec<Pid>, Vec<Pid>) {
+        let mut descendants = children(getpid());
+        let mut next = 0;
+        while let Some(parent) = descendants.get(next).copied() {
+            descendants.extend(children(parent));
+            next += 1;
+        }
+        descendants.into_iter().partition(|pid| {
+            let id = pid.as_raw_nonzero().get().unsigned_abs();
+            self.processes
+                .iter()
+                .any(|(name, process)| name != AGENT && process.id() == id)
+        })
     }
 
     fn log_tails(&self) -> String {
@@ -94,7 +106,7 @@ impl Drop for Programs {
     fn drop(&mut self) {
         self.processes.clear();
         // The children of a killed orphan become children of this process in turn.
-        while let Some(orphan) = any_child() {
+        while let Some(orphan) = children(getpid()).pop() {
             if kill_process(orphan, Signal::KILL).is_err()
                 || waitpid(Some(orphan), WaitOptions::empty()).is_err()
             {
@@ -106,14 +118,16 @@ impl Drop for Programs {
     }
 }
 
-/// A child of this process, if it has any. Source: `PPid` in proc_pid_status(5).
-fn any_child() -> Option<Pid> {
-    let parent = format!("\nPPid:\t{}\n", std::process::id());
-    std::fs::read_dir("/proc").ok()?.flatten().find_map(|entry| {
+/// The children of a process. Source: `PPid` in proc_pid_status(5).
+fn children(parent: Pid) -> Vec<Pid> {
+    let parent = format!("\nPPid:\t{parent}\n");
+    let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
+    let children = entries.filter_map(|entry| {
         let pid = Pid::from_raw(entry.file_name().to_str()?.parse().ok()?)?;
         let status = std::fs::read_to_string(entry.path().join("status")).ok()?;
         status.contains(&parent).then_some(pid)
-    })
+    });
+    children.collect()
 }
 
 /// Removes the mounts below a directory. As root, Nomad mounts a tmpfs for the secrets of each task.

@@ -1,5 +1,6 @@
 //! The cluster that is measured: its servers, its nodes, and what happens to nodes that nobody has touched.
 
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
@@ -73,12 +74,14 @@ pub(super) struct ScaleCluster {
 impl ScaleCluster {
     /// Starts the servers, then all agents at once. Also returns how long it took from then on until all nodes were Ready.
     pub(super) async fn start(
+        program: &Path,
         nodes: usize,
         servers: u8,
         protection: Protection,
     ) -> anyhow::Result<(Self, Duration)> {
         check_open_files(nodes)?;
         let servers = Servers::start_with(|layout| {
+            layout.program = program.into();
             (layout.servers, layout.has_keyring) = (servers, protection == Protection::Keyring);
             // Servers get a tenth of the CPU share of agents, which can then do their work in time, as on machines of their own.
             layout.server_wrapper = words("nice -n 10");

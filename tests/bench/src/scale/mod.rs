@@ -18,6 +18,7 @@ mod rounds;
 mod single_pods;
 mod table;
 
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{anyhow, ensure};
@@ -30,8 +31,10 @@ use self::health::Health;
 use self::leader_usage::LeaderUsage;
 use self::rounds::Round;
 use self::table::{Figure, Figures, Table};
+use crate::comparison::{BOSUN, Comparison, EARLIER};
 use crate::footprint::megabytes;
 use crate::machine::sync_time;
+use crate::process::program;
 use crate::servers::Protection;
 use crate::writes;
 
@@ -48,6 +51,12 @@ pub(crate) struct Settings {
     /// For how many minutes full load lasts, and half load
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=1440))]
     minutes: u64,
+    /// How often each number of nodes is measured
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..))]
+    repeats: u32,
+    /// An earlier build of `bosun`, whose servers are measured in turn with the same agents. Its failures do not fail the run
+    #[arg(long, value_name = "PROGRAM")]
+    earlier: Option<PathBuf>,
     /// How many servers: an odd number
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=7))]
     servers: u8,
@@ -139,11 +148,36 @@ async fn measure_all(settings: &Settings) -> anyhow::Result<()> {
     let sync = tokio::task::spawn_blocking(sync_time).await??;
     println!("the disk, append of 1 KiB and fdatasync: {sync}");
     let mut results = Results::default();
+    let mut comparison = Comparison::default();
+    let program = program()?;
     for round in rounds::of(settings) {
-        let figures = measure_round(&round, settings, &mut results).await;
-        results.table.0.push((round.nodes, figures));
+        for _ in 0..settings.repeats {
+            let figures = measure_round(
+                (BOSUN, program.as_path()),
+                &round,
+                settings,
+                &mut results,
+                &mut comparison,
+            )
+            .await;
+            results.table.0.push((round.nodes, figures));
+            if let Some(earlier) = &settings.earlier {
+                let mut ignored = Results::default();
+                measure_round(
+                    (EARLIER, earlier.as_path()),
+                    &round,
+                    settings,
+                    &mut ignored,
+                    &mut comparison,
+                )
+                .await;
+            }
+        }
     }
     println!("\n{}", results.table);
+    if settings.repeats > 1 || settings.earlier.is_some() {
+        println!("{comparison}");
+    }
     println!("{}", results.health);
     if settings.targets {
         writes::measure(&writes::Settings::of_targets()).await?;
@@ -172,15 +206,23 @@ async fn measure_all(settings: &Settings) -> anyhow::Result<()> {
 }
 
 /// Starts a cluster, and measures the phases of a round with it.
-async fn measure_round(round: &Round, settings: &Settings, results: &mut Results) -> Figures {
+async fn measure_round(
+    (system, program): (&'static str, &Path),
+    round: &Round,
+    settings: &Settings,
+    results: &mut Results,
+    comparison: &mut Comparison,
+) -> Figures {
     let nodes = round.nodes;
-    println!("{nodes} nodes");
+    println!("{nodes} nodes, {system}");
+    let mut record =
+        |figure: &str, sample: f64| comparison.add(&format!("{nodes} nodes: {figure}"), system, sample);
     let protection = if settings.plain {
         Protection::PlainText
     } else {
         Protection::Keyring
     };
-    let starting = ScaleCluster::start(nodes, settings.servers, protection);
+    let starting = ScaleCluster::start(program, nodes, settings.servers, protection);
     let (mut cluster, took) = match Box::pin(starting).await {
         Ok(started) => started,
         Err(error) => {
@@ -192,6 +234,11 @@ async fn measure_round(round: &Round, settings: &Settings, results: &mut Results
     let mut figures = Figures::from([(Figure::Start, format!("{took:.1?}"))]);
     let mut health = cluster.take_health().await;
     println!("  start: {took:.1?}; {health}");
+    record("start, s", took.as_secs_f64());
+    record(
+        "called NotReady during the start",
+        sample_of(health.not_ready + health.starved),
+    );
     for phase in &round.phases {
         let name = phase.name();
         if settings.servers == 1 && phase.kills_leader() {
@@ -213,10 +260,17 @@ async fn measure_round(round: &Round, settings: &Settings, results: &mut Results
         }
         health.add(of_phase);
     }
+    if let Some(rate) = cluster.pods_per_second {
+        record("full load, pods/s", sample_of(rate));
+    }
     let text = format!("{}; {}", health.not_ready, health.sessions_lost);
     figures.insert(Figure::Health, text);
     results.health.add(health);
     figures
+}
+
+fn sample_of(count: usize) -> f64 {
+    f64::from(u32::try_from(count).unwrap_or(u32::MAX))
 }
 
 async fn measure_phase(

@@ -221,9 +221,6 @@ pub enum ServerError {
     /// Raft did not start.
     #[error(transparent)]
     Raft(#[from] StartError),
-    /// A bug: the compiled descriptors are invalid.
-    #[error("the gRPC descriptors are not usable: {0}")]
-    Reflection(#[from] tonic_reflection::server::Error),
 }
 
 #[cfg(test)]

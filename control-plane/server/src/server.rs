@@ -1,5 +1,6 @@
 //! Starts and stops a server.
 
+mod reflection;
 mod services;
 
 use std::net::SocketAddr;
@@ -57,8 +58,7 @@ use crate::reviews::Transport;
 use crate::serving::serve;
 use crate::traces::{Traces, traced};
 use services::{
-    cluster, health_service, invitations, metrics, node_agents, reflection, retained_logs, traces,
-    with_forwarding,
+    cluster, health_service, invitations, metrics, node_agents, retained_logs, traces, with_forwarding,
 };
 
 /// The largest message accepted on any service, in bytes.
@@ -136,7 +136,7 @@ impl Server {
             traces: traces.clone(),
             end: stop.clone(),
         })
-        .await?;
+        .await;
         let invitations = invitations(&replica, &host, keyring, &authenticator, &membership_loop);
         let reviews = api.webhooks();
         let service = with_forwarding(api, routes.add_service(invitations), forwarder, stop.clone());
@@ -358,7 +358,7 @@ async fn routes(
         traces,
         end,
     }: RouteParts<'_>,
-) -> Result<(Api, Routes), ServerError> {
+) -> (Api, Routes) {
     let others = PeerServers::new(replica.clone(), host, membership_loop.server.address.clone());
     let retained_logs = retained_logs(config, host, others.clone());
     bosun_host::spawn(retained_logs.clone().sweep(end.clone()));
@@ -415,11 +415,9 @@ async fn routes(
         .add_service(CustomKindsServer::new(CustomKindsService(api.clone())))
         .add_service(JobRecordsServer::new(JobRecordsService(api.clone())))
         .add_service(replica.raft().service())
-        .add_service(health_service().await)
-        .add_service(reflection().build_v1()?)
-        // Older generic clients use this version.
-        .add_service(reflection().build_v1alpha()?);
-    Ok((api, rest::add_rest_routes(routes.routes(), rest)))
+        .add_service(health_service().await);
+    reflection::add_to(&mut routes);
+    (api, rest::add_rest_routes(routes.routes(), rest))
 }
 
 /// Sets our limits for the size of messages.

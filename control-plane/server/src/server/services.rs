@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use bosun_host::Host;
 use bosun_identity::Keyring;
-use bosun_proto::FILE_DESCRIPTOR_SET;
 use bosun_proto::api::cluster_server::ClusterServer;
 use bosun_proto::api::invitations_server::InvitationsServer;
 use bosun_proto::api::jobs_server::JobsServer;
@@ -53,13 +52,6 @@ pub(super) fn with_forwarding(
     let routes = Intercepted::new(CallAuthorizer(api), deliver(routes));
     let routes = Forwarding::new(forwarder, routes);
     BoxCloneService::new(Intercepted::new(StreamsByWebSocket { end }, routes))
-}
-
-/// Describes all services to generic clients.
-pub(super) fn reflection() -> tonic_reflection::server::Builder<'static> {
-    tonic_reflection::server::Builder::configure()
-        .register_encoded_file_descriptor_set(FILE_DESCRIPTOR_SET)
-        .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
 }
 
 /// The output of ended containers that this server keeps.

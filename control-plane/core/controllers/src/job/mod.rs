@@ -41,9 +41,11 @@ use context::JobContext;
 use super::ownership;
 use crate::controller::Controller;
 
-/// At most this many pods are created, changed or deleted in one plan. Each may need a second write for its count,
+/// At most this many pods are changed or deleted in one plan. Each may need a second write for its count,
 /// and one write is for the Job.
 pub const PODS_PER_PLAN: usize = PLAN_OBJECTS_MAX / 2 - 1;
+/// At most this many pods are created in one plan. One more write is for the Job.
+pub const NEW_PODS_PER_PLAN: usize = PLAN_OBJECTS_MAX - 1;
 
 /// The source of its Events.
 const NAME: &str = "job-controller";

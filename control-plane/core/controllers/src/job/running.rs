@@ -10,8 +10,8 @@ use prost::Message;
 use super::context::{Draft, JobContext};
 use super::pod_deletion::{self, Counted};
 use super::{
-    NAME, PODS_PER_PLAN, backoff, gang_restart, indexes, lost_pods, new_pods, quota, result, start_after,
-    start_deadline,
+    NAME, NEW_PODS_PER_PLAN, PODS_PER_PLAN, backoff, gang_restart, indexes, lost_pods, new_pods, quota,
+    result, start_after, start_deadline,
 };
 use crate::pod_names::{self, NewNames};
 use crate::waiting_limit;
@@ -129,7 +129,7 @@ fn add(context: &JobContext<'_>, draft: &mut Draft) {
         return waiting_limit::tell(&mut draft.plan, context.snapshot, context.job.as_ref(), NAME);
     }
     let missing = missing.min(room);
-    let in_plan = missing.min(PODS_PER_PLAN).min(objects_in_plan(bytes_each));
+    let in_plan = missing.min(NEW_PODS_PER_PLAN).min(objects_in_plan(bytes_each));
     if context.spec.backoff_limit_per_index.is_none()
         && let Some(until) = backoff::wait_until(context)
     {

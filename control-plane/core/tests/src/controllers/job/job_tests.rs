@@ -2,7 +2,7 @@
 
 use bosun_controllers::Controller;
 use bosun_controllers::job::context::JobContext;
-use bosun_controllers::job::{JobController, PODS_PER_PLAN};
+use bosun_controllers::job::{JobController, NEW_PODS_PER_PLAN, PODS_PER_PLAN};
 use bosun_core::kinds::job::{self, pods};
 use bosun_core::kinds::pod;
 use bosun_core::node_health::NodeHealth;
@@ -97,7 +97,7 @@ fn every_pod_of_a_job_has_its_labels_owner_and_finalizer() {
 fn a_large_job_is_made_in_several_plans() {
     let mut fixture = with_job("completions: 1000, parallelism: 500");
     let first = decide(&fixture);
-    assert_eq!(first.writes.len(), PODS_PER_PLAN + 1);
+    assert_eq!(first.writes.len(), NEW_PODS_PER_PLAN + 1);
     fixture.settle();
     assert_eq!(fixture.pods().len(), 500);
     assert_eq!(fixture.job("x").status.unwrap().active, 500);

@@ -89,6 +89,8 @@ impl Controller for ObjectLimitController {
     }
 }
 
+/// Leaves out the last two letters, in which the pods of one plan differ. These pods are neighbours in the state's trees, and each plan
+/// that deletes one of them copies the tree nodes of the others.
 fn share_of(key: &Key) -> usize {
-    key.name.bytes().map(usize::from).sum::<usize>() % SHARES
+    key.name.bytes().rev().skip(2).map(usize::from).sum::<usize>() % SHARES
 }

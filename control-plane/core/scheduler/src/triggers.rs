@@ -181,7 +181,7 @@ fn is_other_neighbour(old: Option<&Pod>, new: Option<&Pod>) -> bool {
 }
 
 fn anything_waits(snapshot: &Snapshot) -> bool {
-    snapshot.unassigned_pods().next().is_some() || snapshot.pods_awaiting_their_node().next().is_some()
+    !snapshot.backlogs().is_empty() || snapshot.pods_awaiting_their_node().next().is_some()
 }
 
 /// True when a node changed in a way that a filter reads, or that changes the numbers in the message to waiting pods.

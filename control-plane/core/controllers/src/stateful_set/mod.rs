@@ -41,6 +41,9 @@ impl Controller for StatefulSetController {
     }
 
     fn touched_by(&self, change: &Change, snapshot: &Snapshot) -> Vec<Key> {
+        if snapshot.count(Kind::StatefulSet) == 0 {
+            return Vec::new();
+        }
         let key = &change.key;
         let versions = change.old.iter().chain(&change.new);
         let owners = versions.filter_map(|object| controller_key(Kind::StatefulSet, object.metadata()));

@@ -8,8 +8,8 @@ use tokio::time::Instant;
 const REST_PER_WORK: u32 = 9;
 /// The longest rest. It limits by how much a decision can be late.
 const REST_MAX: Duration = Duration::from_millis(20);
-/// Shorter rests are postponed until they add up to this. So a cluster with little to do decides at once.
-const REST_MIN: Duration = Duration::from_millis(2);
+/// So much rest is postponed until the leader is idle. So only a lasting load delays decisions, and a single Job does not.
+const POSTPONED_MAX: Duration = Duration::from_secs(1);
 
 /// Spaces out the rounds of decisions, so that they take a tenth of the leader's time.
 ///
@@ -26,13 +26,13 @@ impl Pace {
     pub(super) fn rest_after(&mut self, begin: Instant, end: Instant) -> Duration {
         let unpaid = self
             .paid_at
-            .map_or(Duration::ZERO, |paid_at| paid_at.saturating_duration_since(end));
+            .map_or(Duration::ZERO, |paid_at| paid_at.saturating_duration_since(begin));
         let work = end.saturating_duration_since(begin);
-        let rest = unpaid
+        let unpaid = unpaid
             .saturating_add(work.saturating_mul(REST_PER_WORK))
-            .min(REST_MAX);
-        self.paid_at = Some(end + rest);
-        if rest < REST_MIN { Duration::ZERO } else { rest }
+            .min(POSTPONED_MAX + REST_MAX);
+        self.paid_at = Some(end + unpaid);
+        unpaid.saturating_sub(POSTPONED_MAX)
     }
 }
 
@@ -56,13 +56,13 @@ mod tests {
     #[test]
     fn only_a_busy_leader_rests_and_never_for_long() {
         assert_eq!(
-            rests(&[50; 20], 1_000),
+            rests(&[50_000; 20], 1_000_000),
             [0; 20],
             "there is time enough in between"
         );
         assert_eq!(rests(&[0, 0, 0], 0), [0; 3], "time stands still in a simulation");
-        assert_eq!(rests(&[100, 100, 100], 0), [0, 0, 2_500]);
-        assert_eq!(rests(&[1_000, 1_000], 0), [9_000; 2]);
+        assert_eq!(rests(&[5_000; 20], 0), [0; 20], "a burst");
+        assert_eq!(rests(&[111_000, 1_000, 1_000], 0), [0, 8_000, 9_000]);
         assert_eq!(rests(&[5_000_000], 0), [20_000]);
     }
 }

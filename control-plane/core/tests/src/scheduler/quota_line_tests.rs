@@ -49,7 +49,7 @@ fn a_new_server_waits_only_for_the_pods_that_were_missing_before() {
 
 #[test]
 fn two_gangs_that_need_several_plans_do_not_share_a_quota() {
-    let mut fixture = cluster(&["9", "9"]);
+    let mut fixture = cluster(&["9"]);
     let pods = bosun_controllers::job::NEW_PODS_PER_PLAN + 2;
     set_quota(&mut fixture, "a", "pods: 0");
     for job in ["a/y", "a/x"] {

@@ -12,14 +12,14 @@ use std::path::{Path, PathBuf};
 /// The arguments of `backup`.
 #[derive(Debug, ClapArgs)]
 pub(crate) struct Args {
-    /// Where to write the backup. It replaces an earlier one of that name when it is whole, and no other file
+    /// Where to write the backup. It replaces an earlier one of that name when it is complete, and no other file
     #[arg(value_name = "FILE")]
     file: PathBuf,
     /// The key that encrypts it. If there is no such file, the command makes one. Use it for all backups, and keep it in another place
     /// [default: FILE.key]
     #[arg(long, value_name = "KEYFILE")]
     key: Option<PathBuf>,
-    /// Make no backup, but check whether the one in FILE is whole and can be restored
+    /// Make no backup, but check whether the one in FILE is complete and can be restored
     #[arg(long)]
     check: bool,
 }

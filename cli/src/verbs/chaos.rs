@@ -35,7 +35,7 @@ const APPLY_MAX: Duration = Duration::from_secs(30);
 #[derive(Debug, ClapArgs)]
 #[command(
     after_help = "Three servers and three nodes run as processes. Images are pulled before the first fault. The exit code is 0 if \
-                  nothing broke, 1 if something did, and 2 if there was no trial.\n\nExamples:\n  bosun chaos app.yaml\n  bosun chaos app.yaml --faults \
+                  nothing broke, 1 if something did, and 2 if the test could not start.\n\nExamples:\n  bosun chaos app.yaml\n  bosun chaos app.yaml --faults \
                   kill-node,kill-both --duration 5m\n  bosun chaos app.yaml --check './verify.sh' --html report.html"
 )]
 pub(crate) struct Args {
@@ -55,7 +55,7 @@ pub(crate) struct Args {
     /// For how long to go on with faults [default: until each kind has hit each workload]
     #[arg(long, value_name = "TIME", value_parser = duration::parse)]
     duration: Option<Duration>,
-    /// How long workloads may take to start, and to finish or be whole again after the last fault
+    /// How long workloads may take to start, and to finish or recover after the last fault
     #[arg(long, value_name = "TIME", default_value = "2m", value_parser = duration::parse)]
     settle: Duration,
     /// Decides the order, the lengths and the victims of the faults [default: a new one]

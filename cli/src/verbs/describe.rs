@@ -37,7 +37,7 @@ pub(crate) struct Args {
     words: Vec<String>,
     #[command(flatten)]
     selection: Selection,
-    /// Leave out the events
+    /// Show the events
     #[arg(long = "show-events", default_value_t = true, num_args = 0..=1, require_equals = true, default_missing_value = "true", action = clap::ArgAction::Set)]
     show_events: bool,
 }

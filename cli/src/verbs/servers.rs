@@ -39,7 +39,7 @@ enum Change {
         #[arg(long, value_name = "NUMBER", default_value_t = 0, hide_default_value = true)]
         id: u64,
     },
-    /// Hand the lead to a server
+    /// Transfer leadership to a server
     Transfer {
         /// Its name
         name: String,

@@ -31,7 +31,7 @@ pub(super) fn missing_rule(rules: &str, targets: &[LocalTarget]) -> Option<Strin
         let (address, target) = (*backend.ip(), backend.port());
         (is_open(*port, None) && !is_open(target, Some(address))).then(|| {
             format!(
-                "the firewall opens port {port}/{protocol}, but drops its visitors, because a Service sends them to {backend}; allow \
+                "the firewall opens port {port}/{protocol}, but drops external traffic to it, because a Service sends that to {backend}; allow \
                  that, as with `ufw allow to {address} port {target} proto {protocol}`"
             )
         })

@@ -1,5 +1,5 @@
 //! What Kubernetes' own tests ask of Jobs, with real processes: the same situations as in tests/scripts/conformance/, where agents
-//! are played and time is moved by hand. docs/reference/conformance.md lists both.
+//! are played and time is moved by hand.
 
 use serde_json::{Value, json};
 

@@ -1,6 +1,6 @@
 //! Chaos: three servers and three agents as real processes with real data, clients that never stop, and faults drawn from a
 //! seed. Afterwards everything is healed, and what the clients and the containers recorded is held against the promises.
-//! docs/use/chaos.md says what is promised, how to run it for long and how to reproduce a failure.
+//! docs/design/chaos-test.md says what is promised, how to run it for long and how to reproduce a failure.
 
 mod checks;
 mod clients;

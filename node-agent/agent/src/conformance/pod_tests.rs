@@ -1,5 +1,4 @@
 //! The conformance tests of Kubernetes for pods, by their names, with the whole agent and real processes.
-//! `docs/reference/conformance.md` lists them.
 #![expect(
     clippy::disallowed_methods,
     reason = "the tests talk to containers by files, and answer their probes"

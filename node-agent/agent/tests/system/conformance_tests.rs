@@ -1,4 +1,4 @@
-//! The conformance tests of Kubernetes that need mounts or other users, by their names. `docs/reference/conformance.md` lists them.
+//! The conformance tests of Kubernetes that need mounts or other users, by their names.
 
 use bosun_proto::core_v1::Pod;
 use bosun_proto::node::session_event::Event;

@@ -65,8 +65,8 @@ impl Plan {
         })
     }
 
-    /// For a node whose pods are all in its private network: only the relays for visitors.
-    pub fn for_visitors(view: &View, node: &str, address: IpAddr) -> Self {
+    /// For a node whose pods are all in its private network: only the relays for external traffic.
+    pub fn for_external_traffic(view: &View, node: &str, address: IpAddr) -> Self {
         Self::with_each_service(view, node, address, |plan, service| {
             if let Err(what) = plan.add_relays(view, service, None, address) {
                 plan.warnings.push(lacks(service, what));
@@ -466,7 +466,7 @@ mod tests {
         );
         let view = view(["a", "b"].map(|name| service(name, "None", [backend("10.191.0.2", 8080)])));
         let node = Ipv4Addr::LOCALHOST.into();
-        assert_eq!(Plan::for_visitors(&view, "n", node), Plan::default());
+        assert_eq!(Plan::for_external_traffic(&view, "n", node), Plan::default());
         let mut plan = Plan::new(
             &view,
             "n",

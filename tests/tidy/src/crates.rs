@@ -3,7 +3,7 @@
 use crate::expect_none;
 use crate::repository::{files, read};
 
-/// Each crate of ours with the crates of ours it may use, without their prefix `bosun-`. The floors of ARCHITECTURE.md, spelled out.
+/// Each crate of ours with the crates of ours it may use, without their prefix `bosun-`. The layers of ARCHITECTURE.md, spelled out.
 const ALLOWED: [(&str, &str); 33] = [
     ("proto", ""),
     ("proto/generator", ""),
@@ -125,7 +125,7 @@ fn package_name(manifest: &str) -> &str {
 }
 
 #[test]
-fn crates_use_only_lower_floors() {
+fn crates_use_only_lower_layers() {
     let mut found = Vec::new();
     for (folder, allowed) in ALLOWED {
         let manifest = read(&format!("{folder}/Cargo.toml"));
@@ -151,7 +151,7 @@ fn crates_use_only_lower_floors() {
 }
 
 #[test]
-fn every_crate_has_a_floor() {
+fn every_crate_has_a_layer() {
     let unknown: Vec<_> = files(&["toml"])
         .into_iter()
         .filter_map(|file| Some(file.path.strip_suffix("/Cargo.toml")?.to_owned()))
@@ -159,7 +159,7 @@ fn every_crate_has_a_floor() {
         .filter(|folder| !ALLOWED.iter().any(|(known, _)| known == folder))
         .collect();
     expect_none(
-        "A crate without a floor in ARCHITECTURE.md and in this table",
+        "A crate without a layer in ARCHITECTURE.md and in this table",
         &unknown,
     );
 }

@@ -3,7 +3,7 @@
 
 mod crates;
 mod docs;
-mod floors;
+mod layers;
 mod repository;
 mod sources;
 

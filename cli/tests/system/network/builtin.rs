@@ -117,7 +117,7 @@ fn images_and_host_processes_find_each_other_and_the_outside() {
 }
 
 #[test]
-fn visitors_reach_node_ports_host_ports_and_forwarded_ports() {
+fn external_clients_reach_node_ports_host_ports_and_forwarded_ports() {
     for (team, node) in [(routed(), "192.0.2.11"), (private(), "127.0.1.1")] {
         let (hub, port) = (&team.lab.hub, team.port);
         let server = web_server(80).replace("containerPort", &format!("hostPort: {port}, containerPort"));

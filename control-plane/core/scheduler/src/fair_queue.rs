@@ -17,7 +17,7 @@ use super::dominant_share;
 use super::standing::{Standing, Standings};
 
 /// A namespace keeps its turn until its share has grown by this much. In a large cluster, neighbouring pods then mostly belong to one
-/// Job, so they share their group, their portion and the branches of the state that they change.
+/// Job, so they share their group, their chunk and the branches of the state that they change.
 const TURN_SHARE: i128 = dominant_share::WHOLE / 1_000;
 
 /// After each so many pods without a node, the queue asks whether the other pods of their namespace are worth trying.

@@ -63,7 +63,7 @@ fn internal_ip(node: &Node) -> Option<&str> {
     Some(&addresses.find(|address| address.r#type == "InternalIP")?.address)
 }
 
-/// The address by which policies can tell a pod from all others. Host processes share theirs with the node and its visitors.
+/// The address by which policies can tell a pod from all others. Host processes share theirs with the node and with external traffic.
 fn own_address(snapshot: &Snapshot, pod: &Pod) -> Option<Ipv4Addr> {
     let pod_cidr = offered_pod_cidr(snapshot.find::<Node>("", &pod::spec(pod).node_name)?)?;
     let address = pod::status(pod).pod_ip.parse().ok()?;

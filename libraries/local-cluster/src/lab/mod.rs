@@ -35,7 +35,7 @@ cni.bin_dir = "/usr/lib/cni"
 
 /// One server and some nodes.
 pub struct Lab {
-    /// 192.0.2.1: the switch, the server, and the place of the operator and of visitors.
+    /// 192.0.2.1: the switch, the server, and the place of the operator and of external clients.
     pub hub: Machine,
     /// `node-0` has 192.0.2.10, and so on.
     pub nodes: Vec<Machine>,

@@ -362,7 +362,7 @@ impl Network {
         };
         let mut plan = match node.reach {
             Reach::Relayed if self.has_relay_clients => Plan::new(&node.network, &node.name, addresses),
-            Reach::Relayed => Plan::for_visitors(&node.network, &node.name, address),
+            Reach::Relayed => Plan::for_external_traffic(&node.network, &node.name, address),
             Reach::Off | Reach::Unused | Reach::Starting | Reach::Routed(_) => Plan::default(),
         };
         plan.add_host_ports(

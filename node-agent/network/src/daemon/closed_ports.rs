@@ -1,4 +1,4 @@
-//! Finds visitors that the node's firewall drops although it opens their port. Pure.
+//! Finds external connections that the node's firewall drops although it opens their port. Pure.
 //!
 //! The kernel translates the port of a Service before the chain INPUT sees it. If the backend is a host process of this node, the
 //! firewall has to open the backend's port. Bosun does not add that rule, because then a Service could open a closed port.
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rule_is_missing_if_only_the_port_of_the_visitors_is_open() {
+    fn a_rule_is_missing_if_only_the_external_port_is_open() {
         let target = LocalTarget {
             protocol: TCP,
             port: 80,

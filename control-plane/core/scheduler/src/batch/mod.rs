@@ -31,12 +31,12 @@ use trial::Assignment;
 
 use super::anti_affinity::AntiAffinity;
 use super::budgets::Budgets;
+use super::chunks::Chunk;
 use super::domains::Placed;
 use super::filters::{self, Objection};
 use super::group::{Fit, Group};
 use super::node_info::{self, NodeInfo};
 use super::pod_requirements::PodRequirements;
-use super::portions::Portion;
 use super::preemption::{self, Victims};
 use super::preemption_preview::PreemptionPreview;
 use super::siblings::Owners;
@@ -59,8 +59,8 @@ pub(crate) struct Batch<'a> {
     groups_by_size: BTreeMap<(i128, i128, Standing), Vec<usize>>,
     /// The pod that was tried last, and its group.
     latest: Option<(&'a Pod, usize)>,
-    /// The portion that the pod before belongs to.
-    portion: Option<Portion<'a>>,
+    /// The chunk that the pod before belongs to.
+    chunk: Option<Chunk<'a>>,
     owners: Owners<'a>,
     /// The pods that the batch has assigned, in this order.
     placed: Vec<Placed<'a>>,
@@ -106,7 +106,7 @@ impl<'a> Batch<'a> {
             groups: Vec::new(),
             groups_by_size: BTreeMap::new(),
             latest: None,
-            portion: None,
+            chunk: None,
             owners: Owners::default(),
             placed: Vec::new(),
             anti_affinity: AntiAffinity::new(snapshot),
@@ -268,10 +268,10 @@ impl<'a> Batch<'a> {
         group
     }
 
-    /// The node of the pod before, if both belong to a portion; otherwise the best one.
+    /// The node of the pod before, if both belong to a chunk; otherwise the best one.
     fn node_for(&mut self, number: usize, pod: &'a Pod) -> Option<usize> {
-        if let Some(portion) = &mut self.portion
-            && let Some(node_index) = portion.take(pod, (number, &self.groups[number]), &self.node_infos)
+        if let Some(chunk) = &mut self.chunk
+            && let Some(node_index) = chunk.take(pod, (number, &self.groups[number]), &self.node_infos)
         {
             return Some(node_index);
         }
@@ -279,7 +279,7 @@ impl<'a> Batch<'a> {
         let best = self.prefetched_node(number, pod, best).unwrap_or(best);
         let group = &self.groups[number];
         let fit = group.fits.partition_point(|fit| fit.node_index < best);
-        self.portion = Portion::begin(self.snapshot, pod, (number, group), fit, self.placed.len());
+        self.chunk = Chunk::begin(self.snapshot, pod, (number, group), fit, self.placed.len());
         Some(best)
     }
 

@@ -66,7 +66,7 @@ impl<'a> Batch<'a> {
             self.placed.pop();
             self.count(pod, node_index, -1);
             self.groups[group].forget_findings();
-            self.portion = None;
+            self.chunk = None;
         }
     }
 

@@ -1,8 +1,8 @@
 //! Tests of the scheduler.
 
+mod chunks_tests;
 mod gang_tests;
 mod image_tests;
-mod portions_tests;
 mod preassigned_tests;
 mod preemption_tests;
 mod priority_tests;

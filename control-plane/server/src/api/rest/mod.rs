@@ -86,7 +86,7 @@ use crate::ui::{self, PageSessions};
 /// How long discovery and OpenAPI wait for a linearizable read. They must work without a leader, too.
 const DEFINITIONS_READ_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// The gRPC service Cluster, which [`crate::cluster`] implements on a higher floor.
+/// The gRPC service Cluster, which [`crate::cluster`] implements in a higher layer.
 type ClusterCalls = dyn Cluster<BackupStream = BoxStream<'static, Result<BackupPart, tonic::Status>>>;
 
 /// The Kubernetes API of one server. Cheap to clone.

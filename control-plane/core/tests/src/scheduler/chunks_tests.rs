@@ -65,8 +65,8 @@ fn bind_all(fixture: &mut Fixture) -> Vec<String> {
 }
 
 #[test]
-fn only_a_large_job_fills_nodes_in_portions_and_the_load_ends_up_even() {
-    for (kind, owners, pods, cpu, first_portion) in [
+fn only_a_large_job_fills_nodes_in_chunks_and_the_load_ends_up_even() {
+    for (kind, owners, pods, cpu, first_chunk) in [
         (Kind::Job, 1, 10 * NODES, "10m", 10),
         (Kind::Job, 1, 3 * NODES, "10m", 3),
         // No node would get a second pod.
@@ -85,7 +85,7 @@ fn only_a_large_job_fills_nodes_in_portions_and_the_load_ends_up_even() {
         let case = format!("{owners} x {kind:?} of {pods} pods with cpu {cpu}");
         assert_eq!(nodes.len(), owners * pods, "{case}");
         let first = nodes.iter().take_while(|node| **node == nodes[0]).count();
-        assert_eq!(first, first_portion, "{case}");
+        assert_eq!(first, first_chunk, "{case}");
         let mut counts = BTreeMap::<&str, usize>::new();
         for node in &nodes {
             *counts.entry(node).or_default() += 1;

@@ -1,4 +1,4 @@
-//! The floors inside a crate: each top-level module imports only modules on lower floors, so no two import each other.
+//! The layers inside a crate: each top-level module imports only modules in lower layers, so no two import each other.
 
 use std::collections::BTreeSet;
 
@@ -6,11 +6,11 @@ use crate::expect_none;
 use crate::repository::{TextFile, files};
 use crate::sources::{code, lines};
 
-/// The top-level modules of a crate, from the lowest floor up. Its root, `lib.rs` or `main.rs`, is above all of them.
-type Floors = &'static [&'static [&'static str]];
+/// The top-level modules of a crate, from the lowest layer up. Its root, `lib.rs` or `main.rs`, is above all of them.
+type Layers = &'static [&'static [&'static str]];
 
-/// The source folders whose floors are kept.
-const CRATES: &[(&str, Floors)] = &[
+/// The source folders whose layers are kept.
+const CRATES: &[(&str, Layers)] = &[
     ("cli/src/", CLI),
     ("control-plane/core/src/", CORE),
     ("control-plane/core/scheduler/src/", SCHEDULER),
@@ -20,7 +20,7 @@ const CRATES: &[(&str, Floors)] = &[
     ("node-agent/agent/src/", AGENT),
 ];
 
-const CORE: Floors = &[
+const CORE: Layers = &[
     &[
         "cron",
         "field_error",
@@ -46,7 +46,7 @@ const CORE: Floors = &[
     &["traces"],
 ];
 
-const SCHEDULER: Floors = &[
+const SCHEDULER: Layers = &[
     &[
         "budgets",
         "dominant_share",
@@ -62,7 +62,7 @@ const SCHEDULER: Floors = &[
     &["anti_affinity", "preassigned", "topology_counts"],
     &["scores", "topology_filters"],
     &["group"],
-    &["portions", "preemption_preview"],
+    &["chunks", "preemption_preview"],
     &["preemption"],
     &["pod_plans"],
     &["batch"],
@@ -70,7 +70,7 @@ const SCHEDULER: Floors = &[
     &["queue_report"],
 ];
 
-const CONTROLLERS: Floors = &[
+const CONTROLLERS: Layers = &[
     &[
         "attempt",
         "availability",
@@ -110,7 +110,7 @@ const CONTROLLERS: Floors = &[
     &["daemon_set", "stateful_set"],
 ];
 
-const RUNTIME: Floors = &[
+const RUNTIME: Layers = &[
     &[
         "agent_address",
         "error",
@@ -132,7 +132,7 @@ const RUNTIME: Floors = &[
     &["inspection", "supervisor"],
 ];
 
-const AGENT: Floors = &[
+const AGENT: Layers = &[
     &[
         "conformance",
         "dns_name",
@@ -150,7 +150,7 @@ const AGENT: Floors = &[
     &["agent"],
 ];
 
-const CLI: Floors = &[
+const CLI: Layers = &[
     &[
         "any_kind",
         "duration",
@@ -174,7 +174,7 @@ const CLI: Floors = &[
     &["tracing_setup"],
 ];
 
-const SERVER: Floors = &[
+const SERVER: Layers = &[
     &[
         "drained_body",
         "duration_counts",
@@ -205,8 +205,8 @@ const SERVER: Floors = &[
     &["server"],
 ];
 
-fn floor_of(floors: Floors, module: &str) -> Option<usize> {
-    floors.iter().position(|floor| floor.contains(&module))
+fn layer_of(layers: Layers, module: &str) -> Option<usize> {
+    layers.iter().position(|layer| layer.contains(&module))
 }
 
 /// The top-level module that has the file with this path below the source folder. `None` for the root.
@@ -253,15 +253,15 @@ fn imports(file: &TextFile, path: &str) -> BTreeSet<String> {
     names.filter(|name| !name.is_empty()).map(str::to_owned).collect()
 }
 
-/// The imports of a file that do not lead to a lower floor.
-fn findings(floors: Floors, file: &TextFile, path: &str) -> Vec<String> {
+/// The imports of a file that do not lead to a lower layer.
+fn findings(layers: Layers, file: &TextFile, path: &str) -> Vec<String> {
     let Some(module) = module_of(path) else {
         return Vec::new();
     };
-    let Some(floor) = floor_of(floors, module) else {
-        return vec![format!("{}: `{module}` has no floor", file.path)];
+    let Some(layer) = layer_of(layers, module) else {
+        return vec![format!("{}: `{module}` has no layer", file.path)];
     };
-    let is_lower = |name: &str| floor_of(floors, name).is_some_and(|other| other < floor);
+    let is_lower = |name: &str| layer_of(layers, name).is_some_and(|other| other < layer);
     let imports = imports(file, path).into_iter();
     imports
         .filter(|name| name != module && !is_lower(name))
@@ -270,32 +270,32 @@ fn findings(floors: Floors, file: &TextFile, path: &str) -> Vec<String> {
 }
 
 #[test]
-fn modules_import_only_lower_floors() {
+fn modules_import_only_lower_layers() {
     let files = files(&["rs"]);
     let mut found = Vec::new();
-    for (folder, floors) in CRATES {
-        let mut unseen: BTreeSet<&str> = floors.concat().into_iter().collect();
+    for (folder, layers) in CRATES {
+        let mut unseen: BTreeSet<&str> = layers.concat().into_iter().collect();
         for file in &files {
             if let Some(path) = file.path.strip_prefix(folder) {
                 unseen.remove(module_of(path).unwrap_or_default());
-                found.extend(findings(floors, file, path));
+                found.extend(findings(layers, file, path));
             }
         }
         found.extend(
             unseen
                 .iter()
-                .map(|module| format!("{folder}: `{module}` has a floor, but no file")),
+                .map(|module| format!("{folder}: `{module}` has a layer, but no file")),
         );
     }
     expect_none(
-        "The floors in tests/tidy/src/floors.rs; move what two modules share below both",
+        "The layers in tests/tidy/src/layers.rs; move what two modules share below both",
         &found,
     );
 }
 
 #[test]
-fn imports_from_other_floors_are_found() {
-    const FLOORS: Floors = &[&["low"], &["middle", "sibling"], &["high"]];
+fn imports_from_other_layers_are_found() {
+    const LAYERS: Layers = &[&["low"], &["middle", "sibling"], &["high"]];
     for (path, text, expected) in [
         ("middle.rs", "use crate::low::A;\nuse crate::middle::B;", 0),
         ("middle.rs", "use crate::high::A;", 1),
@@ -314,6 +314,6 @@ fn imports_from_other_floors_are_found() {
             path: format!("src/{path}"),
             text: text.to_owned(),
         };
-        assert_eq!(findings(FLOORS, &file, path).len(), expected, "{path}: {text}");
+        assert_eq!(findings(LAYERS, &file, path).len(), expected, "{path}: {text}");
     }
 }

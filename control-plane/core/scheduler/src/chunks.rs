@@ -1,7 +1,7 @@
 //! When more pods wait than there are nodes, a node gets several pods of a large Job at once.
 //!
 //! If the waiting pods fit all nodes, it would get as many from the next batches. Together, they reach its agent in one message, start together and share their
-//! reports. Most of what a short pod costs are these messages. Portions shrink with the number of waiting pods, so the last ones make the
+//! reports. Most of what a short pod costs are these messages. Chunks shrink with the number of waiting pods, so the last ones make the
 //! load even again. The idea is guided self-scheduling (Polychronopoulos and Kuck, 1987).
 
 use bosun_core::kinds;
@@ -12,13 +12,13 @@ use bosun_proto::{Kind, Resource};
 use super::group::Group;
 use super::node_info::NodeInfo;
 
-/// The most pods in a portion.
+/// The most pods in a chunk.
 const PODS_MAX: usize = 16;
 /// The pods of a Job get at least this many nodes. With fewer nodes, a batch has several pods for each of them anyway.
 const NODES_MIN: usize = 100;
 
 /// The next pods of a Job go to the node of the pod before them.
-pub(crate) struct Portion<'a> {
+pub(crate) struct Chunk<'a> {
     /// The uid of the Job.
     job: &'a str,
     /// The group of the pods, and the node's position in its `fits`.
@@ -28,8 +28,8 @@ pub(crate) struct Portion<'a> {
     left: usize,
 }
 
-impl<'a> Portion<'a> {
-    /// The portion that begins with this pod, on the node at `fit`. The batch has assigned `placed` pods before it. `None` if the next pod
+impl<'a> Chunk<'a> {
+    /// The chunk that begins with this pod, on the node at `fit`. The batch has assigned `placed` pods before it. `None` if the next pod
     /// is to look for a node by itself.
     pub(crate) fn begin(
         snapshot: &Snapshot,
@@ -53,7 +53,7 @@ impl<'a> Portion<'a> {
         })
     }
 
-    /// Adds a pod, and returns the index of the node. `None` if the pod does not belong to this portion.
+    /// Adds a pod, and returns the index of the node. `None` if the pod does not belong to this chunk.
     pub(crate) fn take(
         &mut self,
         pod: &Pod,

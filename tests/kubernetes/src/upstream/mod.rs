@@ -23,9 +23,9 @@ type Field = (&'static str, &'static str, i32);
 
 /// Fields of Kubernetes 1.36 and 1.37, which k8s-openapi has and fields.txt (1.35) does not. The numbers are upstream's: its
 /// files generated.proto of core/v1 and batch/v1 soon after the release of 1.37.0 (kubernetes at 121460de and fde22c3f), and
-/// that of scheduling/v1alpha3 of the same time. A field must leave this list when fields.txt has it.
+/// that of scheduling/v1alpha3 of the same time. Those of autoscaling/v2 and storage/v1 are from kubernetes/api at 10b39a39.
+/// A field must leave this list when fields.txt has it.
 const NEWER: [Field; 62] = [
-    // The next free number. No generated.proto with this field has been compared yet.
     (
         "autoscaling.v2.HorizontalPodAutoscalerCondition",
         "observedGeneration",

@@ -13,15 +13,17 @@ use crate::manifest::{ManifestObject, Manifests, Purpose};
 use crate::output::terminal::{Colour, Terminal, print_line};
 use crate::signals::{Stop, hung_up};
 use crate::verbs::shared_options::ManifestFiles;
-use anyhow::{Context as _, Result, anyhow};
+use anyhow::{Context as _, Result, anyhow, ensure};
 use bosun_chaos::trial::{CHOICES, Choice, Finding, Moment, Plan, Report, Status, Trial};
-use bosun_local_cluster::{Cluster, Layout, Needs, Network, remove_directory};
+use bosun_local_cluster::{Cluster, Layout, Needs, Network, Process, remove_directory};
 use bosun_runtime::RuntimeKind;
 use bosun_runtime::images::Store;
 use clap::Args as ClapArgs;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 /// The exit code if the trial could not be carried out. 1 means that something did not hold.
@@ -30,6 +32,8 @@ pub(crate) const FAILURE: u8 = 2;
 const INTERRUPTED: u8 = 130;
 /// How long the servers may take to accept a manifest.
 const APPLY_MAX: Duration = Duration::from_secs(30);
+/// How the name of a cluster's directory begins.
+const DIRECTORY_PREFIX: &str = "bosun-chaos-";
 
 /// The arguments of `chaos`.
 #[derive(Debug, ClapArgs)]
@@ -40,7 +44,7 @@ const APPLY_MAX: Duration = Duration::from_secs(30);
 )]
 pub(crate) struct Args {
     /// Manifest files, folders of them, or - for standard input
-    #[arg(value_name = "FILE", required_unless_present_any = ["kustomize", "filename"])]
+    #[arg(value_name = "FILE", required_unless_present_any = ["kustomize", "filename", "clean_up"])]
     files: Vec<PathBuf>,
     /// The same, as other commands take them
     #[arg(short, long, value_name = "FILE", hide = true)]
@@ -78,6 +82,9 @@ pub(crate) struct Args {
     /// process (no images)
     #[arg(long, value_name = "RUNTIME", default_value = "mixed", hide_possible_values = true, value_parser = runtime_parser())]
     runtime: RuntimeKind,
+    /// Remove the cluster in this folder when standard input ends; a trial starts this by itself
+    #[arg(long, value_name = "FOLDER", hide = true)]
+    clean_up: Option<PathBuf>,
     #[command(flatten)]
     registries: RegistryOptions,
 }
@@ -99,6 +106,9 @@ fn fault_parser() -> impl TypedValueParser<Value = Choice> {
 
 /// Carries out a trial.
 pub(crate) async fn run(context: &CommandContext, mut args: Args) -> Result<()> {
+    if let Some(directory) = &args.clean_up {
+        return clean_up(directory);
+    }
     let files = ManifestFiles {
         files: [args.files.clone(), args.filename.clone()].concat(),
         recursive: false,
@@ -169,12 +179,13 @@ fn in_own_thread(
         .enable_all()
         .build()?;
     let directory = std::env::temp_dir().join(format!(
-        "bosun-chaos-{:08x}",
+        "{DIRECTORY_PREFIX}{:08x}",
         context.host.entropy.next_u64() >> 32
     ));
     // Containers that run as other users have to reach their files.
     let made = std::fs::DirBuilder::new().mode(0o711).create(&directory);
     made.with_context(|| format!("cannot create {}", directory.display()))?;
+    let _cleaner = start_cleaner(&directory)?;
     let report = runtime.block_on(async {
         let trial = async {
             let mut layout = Layout::new(std::env::current_exe()?, &directory);
@@ -237,6 +248,30 @@ fn command_line(args: &Args, plan: &Plan) -> String {
         plan.seed
     ));
     words.join(" ")
+}
+
+/// Starts a process that removes the cluster if this one gets SIGKILL. It has its own process group, because timeouts kill whole groups.
+fn start_cleaner(directory: &Path) -> Result<Process> {
+    let mut command = Command::new(std::env::current_exe()?);
+    command.args(["chaos", "--clean-up"]).arg(directory);
+    command
+        .stdin(Stdio::piped())
+        .stdout(Stdio::null())
+        .process_group(0);
+    Process::spawn(&mut command).context("cannot start the process that cleans up after the trial")
+}
+
+/// Waits until the trial's process has died, which closes standard input, and removes its cluster.
+fn clean_up(directory: &Path) -> Result<()> {
+    let name = directory.file_name().unwrap_or_default().to_string_lossy();
+    ensure!(
+        name.starts_with(DIRECTORY_PREFIX),
+        "{} is not the folder of a trial",
+        directory.display()
+    );
+    std::io::copy(&mut std::io::stdin(), &mut std::io::sink())?;
+    Layout::new(std::env::current_exe()?, directory).power_off_abandoned()?;
+    remove(directory)
 }
 
 /// Removes the cluster's directory, also the files that containers have written as other users.

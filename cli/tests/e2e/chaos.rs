@@ -100,6 +100,20 @@ fn an_interrupted_trial_leaves_nothing_behind() {
 }
 
 #[test]
+fn a_killed_trial_leaves_nothing_behind() {
+    let place = TestDirectory::new();
+    let file = place.file("job.yaml", job("long", WAIT).to_string());
+    let mut trial = place.start(&format!(
+        "chaos {file} --faults freeze-node --duration 1h --seed 7"
+    ));
+    trial.until("stands still");
+    trial.signal(Signal::KILL);
+    // Standard error stays open until the cluster is removed.
+    assert_eq!(trial.end().code, None);
+    assert_nothing_is_left(&place);
+}
+
+#[test]
 fn a_trial_that_cannot_begin_is_no_verdict() {
     let place = TestDirectory::new();
     let file = place.file("job.yaml", job("x", "true").to_string());
@@ -108,6 +122,10 @@ fn a_trial_that_cannot_begin_is_no_verdict() {
     let from_image = place.file("image.yaml", from_image.to_string());
     for (words, expected) in [
         (format!("{from_image} --runtime process"), "without its image"),
+        (
+            format!("--clean-up {}", text(&place.path("home"))),
+            "not the folder of a trial",
+        ),
         ("missing.yaml".to_owned(), "missing.yaml"),
         (format!("{file} --faults flood"), "kill-node"),
         (

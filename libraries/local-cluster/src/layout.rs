@@ -139,6 +139,13 @@ impl Layout {
         Ok(cluster)
     }
 
+    /// Kills all processes of a cluster with this layout, after the process that has started it has died.
+    pub fn power_off_abandoned(mut self) -> Result<()> {
+        (self.program, self.directory) = (self.program.canonicalize()?, self.directory.canonicalize()?);
+        // A machine without a name has the whole directory, and so the processes of all machines.
+        self.machine(None, String::new(), 1)?.power_off()
+    }
+
     fn write_command_lines(
         &self,
         servers: &mut [Processes],

@@ -76,19 +76,16 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
             Ok(print_lines(table(&contexts).lines(true))?)
         }
         What::CurrentContext => {
-            let current = contexts.current();
-            Ok(print_line(current.context("no context is the current one")?)?)
+            let current = contexts.current().context("no context is the current one")?;
+            print_line(current)?;
+            // The name is the answer, even if the key of its login cannot be read.
+            note_if_unused(context, current).await.or(Ok(()))
         }
         What::UseContext { name } => {
             contexts.choose(&name)?;
             contexts.write(disk)?;
             print_line(&format!("Switched to context {name:?}."))?;
-            if context.names_servers() || context.latest_login().await?.is_none() {
-                context.terminal.note(&format!(
-                    "Commands use another server for now: BOSUN_SERVER names one, or yours runs on this machine. --context {name} goes before it."
-                ));
-            }
-            Ok(())
+            note_if_unused(context, &name).await
         }
         What::SetContext { name, current } => {
             let Some(namespace) = &context.global.namespace else {
@@ -106,6 +103,16 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
             Ok(print_line(&format!("Context {name:?} modified."))?)
         }
     }
+}
+
+/// Says on standard error if commands do not use the current context.
+async fn note_if_unused(context: &CommandContext, name: &str) -> Result<()> {
+    if context.latest_login().await?.is_none() {
+        context.terminal.note(&format!(
+            "Commands use another server for now: BOSUN_SERVER names one, or yours runs on this machine. To use this context, add --context {name}."
+        ));
+    }
+    Ok(())
 }
 
 fn table(contexts: &Contexts) -> Table {

@@ -61,6 +61,13 @@ fn a_person_logs_in_and_out() {
     }
     place.bosun("get pods --context there").succeeded();
     place.bosun("config use-context there").succeeded();
+    let current = place
+        .start_with("config current-context", Some("127.0.0.1:1"), "")
+        .end();
+    assert!(
+        current.stdout == "there\n" && current.stderr.contains("add --context there"),
+        "{current:?}"
+    );
     let contexts = place.bosun("config get-contexts").succeeded();
     assert!(
         contexts

@@ -42,17 +42,17 @@ implement_deserialize!(JsonSchemaProps);
 /// Checks a value, and gives it the one spelling that Kubernetes prints.
 fn normalize(form: Form, value: &mut Value, unknown: &mut Vec<String>) -> Result<(), SchemaError> {
     match (form, &mut *value) {
-        (Form::Any | Form::Dependency, _) | (Form::SchemaOrFlag, Value::Bool(_)) => {}
         (Form::Text, _) => *value = String::read(value.take(), unknown)?.into(),
         (Form::Flag, _) => *value = bool::read(value.take(), unknown)?.into(),
         (Form::Count, _) => *value = i64::read(value.take(), unknown)?.into(),
-        (Form::Number, Value::Number(number)) => {
+        (Form::Number | Form::Any, Value::Number(number)) => {
             // 1.0 becomes 1.
             let float = number.as_f64().filter(|_| number.is_f64());
             if let Some(Ok(whole)) = float.map(|float| float.to_string().parse::<i64>()) {
                 *number = whole.into();
             }
         }
+        (Form::Any | Form::Dependency, _) | (Form::SchemaOrFlag, Value::Bool(_)) => {}
         (Form::SchemaOrList, Value::Array(_)) => normalize(Form::List(&Form::Schema), value, unknown)?,
         (Form::Schema | Form::SchemaOrFlag | Form::SchemaOrList, _) => {
             normalize(Form::Message(SCHEMA), value, unknown)?;

@@ -74,6 +74,13 @@ pub(super) fn is_extended(name: &str) -> bool {
     name.contains('/') && !name.contains("kubernetes.io/") && !name.starts_with("requests.")
 }
 
+/// What is wrong with a container's resource whose name begins like that of a quota, or like huge pages without a size.
+pub(super) fn misused_prefix(name: &str) -> Option<String> {
+    let is_no_size = |size: &str| Quantity::from(size).amount().is_err();
+    let is_wrong = name.starts_with("requests.") || name.strip_prefix("hugepages-").is_some_and(is_no_size);
+    is_wrong.then(|| format!("{} is no name of a resource", names::quoted(name)))
+}
+
 /// What is wrong with a name that must either have a domain or be known.
 pub(super) fn problem(name: &str, is_known: impl Fn(&str) -> bool, examples: &str) -> Option<String> {
     names::qualified_name(name).or_else(|| {

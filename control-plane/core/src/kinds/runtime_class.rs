@@ -6,7 +6,7 @@ use bosun_proto::scalars::Time;
 
 use super::check::Check;
 use super::pod::validation::{check_amounts, check_toleration};
-use super::{Column, Rules, age, metadata, names};
+use super::{Column, Rules, age, metadata, names, resource_names};
 use crate::field_error::FieldError;
 
 impl Rules for RuntimeClass {
@@ -20,6 +20,12 @@ impl Rules for RuntimeClass {
             );
             if let Some(overhead) = &self.overhead {
                 check_amounts(check, "overhead.podFixed", &overhead.pod_fixed);
+                for name in overhead.pod_fixed.keys() {
+                    check.text(
+                        &format!("overhead.podFixed[{name}]"),
+                        resource_names::misused_prefix(name),
+                    );
+                }
             }
             let Some(scheduling) = &self.scheduling else {
                 return;

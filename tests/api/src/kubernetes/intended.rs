@@ -245,10 +245,6 @@ const DEFECTS: &[&str] = &[
     "Object | apply: image: ",
     // Accepted without a warning, or with one for the older field.
     "Decision | subresources: status *| 422 Invalid",
-    "Decision | create: RuntimeClass overhead.podFixed = *| 422 Invalid: overhead.limits[",
-    "Decision | with_fixed_names: update *unable to load root certificates",
-    // Another spelling of the same number.
-    "Object | custom values: prepare *enum[0]: 1 / 1.0",
     // Refused.
     "Decision | update: *volumeClaimTemplate.metadata = {}",
     "Decision | tables: * as v1beta1 PartialObjectMetadata",

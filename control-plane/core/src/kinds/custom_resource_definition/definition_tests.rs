@@ -152,3 +152,16 @@ fn stable_and_newer_versions_come_first() {
     ];
     assert!(versions.is_sorted_by(|one, two| version_order(one, two).is_lt()));
 }
+
+#[test]
+fn a_placeholder_may_stay_in_the_ca_bundle_but_not_come_back() {
+    let with = |bundle: &str| -> CustomResourceDefinition {
+        let webhook = json!({"clientConfig": {"caBundle": bundle}});
+        serde_json::from_value(json!({"spec": {"conversion": {"webhook": webhook}}})).unwrap()
+    };
+    // A line break, and the first line of a certificate.
+    let (placeholder, certificate) = (with("Cg=="), with("LS0tLS1CRUdJTiBDRVJUSUZJQ0FURS0tLS0t"));
+    assert!(placeholder.validate_update(&placeholder).is_empty());
+    assert!(certificate.validate_update(&with("")).is_empty());
+    assert_eq!(placeholder.validate_update(&certificate).len(), 1);
+}

@@ -74,6 +74,10 @@ pub(super) fn check_update(
         &super::names(new).kind,
         way_out,
     );
+    // A new definition may have a placeholder, which a controller replaces. An update must not bring the placeholder back.
+    if has_malformed_ca_bundle(new) && !has_malformed_ca_bundle(old) {
+        check.invalid("spec.conversion.webhook.clientConfig.caBundle", "has no certificate in PEM format: give the certificate that has signed the webhook's, or leave it out");
+    }
     let Some(status) = &new.status else { return };
     check.each(
         "status.storedVersions",
@@ -91,6 +95,15 @@ pub(super) fn check_update(
             }
         },
     );
+}
+
+fn has_malformed_ca_bundle(definition: &CustomResourceDefinition) -> bool {
+    let conversion = spec(definition).conversion.as_ref();
+    let config = conversion.and_then(|conversion| conversion.webhook.as_ref()?.client_config.as_ref());
+    config.is_some_and(|config| {
+        let text = String::from_utf8_lossy(&config.ca_bundle);
+        !text.is_empty() && !text.contains("-----BEGIN CERTIFICATE-----")
+    })
 }
 
 /// How to reach a conversion webhook, in the form that admission webhooks have.

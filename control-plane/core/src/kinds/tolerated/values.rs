@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use bosun_proto::Quantity;
 use serde_json::Value;
 
 use crate::kinds::metadata::BUILT_IN_FINALIZERS;
@@ -218,12 +217,7 @@ fn hidden_file(path: &str) -> Option<String> {
 }
 
 fn resource_names(amounts: &Value) -> Option<String> {
-    let is_no_size = |size: &str| Quantity::from(size).amount().is_err();
-    let is_wrong = |name: &&String| {
-        name.starts_with("requests.") || name.strip_prefix("hugepages-").is_some_and(is_no_size)
-    };
-    let wrong = keys(amounts).find(is_wrong)?;
-    Some(format!("{} is no name of a resource", names::quoted(wrong)))
+    keys(amounts).find_map(|name| crate::kinds::resource_names::misused_prefix(name))
 }
 
 fn address(address: &str) -> Option<String> {

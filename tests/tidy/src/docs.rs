@@ -1,7 +1,7 @@
 //! Rules about docs and examples.
 
 use crate::expect_none;
-use crate::repository::{exists, files};
+use crate::repository::{TextFile, exists, files};
 use crate::sources::is_test_file;
 
 /// Folders that a path in a page may begin with, seen from the root.
@@ -17,6 +17,16 @@ const TOP: [&str; 11] = [
     "scripts/",
     "tests/",
     ".ci/",
+];
+
+/// Words that the written pages below docs/ may have together.
+const MANUAL_WORDS_MAX: usize = 46_000;
+
+/// The pages that programs write.
+const GENERATED_PAGES: [&str; 3] = [
+    "docs/reference/commands.md",
+    "docs/reference/grpc-reference.md",
+    "docs/reference/metrics.md",
 ];
 
 /// The targets of all links `[text](target)` of a text.
@@ -64,18 +74,40 @@ fn docs_name_files_that_exist() {
 }
 
 #[test]
+fn the_manual_stays_short() {
+    let words: usize = files(&["md"])
+        .iter()
+        .filter(|page| page.path.starts_with("docs/") && !GENERATED_PAGES.contains(&page.path.as_str()))
+        .map(|page| page.text.split_whitespace().count())
+        .sum();
+    assert!(
+        words <= MANUAL_WORDS_MAX,
+        "The written pages of docs/ have {words} words by `wc -w`, and may have {MANUAL_WORDS_MAX}. Cut what is said twice"
+    );
+}
+
+/// True if a guide names the example, or its folder directly below examples/. `scripts/manual-trial` runs the guides.
+fn is_in_a_guide(example: &str, pages: &[TextFile]) -> bool {
+    let name = example.split('/').take(2).collect::<Vec<_>>().join("/");
+    pages
+        .iter()
+        .any(|page| page.path.starts_with("docs/guides/") && page.text.contains(&name))
+}
+
+#[test]
 fn every_example_is_named_by_a_test() {
     let tests: Vec<_> = files(&["rs", "txt"])
         .into_iter()
         .filter(|file| is_test_file(&file.path))
         .collect();
+    let pages = files(&["md"]);
     let untested: Vec<_> = files(&["yaml"])
         .into_iter()
         .map(|file| file.path)
-        .filter(|path| path.starts_with("examples/"))
+        .filter(|path| path.starts_with("examples/") && !is_in_a_guide(path, &pages))
         .filter(|path| !tests.iter().any(|test| test.text.contains(path)))
         .collect();
-    expect_none("An example that no test applies by its path", &untested);
+    expect_none("An example that no test or guide applies by its path", &untested);
 }
 
 #[test]

@@ -32,6 +32,7 @@ mod network;
 mod node;
 mod objects;
 mod pod_streams;
+mod proxy;
 mod recorded;
 mod requests;
 mod rest_custom;

@@ -107,3 +107,33 @@ async fn webhooks_change_objects_in_order_in_their_version_and_within_their_time
     check(http, CHANGES).await;
     server.stop().await;
 }
+
+const LABELS: &str = r#"
+MERGE APPS/replicasets/r {"metadata": {"labels": null}} => 403 UPDATE replicasets
+DELETE APPS/replicasets/r => 403 DELETE replicasets
+"#;
+
+#[tokio::test]
+async fn an_object_selector_also_matches_the_old_object() {
+    let (server, http) = start().await;
+    server.create(workload("ReplicaSet", "r", 0, Value::Null)).await;
+    let selector = json!({"objectSelector": {"matchLabels": {"app": "r"}}});
+    configure(http, "validating", "echo", "replicasets", selector).await;
+    check(http, LABELS).await;
+    server.stop().await;
+}
+
+const CONDITIONS: &str = r#"
+POST CORE/secrets {"metadata": {"name": "s"}} => 403 matchConditions
+PATCH HOOKS/validatingwebhookconfigurations/echo [{"op": "add", "path": "/webhooks/0/failurePolicy", "value": "Ignore"}] => 200
+POST CORE/secrets {"metadata": {"name": "s"}} => 201
+"#;
+
+#[tokio::test]
+async fn an_error_in_a_match_condition_follows_the_failure_policy() {
+    let (server, http) = start().await;
+    let failing = json!({"matchConditions": [{"name": "n", "expression": "object.z == 1"}]});
+    configure(http, "validating", "echo", "secrets", failing).await;
+    check(http, CONDITIONS).await;
+    server.stop().await;
+}

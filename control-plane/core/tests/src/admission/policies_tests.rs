@@ -193,3 +193,23 @@ fn a_binding_can_warn_and_audit_instead_of_denying() {
     let elsewhere = format!("{DENY}, matchResources: {{namespaceSelector: {{matchLabels: {{team: a}}}}}}");
     check(&cluster(policy, &elsewhere), "admitted", "another namespace");
 }
+
+#[test]
+fn a_binding_narrows_its_policy_by_names_scope_and_exclusions() {
+    let rule = "operations: [CREATE], apiGroups: [''], apiVersions: [v1], resources: [configmaps]";
+    for (list, field, expected) in [
+        ("resourceRules", "resourceNames: [new]", "denied"),
+        ("resourceRules", "resourceNames: [other]", "admitted"),
+        ("resourceRules", "scope: Namespaced", "denied"),
+        ("resourceRules", "scope: Cluster", "admitted"),
+        ("excludeResourceRules", "resourceNames: [new]", "admitted"),
+        ("excludeResourceRules", "resourceNames: [other]", "denied"),
+    ] {
+        let binding = format!("{DENY}, matchResources: {{{list}: [{{{rule}, {field}}}]}}");
+        check(
+            &cluster("validations: [{expression: 'false'}]", &binding),
+            expected,
+            &binding,
+        );
+    }
+}

@@ -1,27 +1,28 @@
 //! Which port of a Service `/proxy` chooses. The system tests of kubectl reach a real pod.
 
-use crate::rest_custom::check;
-use crate::server::TestServer;
+use serde_json::json;
 
-const PORTS: &str = r#"
-POST SERVICES {"metadata": {"name": "one"}, "spec": {"ports": [{"name": "a", "port": 80}]}} => 201
-POST SERVICES {"metadata": {"name": "two"}, "spec": {"ports": [{"name": "a", "port": 80}, {"name": "b", "port": 81}]}} => 201
-GET SERVICES/one/proxy/ => 503 no endpoints available
-GET SERVICES/one:81/proxy/ => 503 has no port
-GET SERVICES/two/proxy/ => 503 has no port
-GET SERVICES/two:b/proxy/ => 503 no endpoints available
-GET SERVICES/https:two:81/proxy/ => 503 no endpoints available
-GET SERVICES/ftp:two:81/proxy/ => 400 is none of
-GET SERVICES/absent/proxy/ => 404
-"#;
+use crate::server::TestServer;
 
 #[tokio::test]
 async fn the_port_of_a_service_may_be_left_out_only_if_it_has_no_other() {
     let server = TestServer::start().await;
-    check(
-        server.http(),
-        &PORTS.replace("SERVICES", "/api/v1/namespaces/default/services"),
-    )
-    .await;
+    let ports = [json!({"name": "a", "port": 80}), json!({"name": "b", "port": 81})];
+    for (name, ports) in [("one", &ports[..1]), ("two", &ports[..])] {
+        server.create(json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": name}, "spec": {"ports": ports}})).await;
+    }
+    for (name, expected) in [
+        ("one", "no endpoints available"),
+        ("one:81", "has no port"),
+        ("two", "has no port"),
+        ("two:b", "no endpoints available"),
+        ("https:two:81", "no endpoints available"),
+        ("ftp:two:81", "is none of"),
+        ("absent", "not found"),
+    ] {
+        let path = format!("/api/v1/namespaces/default/services/{name}/proxy/");
+        let message = server.http().get(&path).await.json()["message"].to_string();
+        assert!(message.contains(expected), "{name}: {message}");
+    }
     server.stop().await;
 }

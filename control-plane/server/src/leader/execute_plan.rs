@@ -60,7 +60,14 @@ pub(super) async fn execute(
 
 /// Assigns uids, names and times to the new objects of a plan.
 pub(super) fn complete(plan: &mut Plan, replica: &Replica, host: &Host) {
-    let mut entropy = || host.entropy.next_u64();
+    // Each draw is a system call, and a plan may have hundreds of objects.
+    let blocks = std::iter::repeat_with(|| {
+        let mut block = [[0_u8; 8]; 32];
+        host.entropy.fill(block.as_flattened_mut());
+        block
+    });
+    let mut numbers = blocks.flatten().map(u64::from_le_bytes);
+    let mut entropy = || numbers.next().expect("the blocks never end");
     Stamp {
         now: replica.now(),
         entropy: &mut entropy,

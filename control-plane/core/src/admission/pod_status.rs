@@ -88,6 +88,8 @@ fn merged(stored: &PodStatus, mut reported: PodStatus) -> PodStatus {
     for condition in &mut said {
         condition.observed_generation = generation;
     }
+    // One more for PodScheduled, which agents do not report.
+    reported.conditions.reserve_exact(said.len() + 1);
     for present in &stored.conditions {
         let again = said.iter().position(|said| said.r#type == present.r#type);
         let condition = again.map(|again| said.remove(again)).map(|mut condition| {

@@ -173,10 +173,7 @@ impl Index {
         let (was, is) = (old.map(|pod| Control::of(pod)), new.map(|pod| Control::of(pod)));
         if let (Some(Control::Open(controller)), Some(pod)) = (is, new) {
             let pods = self.open_pods.entry(Uid::new(controller)).or_default();
-            match pods.get_mut(&key.namespace, &key.name) {
-                Some((_, _, stored)) => *stored = OpenPod::new(pod),
-                None => pods.insert(&key.namespace, key.name.clone(), OpenPod::new(pod)),
-            }
+            pods.insert(&key.namespace, key.name.clone(), OpenPod::new(pod));
         }
         if was == is {
             return;

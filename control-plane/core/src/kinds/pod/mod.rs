@@ -231,8 +231,8 @@ pub fn nominated_node(pod: &Pod) -> Option<&str> {
 /// True for a pod that needs a node from our scheduler.
 pub fn needs_node(pod: &Pod) -> bool {
     let spec = spec(pod);
-    let is_ours = spec.scheduler_name.is_empty() || spec.scheduler_name == DEFAULT_SCHEDULER;
-    is_ours && spec.node_name.is_empty() && spec.scheduling_gates.is_empty() && is_active(pod)
+    let is_ours = || spec.scheduler_name.is_empty() || spec.scheduler_name == DEFAULT_SCHEDULER;
+    spec.node_name.is_empty() && is_ours() && spec.scheduling_gates.is_empty() && is_active(pod)
 }
 
 /// Whether the pod finishes when its containers succeed.
@@ -248,9 +248,9 @@ pub fn is_ending_unconfirmed(pod: &Pod) -> bool {
 
 /// True for a pod that was created with `spec.nodeName`, until the scheduler has accepted it on that node.
 pub fn awaits_node_admission(pod: &Pod) -> bool {
-    !spec(pod).node_name.is_empty()
+    status(pod).start_time.is_none()
+        && !spec(pod).node_name.is_empty()
         && is_active(pod)
-        && status(pod).start_time.is_none()
         && condition(pod, "PodScheduled").is_none_or(|scheduled| scheduled.status != "True")
 }
 

@@ -77,7 +77,8 @@ spec:
             - {name: web, containerPort: 8880}
             - {name: websecure, containerPort: 8443}
           readinessProbe:
-            initialDelaySeconds: 1
+            # Traefik listens before it has loaded the Ingresses, and answers 404 until then.
+            initialDelaySeconds: 5
             periodSeconds: 2
             tcpSocket:
               port: web

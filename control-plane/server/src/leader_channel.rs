@@ -9,7 +9,6 @@ use bosun_host::Network;
 use bosun_raft::{Leader, Leadership, ServerId};
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use tokio::time::Instant;
 use tonic::transport::Channel;
 
 /// Raft mostly notices much sooner that a leader has gone. On a slow link, a ping waits for seconds behind a large request.
@@ -34,8 +33,6 @@ pub(crate) struct LeaderChannel {
 struct SharedChannel {
     address: String,
     channel: Option<Channel>,
-    /// When the earlier channel to this server was given up.
-    given_up_at: Option<Instant>,
 }
 
 impl LeaderChannel {
@@ -52,7 +49,7 @@ impl LeaderChannel {
         if present.address != address {
             *present = SharedChannel {
                 address: address.to_owned(),
-                ..SharedChannel::default()
+                channel: None,
             };
         }
         if let Some(channel) = &present.channel {
@@ -64,16 +61,6 @@ impl LeaderChannel {
     /// A channel for a single request. Its connection ends with the request.
     pub(crate) fn separate(&self, address: &str) -> Result<Channel, AddressError> {
         channel_with(Arc::clone(&self.network), &[address.to_owned()], TIMEOUTS)
-    }
-
-    /// Connects again for the next request, because the leader has not answered one that was sent at this time. Does nothing if that
-    /// was before the present connection: otherwise each of many unanswered requests would cost a busy leader another connection.
-    pub(crate) fn give_up(&self, sent_at: Instant) {
-        let mut present = self.present.lock();
-        if present.given_up_at.is_none_or(|at| at <= sent_at) {
-            present.channel = None;
-            present.given_up_at = Some(Instant::now());
-        }
     }
 }
 

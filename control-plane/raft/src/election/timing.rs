@@ -8,11 +8,12 @@ use openraft::rt::WatchReceiver;
 use openraft::{LinearizerOption, Raft, ReadPolicy};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
+use tonic::transport::Channel;
 
 use super::candidacy::Candidacy;
 use super::heartbeats;
 use super::leader_contact::LastContact;
-use super::leadership::{self, Leadership, LeadershipSenders};
+use super::leadership::{self, Leader, Leadership, LeadershipSenders};
 use super::probes::{AcceptedProbes, Probes};
 use super::voting::Voting;
 use crate::StateMachine;
@@ -28,6 +29,9 @@ use crate::types::Types;
 
 /// How long a read waits for a majority to confirm the lead. The heartbeat for it waits for the one before, so it takes up to two round trips.
 const CONFIRMATION_MAX: Duration = Duration::from_millis(600);
+
+/// How long a request waits for the end of a gap in the leader's contact with its majority. The followers elect another leader by then.
+const GAP_WAIT_MAX: Duration = Duration::from_millis(500);
 
 /// What the node needs of these tasks.
 pub(crate) struct Timing {
@@ -116,6 +120,21 @@ impl<M: StateMachine> RaftNode<M> {
     /// The wall clocks of the servers.
     pub fn clocks(&self) -> &Clocks {
         &self.inner.timing.clocks
+    }
+
+    /// An urgent connection to the leader; `None` if its address is malformed. It is usually open already, also to a new leader: each
+    /// server pings every voter once a second, and replaces a connection on which that fails.
+    pub fn channel_to(&self, leader: &Leader) -> Option<Channel> {
+        self.inner.peers.ping_channel(leader.server_id, &leader.server)
+    }
+
+    /// Waits briefly while this server is elected, but not certain of its majority. Busy leaders have many short gaps. This promises
+    /// nothing: the caller still has to ask for [`Self::certain_contact`].
+    pub async fn wait_out_gap(&self) {
+        let mut quorum = self.inner.timing.voting.quorum.clone();
+        let is_in_gap = || self.certain_contact().is_none() && self.leadership().borrow().elected;
+        let gap = async { while is_in_gap() && quorum.changed().await.is_ok() {} };
+        drop(tokio::time::timeout(GAP_WAIT_MAX, gap).await);
     }
 
     /// How long an fsync of the log takes on this server at present.

@@ -98,7 +98,7 @@ struct PeerConnection {
     address: String,
     silence: PeerSilence,
     traffic: Traffic,
-    client: PeerClient,
+    channel: Channel,
 }
 
 impl Peers {
@@ -185,8 +185,16 @@ pub(crate) struct RaftPeer {
 }
 
 impl RaftPeer {
-    /// The connection; a new one if the last one was given up or the server has moved. Connects with the first call.
     fn client(&self) -> Result<PeerClient, Unreachable<Types>> {
+        Ok(
+            RaftClient::with_interceptor(self.channel()?, self.peers.cluster.clone())
+                .max_decoding_message_size(MESSAGE_BYTES_MAX)
+                .max_encoding_message_size(MESSAGE_BYTES_MAX),
+        )
+    }
+
+    /// The connection; a new one if the last one was given up or the server has moved. Connects with the first call.
+    fn channel(&self) -> Result<Channel, Unreachable<Types>> {
         let mut shared = self.peers.lock();
         let address = shared
             .addresses
@@ -199,7 +207,7 @@ impl RaftPeer {
             .get(&key)
             .filter(|connection| connection.address == address)
         {
-            return Ok(connection.client.clone());
+            return Ok(connection.channel.clone());
         }
         let (traffic, urgent) = (
             Traffic::default(),
@@ -210,17 +218,14 @@ impl RaftPeer {
             ConnectionUse::Heartbeat | ConnectionUse::Reads => urgent,
         };
         let channel = server_channel::open(&network, &address).map_err(|error| Unreachable::new(&error))?;
-        let client = RaftClient::with_interceptor(channel, self.peers.cluster.clone())
-            .max_decoding_message_size(MESSAGE_BYTES_MAX)
-            .max_encoding_message_size(MESSAGE_BYTES_MAX);
         let connection = PeerConnection {
             address,
             silence: PeerSilence::connecting(Instant::now()),
             traffic,
-            client: client.clone(),
+            channel: channel.clone(),
         };
         shared.connections.insert(key, connection);
-        Ok(client)
+        Ok(channel)
     }
 
     /// The bytes that have moved on the connection.

@@ -7,6 +7,7 @@ use chrono::DateTime;
 use futures::stream;
 use openraft::raft::{AppendEntriesRequest, VoteRequest, VoteResponse};
 use tonic::metadata::MetadataMap;
+use tonic::transport::Channel;
 
 use super::{ConnectionUse, Peers, rpc_messages};
 use crate::headers::SYNC_MS;
@@ -50,6 +51,11 @@ impl Peers {
     pub(crate) async fn ping(&self, target: ServerId, server: &ServerAddress) -> Option<PeerAnswer> {
         let request = VoteRequest::new(Vote::new(0, 0), None);
         self.pre_vote(target, server, &request).await
+    }
+
+    /// The connection that [`Self::ping`] uses; `None` if the address is malformed.
+    pub(crate) fn ping_channel(&self, target: ServerId, server: &ServerAddress) -> Option<Channel> {
+        self.peer(target, server, ConnectionUse::Heartbeat).channel().ok()
     }
 
     /// Sends a heartbeat that names no entry, and returns whether the follower has accepted it. It never gives up the connection, because

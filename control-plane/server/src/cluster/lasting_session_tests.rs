@@ -162,6 +162,44 @@ async fn create_running_pod(world: &World) {
     assert!(matches!(outcome, Outcome::Applied(_)), "{outcome:?}");
 }
 
+/// While thousands of agents connected, the followers got no connection to the leader, and their nodes became NotReady.
+#[tokio::test(start_paused = true)]
+async fn a_follower_needs_no_new_connection_for_its_first_heartbeat() {
+    let world = three_with_leader().await;
+    // Servers that have just started connect to each other for other reasons.
+    sleep(Duration::from_secs(70)).await;
+    let leader = world.leader().unwrap();
+    let agent = Agent::join(&world, &leader, "a", None).await.unwrap();
+    let follower = world.running.keys().find(|name| **name != leader).unwrap();
+    let channel = server_channel::open(&world.network.at("10.0.0.99:1"), &address(follower)).unwrap();
+    let before = world.network.dialled(&address(&leader));
+    assert_eq!(
+        agent.heartbeat_through(channel, None).await,
+        Ok(agent.joined.term)
+    );
+    assert_eq!(world.network.dialled(&address(&leader)), before);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_heartbeat_outlasts_a_short_gap_in_the_contact_of_the_leader_but_not_a_long_one() {
+    for (gap_ms, is_answered) in [(50, true), (1_000, false)] {
+        let world = three_with_leader().await;
+        let leader = world.leader().unwrap();
+        let agent = Agent::join(&world, &leader, "a", None).await.unwrap();
+        for follower in world.running.keys().filter(|name| **name != leader) {
+            world.network.cut_off(&address(follower));
+        }
+        while world.running[&leader].replica.certain_term().is_some() {
+            sleep(Duration::from_millis(1)).await;
+        }
+        let (answer, ()) = tokio::join!(agent.heartbeat(), async {
+            sleep(Duration::from_millis(gap_ms)).await;
+            world.network.heal();
+        });
+        assert_eq!(answer.is_ok(), is_answered, "{gap_ms} ms: {answer:?}");
+    }
+}
+
 /// Thousands of agents joined the next leader at once, and some leases expired before they were through.
 #[tokio::test(start_paused = true)]
 async fn the_next_leader_takes_the_session_over_whether_or_not_it_has_the_stream() {

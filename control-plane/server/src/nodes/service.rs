@@ -192,6 +192,7 @@ impl NodeAgents for NodeAgentsService {
             .await
             .map_err(status_of)?;
         let session_id = self.host.entropy.uuid().to_string();
+        self.replica.raft().wait_out_gap().await;
         self.require_leader()?;
         let joined = self.heartbeats.leases.begin_session(name, boot_id, session_id)?;
         tracing::info!(node = name, "node joined");

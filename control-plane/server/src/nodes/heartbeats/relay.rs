@@ -1,7 +1,9 @@
-//! Passes heartbeats on to the leader, in bundles and on an urgent connection of their own.
+//! Passes heartbeats on to the leader, in bundles and on an urgent connection of raft.
 //!
 //! Agents send thousands of heartbeats in a second. A call for each would keep the leader busy, and on a connection with other
 //! requests they would wait behind those. An agent gets its answer only after the leader has answered the bundle.
+//!
+//! The relay opens no connection itself. When thousands of agents connect, its handshake would wait behind theirs for many seconds.
 
 use std::mem::take;
 use std::sync::Arc;
@@ -10,32 +12,36 @@ use std::time::Duration;
 use bosun_host::{Host, Workers};
 use bosun_proto::node::relayed_heartbeats_client::RelayedHeartbeatsClient;
 use bosun_proto::node::{HeartbeatBundle, HeartbeatBundleResponse, HeartbeatResponse, RelayedHeartbeat};
-use bosun_raft::server_channel;
-use bosun_raft::{Leadership, ServerId};
+use bosun_raft::{Leader, Leadership, ServerId};
 use futures::FutureExt;
 use parking_lot::{Mutex, MutexGuard};
 use prost::Message as _;
-use tokio::sync::{oneshot, watch};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::sync::{Semaphore, oneshot, watch};
+use tokio::time::{sleep, timeout};
 use tonic::Status;
+use tonic::transport::Channel;
 
-use crate::leader_channel::{Destination, LeaderChannel, leader_changed};
+use crate::leader_channel::{Destination, leader_changed};
 
 /// How long the first heartbeat of a bundle waits for others. Agents allow their servers much more time than that.
 const BUNDLE_PAUSE: Duration = Duration::from_millis(20);
 /// A bundle of this size waits no longer. Some heartbeats have the usage of hundreds of containers, and the leader answers none of a bundle
 /// before it has all of it.
 const BUNDLE_BYTES_MAX: usize = 256 << 10;
-/// How long the leader may take to answer. Then the next heartbeats, on a new connection, still come before their nodes are not ready.
+/// How long the leader may take to answer. Then the next heartbeats still come before their nodes are not ready.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
+
+/// Returns the connection to a leader; `None` if its address is malformed.
+pub(super) type ChannelTo = Arc<dyn Fn(&Leader) -> Option<Channel> + Send + Sync>;
 
 /// Passes heartbeats on to the leader. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct HeartbeatRelay {
     server_id: ServerId,
     leadership: watch::Receiver<Leadership>,
-    /// Only for heartbeats, so that they do not wait behind forwarded requests.
-    channel: LeaderChannel,
+    channel_to: ChannelTo,
+    /// Has one permit. A bundle that is not full waits for the answer to the one before, so a busy leader gets fewer calls.
+    in_flight: Arc<Semaphore>,
     /// The heartbeats that wait to be sent.
     waiting: Arc<Mutex<WaitingBundle>>,
     workers: Arc<dyn Workers>,
@@ -68,11 +74,17 @@ type HeartbeatResult = Result<Option<LeaderAnswer>, Status>;
 
 impl HeartbeatRelay {
     /// A relay for the server with this number.
-    pub(crate) fn new(server_id: ServerId, leadership: watch::Receiver<Leadership>, host: &Host) -> Self {
+    pub(super) fn new(
+        server_id: ServerId,
+        leadership: watch::Receiver<Leadership>,
+        channel_to: ChannelTo,
+        host: &Host,
+    ) -> Self {
         Self {
             server_id,
             leadership,
-            channel: LeaderChannel::new(server_channel::urgent(&host.network)),
+            channel_to,
+            in_flight: Arc::new(Semaphore::new(1)),
             waiting: Arc::default(),
             workers: host.workers.clone(),
         }
@@ -105,6 +117,7 @@ impl HeartbeatRelay {
         } else if is_first {
             self.spawn_urgently(async move {
                 sleep(BUNDLE_PAUSE).await;
+                let _permit = relay.in_flight.acquire().await;
                 let bundle = take(&mut *relay.lock());
                 relay.deliver(bundle).await;
             });
@@ -154,10 +167,8 @@ impl HeartbeatRelay {
                 leader.server
             ))
         };
-        let channel = self.channel.shared(&leader.server.address);
-        let channel = channel.map_err(|error| failed(&error.to_string()))?;
+        let channel = (self.channel_to)(&leader).ok_or_else(|| failed("its address is malformed"))?;
         let mut client = RelayedHeartbeatsClient::new(channel);
-        let sent_at = Instant::now();
         let answer = tokio::select! {
             answer = timeout(ANSWER_MAX, client.record(bundle)) => answer,
             () = leader_changed(&self.leadership, leader.server_id, seen.term) => {
@@ -167,10 +178,7 @@ impl HeartbeatRelay {
         match answer {
             Ok(Ok(answer)) => Ok(answer.into_inner()),
             Ok(Err(status)) => Err(failed(status.message())),
-            Err(_) => {
-                self.channel.give_up(sent_at);
-                Err(failed("it does not answer"))
-            }
+            Err(_) => Err(failed("it does not answer")),
         }
     }
 

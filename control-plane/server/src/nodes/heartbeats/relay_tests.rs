@@ -8,9 +8,11 @@ use bosun_proto::node::relayed_heartbeats_server::{RelayedHeartbeats, RelayedHea
 use bosun_proto::node::{ContainerUsage, HeartbeatRequest, NodeUsage};
 use futures::StreamExt;
 use futures::future::join_all;
+use tokio::time::Instant;
 use tonic::{Code, Request, Response};
 
 use super::*;
+use crate::leader_channel::LeaderChannel;
 use crate::test_leadership::{led_by, server};
 
 /// The version of the list of servers that leaders have.
@@ -85,7 +87,9 @@ fn relay(network: &Arc<Pipes>, leader: Option<u64>) -> (watch::Sender<Leadership
         network: network.clone(),
         ..bosun_host_testing::host(1, WallTime::UNIX_EPOCH).0
     };
-    (lead, HeartbeatRelay::new(1, leadership, &host))
+    let channel = LeaderChannel::new(Arc::clone(&host.network));
+    let channel_to: ChannelTo = Arc::new(move |leader| channel.shared(&leader.server.address).ok());
+    (lead, HeartbeatRelay::new(1, leadership, channel_to, &host))
 }
 
 fn heartbeat(node: &str) -> HeartbeatRequest {
@@ -199,9 +203,9 @@ async fn without_an_answer_of_the_leader_agents_get_none() {
     }
 }
 
-/// With a connection for each bundle, a busy leader would be even busier.
+/// With more calls or connections, a busy leader would be even busier.
 #[tokio::test(start_paused = true)]
-async fn a_leader_that_does_not_answer_gets_a_new_connection_once_a_second() {
+async fn a_leader_that_does_not_answer_gets_one_bundle_at_a_time() {
     let network = Arc::new(Pipes::default());
     let leader = lead(&network, 2, Behaviour::IsSilent);
     let (_lead, relay) = relay(&network, Some(2));
@@ -214,6 +218,7 @@ async fn a_leader_that_does_not_answer_gets_a_new_connection_once_a_second() {
     });
     let answers = join_all(sent).await;
     assert!(answers.iter().all(|answer| *answer == Err(Code::Unavailable)));
-    assert_eq!(leader.bundles.lock().len(), 50);
-    assert_eq!(leader.connections.load(Ordering::Relaxed), 2);
+    let bundles = leader.bundles.lock().clone();
+    assert_eq!((bundles.len(), bundles.concat().len()), (3, 50));
+    assert_eq!(leader.connections.load(Ordering::Relaxed), 1);
 }

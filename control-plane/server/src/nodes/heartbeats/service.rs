@@ -14,7 +14,7 @@ use http::HeaderValue;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::leases::Leases;
-use super::relay::{HeartbeatRelay, LeaderAnswer, leader_answer};
+use super::relay::{ChannelTo, HeartbeatRelay, LeaderAnswer, leader_answer};
 use super::sessions::Sessions;
 use super::timeouts::TimeoutSettings;
 use crate::caller::caller_of;
@@ -39,6 +39,8 @@ impl Heartbeats {
         host: &Host,
         settings: TimeoutSettings,
     ) -> Self {
+        let connected = replica.clone();
+        let channel_to: ChannelTo = Arc::new(move |leader| connected.raft().channel_to(leader));
         Self {
             replica: replica.clone(),
             leases: Leases::new(
@@ -49,7 +51,7 @@ impl Heartbeats {
             ),
             streams: streams.clone(),
             clock: Arc::clone(&host.clock),
-            relay: HeartbeatRelay::new(replica.raft().server_id(), replica.leadership(), host),
+            relay: HeartbeatRelay::new(replica.raft().server_id(), replica.leadership(), channel_to, host),
         }
     }
 
@@ -109,7 +111,8 @@ impl Heartbeats {
             heartbeat: Some(request),
             origin,
         };
-        let leads = self.replica.leadership().borrow().leader;
+        self.replica.raft().wait_out_gap().await;
+        let leads = self.replica.leadership().borrow().elected;
         if !leads {
             return self.relay.send(relayed).await;
         }
@@ -127,6 +130,7 @@ impl RelayedHeartbeats for Heartbeats {
         &self,
         request: Request<HeartbeatBundle>,
     ) -> Result<Response<HeartbeatBundleResponse>, Status> {
+        self.replica.raft().wait_out_gap().await;
         self.leases.record_bundle(request.into_inner()).map(Response::new)
     }
 }

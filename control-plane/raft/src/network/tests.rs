@@ -53,6 +53,42 @@ impl Raft for FallsSilent {
     }
 }
 
+/// The connections of server 1, and the address of server 2.
+async fn peers_on(network: Arc<Pipes>) -> (Peers, ServerAddress) {
+    let host = Host {
+        network,
+        ..bosun_host_testing::host(1, WallTime::UNIX_EPOCH).0
+    };
+    let server = ServerAddress {
+        address: ADDRESS.to_owned(),
+        ..ServerAddress::default()
+    };
+    let settings = crate::RaftSettings::new(1, "/log");
+    host.disk.create_directory(&settings.directory).unwrap();
+    let log = crate::storage::log::Log::open(host.clone(), settings.directory.clone(), settings.log_limits());
+    let peers = Peers::new(host, "cluster", LogEvidence::new(log.await.unwrap())).unwrap();
+    (peers, server)
+}
+
+/// The heartbeats of agents use this connection, and never replace it themselves.
+#[tokio::test(start_paused = true)]
+async fn pings_replace_their_shared_connection_when_it_stays_silent() {
+    let network = Arc::new(Pipes::default());
+    let mut incoming = Box::pin(network.serve(ADDRESS));
+    let (peers, server) = peers_on(Arc::clone(&network)).await;
+    let (mut silent, moment) = (Vec::new(), Duration::from_millis(10));
+    for connections in [1, 2] {
+        assert!(peers.ping(2, &server).await.is_none());
+        let mut client = RaftClient::new(peers.ping_channel(2, &server).unwrap());
+        let call = client.read_index(wire::ReadIndexRequest { target: 2 });
+        assert!(timeout(moment, call).await.is_err());
+        while let Ok(Some(connection)) = timeout(moment, incoming.next()).await {
+            silent.push(connection);
+        }
+        assert_eq!(silent.len(), connections);
+    }
+}
+
 /// The leader waited for ever for the end of a stream whose only request was answered, and the follower got no entry any more.
 #[tokio::test(start_paused = true)]
 async fn a_silent_stream_stays_open_only_while_nothing_is_expected_on_it() {
@@ -65,19 +101,7 @@ async fn a_silent_stream_stays_open_only_while_nothing_is_expected_on_it() {
         let network = Arc::new(Pipes::default());
         let follower = tonic::transport::Server::builder().add_service(RaftServer::new(FallsSilent));
         tokio::spawn(follower.serve_with_incoming(network.serve(ADDRESS)));
-        let host = Host {
-            network,
-            ..bosun_host_testing::host(1, WallTime::UNIX_EPOCH).0
-        };
-        let server = ServerAddress {
-            address: ADDRESS.to_owned(),
-            ..ServerAddress::default()
-        };
-        let settings = crate::RaftSettings::new(1, "/log");
-        host.disk.create_directory(&settings.directory).unwrap();
-        let log =
-            crate::storage::log::Log::open(host.clone(), settings.directory.clone(), settings.log_limits());
-        let peers = Peers::new(host, "cluster", LogEvidence::new(log.await.unwrap())).unwrap();
+        let (peers, server) = peers_on(network).await;
         let peer = peers.peer(2, &server, ConnectionUse::Entries);
         let request = || AppendEntriesRequest {
             vote: Vote::new_committed(1, 1),

@@ -28,7 +28,7 @@ const BUNDLE_PAUSE: Duration = Duration::from_millis(20);
 /// A bundle of this size waits no longer. Some heartbeats have the usage of hundreds of containers, and the leader answers none of a bundle
 /// before it has all of it.
 const BUNDLE_BYTES_MAX: usize = 256 << 10;
-/// How long the leader may take to answer. Then the next heartbeats still come before their nodes are not ready.
+/// How long the leader may take to answer. Raft needs up to 3 s to replace a silent connection. Meanwhile agents send hedged heartbeats.
 const ANSWER_MAX: Duration = Duration::from_secs(1);
 
 /// Returns the connection to a leader; `None` if its address is malformed.

@@ -383,10 +383,14 @@ mod tests {
             // Every second part is a code block.
             for line in page.split("```").skip(1).step_by(2).flat_map(str::lines) {
                 // Without comments, redirections and the commands behind.
-                let ends = [" #", " >", " 2>", " |", " &", ";"].into_iter();
+                let ends = [" #", " <", " >", " 2>", " |", " &", ";"].into_iter();
                 let end = ends.filter_map(|end| line.find(end)).min();
                 let line = &line[..end.unwrap_or(line.len())];
-                let words = line.split_whitespace().skip_while(|word| *word == "sudo");
+                // Text in double quotes is one word.
+                let unquoted = line.split('"').step_by(2).collect::<Vec<_>>().join("text");
+                let words = unquoted
+                    .split_whitespace()
+                    .skip_while(|word| ["$", "sudo"].contains(word));
                 if words.clone().next() == Some("bosun") {
                     Args::try_parse_from(words).unwrap_or_else(|error| panic!("{name}: {line}: {error}"));
                     count += 1;

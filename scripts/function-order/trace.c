@@ -1,4 +1,4 @@
-// Preloaded by record.py, on x86-64. Sets a breakpoint at each address in the file $HOME/functions. The first call of a function
+// Preloaded by record_order.py, on x86-64. Sets a breakpoint at each address in the file $HOME/functions. The first call of a function
 // removes its breakpoint, and appends its address to $HOME/SUBCOMMAND.calls. Addresses are offsets from the program's start.
 
 #define _GNU_SOURCE

@@ -23,5 +23,7 @@ class Greeting(BaseHTTPRequestHandler):
 with ThreadingHTTPServer(("", 8000), Greeting) as server:
     # After SIGTERM, finish the requests in progress, so that a rollout loses none.
     server.daemon_threads = False
-    signal.signal(signal.SIGTERM, lambda *_: threading.Thread(target=server.shutdown).start())
+    signal.signal(
+        signal.SIGTERM, lambda *_: threading.Thread(target=server.shutdown).start()
+    )
     server.serve_forever()

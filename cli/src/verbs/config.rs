@@ -106,7 +106,7 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
 }
 
 /// Says on standard error if commands do not use the current context.
-async fn note_if_unused(context: &CommandContext, name: &str) -> Result<()> {
+pub(super) async fn note_if_unused(context: &CommandContext, name: &str) -> Result<()> {
     if context.latest_login().await?.is_none() {
         context.terminal.note(&format!(
             "Commands use another server for now: BOSUN_SERVER names one, or yours runs on this machine. To use this context, add --context {name}."

@@ -102,7 +102,8 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
         addresses.join(", "),
         contexts.path().display()
     ))?;
-    Ok(())
+    // The login is stored, so a failure of this check must not fail the command.
+    super::config::note_if_unused(context, name).await.or(Ok(()))
 }
 
 /// Answers a second login with one invitation. It fails if the access by the first one has ended.

@@ -71,7 +71,13 @@ pub(crate) struct Args {
 pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     let data_directory =
         embedded::check_directory(args.data_dir.clone(), context.environment.data_home.clone())?;
-    if args.servers.or(args.nodes).is_none() {
+    let is_embedded = args.servers.or(args.nodes).is_none();
+    // The directory may not exist yet. The cluster's start reports other errors.
+    let entries = context.host.disk.list(&data_directory).unwrap_or_default();
+    if let Some(note) = other_cluster_note(&entries, is_embedded) {
+        context.terminal.note(note);
+    }
+    if is_embedded {
         return run_embedded(context, args, data_directory).await;
     }
     let program = std::env::current_exe()?;
@@ -99,6 +105,25 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
     let resources = args.resource.iter().map(|option| format!("--resource={option}"));
     layout.agent_options.extend(resources);
     super::up_processes::run(context, layout).await
+}
+
+/// A note if the entries of the data directory include a cluster of the other layout, whose objects would seem lost.
+fn other_cluster_note(entries: &[String], is_embedded: bool) -> Option<&'static str> {
+    let (other, note) = if is_embedded {
+        (
+            "machines",
+            "The data directory has a separate cluster in machines/. To start that one, add its --nodes and --servers.",
+        )
+    } else {
+        (
+            "server",
+            "The data directory has a separate cluster in server/. To start that one, leave out --nodes and --servers.",
+        )
+    };
+    entries
+        .iter()
+        .any(|entry| entry.as_str() == other)
+        .then_some(note)
 }
 
 async fn run_embedded(context: &CommandContext, args: Args, data_directory: PathBuf) -> Result<()> {
@@ -176,4 +201,20 @@ fn default_runtime(context: &CommandContext, agent_directory: &Path) -> RuntimeO
             .note("This cluster ignores images, as it did before; --runtime mixed or builtin runs them.");
     }
     RuntimeOption::Kind(kind)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::other_cluster_note;
+
+    #[test]
+    fn only_a_cluster_of_the_other_layout_is_mentioned() {
+        for (entry, is_embedded) in [("machines", true), ("server", false)] {
+            let entries = [entry.to_owned()];
+            let note = other_cluster_note(&entries, is_embedded);
+            assert!(note.is_some_and(|note| note.contains(&format!("{entry}/"))));
+            assert_eq!(other_cluster_note(&entries, !is_embedded), None);
+            assert_eq!(other_cluster_note(&[], is_embedded), None);
+        }
+    }
 }

@@ -43,6 +43,15 @@ fn nodes_are_invited_before_the_first_server_runs() {
 }
 
 #[test]
+fn a_login_says_when_commands_do_not_use_it() {
+    let cluster = Cluster::of_server_alone();
+    let invitation = cluster.ok("invite user ci --quiet");
+    let login = cluster.bosun(&format!("login --context ci {invitation}"));
+    assert!(login.stderr.contains("add --context ci"), "{login:?}");
+    login.succeeded();
+}
+
+#[test]
 fn a_person_logs_in_and_out() {
     let cluster = Cluster::of_server_alone();
     cluster

@@ -102,6 +102,8 @@ pub async fn only_a_timely_request_under_a_lease_ends_a_pause(rig: &mut Rig) {
 }
 
 pub async fn commands_are_paused_with_their_container(rig: &mut Rig) {
+    // The runtime has to recognise each command in /proc, whatever the injected clock says.
+    rig.clock.go_ahead(LEASE);
     let (spec, ticks) = rig.ticking(|_| {}).await;
     for (name, tty) in [("pipes", false), ("terminal", true)] {
         let of_command = Ticks::new(rig, name);

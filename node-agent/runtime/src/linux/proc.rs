@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
-use bosun_host::{Clock, Disk, OpenMode, read_fully};
+use bosun_host::{Disk, OpenMode, read_fully};
 use rustix::param::clock_ticks_per_second;
+use rustix::time::{ClockId, clock_gettime};
 
 /// Longer than any /proc/PID/stat: 52 numbers and a name of at most 64 bytes.
 const STAT_BYTES_MAX: usize = 2048;
@@ -118,9 +119,12 @@ pub fn boot_id(disk: &dyn Disk) -> String {
 }
 
 /// The time since boot in clock ticks, as /proc/PID/stat has it for the start of a process. Does not need /proc.
-pub(crate) fn ticks_since_boot(clock: &dyn Clock) -> u64 {
+///
+/// The result identifies a process, so it has to come from the kernel's clock. An injected clock may differ from that.
+pub(crate) fn ticks_since_boot() -> u64 {
+    let now = Duration::try_from(clock_gettime(ClockId::Boottime)).unwrap_or_default();
     let tick = Duration::from_secs(1).as_nanos() / u128::from(clock_ticks_per_second());
-    u64::try_from(clock.since_boot().as_nanos() / tick).unwrap_or(u64::MAX)
+    u64::try_from(now.as_nanos() / tick).unwrap_or(u64::MAX)
 }
 
 /// The environment that a process was started with, as `NAME=VALUE`. `None` if the process has exited or may not be
@@ -189,9 +193,9 @@ mod tests {
     fn the_clock_shows_when_a_process_started() {
         let host = bosun_host::Host::system();
         loop {
-            let before = ticks_since_boot(&*host.clock);
+            let before = ticks_since_boot();
             let mut child = std::process::Command::new("true").spawn().unwrap();
-            let after = ticks_since_boot(&*host.clock);
+            let after = ticks_since_boot();
             let pid = i32::try_from(child.id()).unwrap();
             let started = process_stat(&*host.disk, pid).unwrap().start_ticks;
             child.wait().unwrap();

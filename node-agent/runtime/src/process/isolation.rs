@@ -114,13 +114,13 @@ impl Isolation {
             None => None,
         };
         let view = self.view(host, volumes, spec, leader, init_process)?;
-        let (clock, started_at) = (Arc::clone(&host.clock), host.clock.wall());
+        let started_at = host.clock.wall();
         let (spawned, pid_namespace) = if matches!(view, View::Node) {
-            (spawn(&*clock, spec, group, process_group, far)?, None)
+            (spawn(spec, group, process_group, far)?, None)
         } else {
             let (spec, group) = (spec.clone(), group.cloned());
             self.start_in(host, view, move || {
-                spawn(&*clock, &spec, group.as_ref(), process_group, far)
+                spawn(&spec, group.as_ref(), process_group, far)
             })?
         };
         Ok(Launched::new(host, spawned, streams, pid_namespace, started_at))

@@ -12,7 +12,7 @@ use std::os::unix::process::CommandExt;
 use std::process::{Child, Command};
 use std::sync::Arc;
 
-use bosun_host::{Clock, Host, WallTime};
+use bosun_host::{Host, WallTime};
 use bosun_launcher::{find_program, is_program};
 use bosun_linux::before_exec;
 use rustix::fs::FileType;
@@ -97,7 +97,6 @@ impl Launched {
 /// Starts the process of `spec`, inside `group` if there is one, and in the process group of this number or one of its
 /// own. The error is a sentence for people.
 pub(super) fn spawn(
-    clock: &dyn Clock,
     spec: &ContainerSpec,
     group: Option<&ControlGroup>,
     process_group: Option<i32>,
@@ -147,7 +146,7 @@ pub(super) fn spawn(
         command.process_group(number);
     }
     streams.connect(&mut command);
-    let before = ticks_since_boot(clock);
+    let before = ticks_since_boot();
     let spawned = if groups.is_empty() {
         command.spawn()
     } else {
@@ -156,7 +155,7 @@ pub(super) fn spawn(
     let mut child = spawned.map_err(|error| explain(name, directory, &error))?;
     // If no tick has passed since, the process started in that tick. This saves reading /proc in nine of ten starts,
     // which costs a tenth of starting `true`.
-    let start_ticks = Some(before).filter(|before| *before == ticks_since_boot(clock));
+    let start_ticks = Some(before).filter(|before| *before == ticks_since_boot());
     let pid = Pid::from_child(&child);
     Ok(Spawned {
         pid,

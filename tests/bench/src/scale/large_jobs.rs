@@ -54,7 +54,7 @@ pub(super) async fn full_load(cluster: &mut ScaleCluster, time: Duration) -> any
     let elapsed = start.elapsed();
     ensure!(succeeded > 0, "no pod has succeeded within {time:.0?}");
     let pods = succeeded.saturating_sub(succeeded_before);
-    cluster.pods_per_second = Some(pods / usize::try_from(elapsed.as_secs())?.max(1));
+    cluster.pods_per_second = Some(pods * 1_000 / usize::try_from(elapsed.as_millis())?.max(1));
     let time_per_pod = match (worked_before, usage.worked(&cluster.servers).await) {
         (Ok(before), Ok(worked)) => {
             let worked = worked.saturating_sub(before);

@@ -68,7 +68,8 @@ impl Leader {
         while commands.peek().is_some() {
             let begin = busy();
             let entry = commands.by_ref().take(COMMANDS_PER_ENTRY);
-            outcomes.extend(entry.map(|writes| {
+            outcomes.extend(entry.map(|mut writes| {
+                writes.iter_mut().for_each(Write::cut_times);
                 self.machine.execute(Command {
                     request_id: NO_REQUEST,
                     time: self.now,

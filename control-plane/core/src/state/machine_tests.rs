@@ -267,6 +267,29 @@ fn a_node_is_never_given_more_than_it_has_and_gets_it_back_when_a_pod_finishes()
 }
 
 #[test]
+fn a_pod_whose_creation_time_is_cut_leaves_the_indexes_when_it_finishes() {
+    for node_name in ["", "n1"] {
+        let version = |created_ms, phase: &str| {
+            let mut pod = pod("a", "1");
+            pod.metadata_mut().creation_timestamp = Some(Time::from_millis(created_ms));
+            let spec = pod.spec.get_or_insert_default();
+            (spec.node_name, spec.restart_policy) = (node_name.into(), "Never".into());
+            pod.status.get_or_insert_default().phase = phase.into();
+            pod
+        };
+        let mut machine = machine_with(vec![node("n1", "2"), version(1_500, "Pending").into()]);
+        for (phase, unfinished) in [("Pending", 1), ("Succeeded", 0)] {
+            let write = Write::replace(&stored(&machine, &key("a")), version(1_000, phase));
+            must(&mut machine, vec![write]);
+            let snapshot = machine.snapshot();
+            let listed = snapshot.ending_pods("default").count() + snapshot.unassigned_pods().count();
+            assert_eq!(listed, unfinished, "{phase} on {node_name:?}");
+        }
+        assert_eq!(machine.snapshot().usage("n1").get("cpu"), 0);
+    }
+}
+
+#[test]
 fn counting_adds_to_the_job_of_that_uid_only() {
     let job = Job {
         metadata: metadata("j"),

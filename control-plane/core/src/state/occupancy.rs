@@ -132,13 +132,8 @@ impl Occupancy {
 
     fn update_ending(&mut self, key: &Key, old: Option<&Pod>, new: Option<&Pod>) {
         let entry = |pod: &Pod| {
-            (PodOnNode::of(pod)?.holds && pod::ends_by_itself(pod)).then(|| {
-                (
-                    key.namespace.clone(),
-                    pod.metadata().creation_timestamp,
-                    key.name.clone(),
-                )
-            })
+            let on_node = PodOnNode::of(pod).filter(|on_node| on_node.holds && pod::ends_by_itself(pod))?;
+            Some((key.namespace.clone(), on_node.created, key.name.clone()))
         };
         if let Some(old) = old.and_then(entry) {
             self.ending.remove(&old);
@@ -167,6 +162,8 @@ impl Occupancy {
 struct PodOnNode<'a> {
     node: &'a str,
     holds: bool,
+    /// Earlier releases stored fractions of a second, which the next write of the pod cuts off.
+    created: Option<Time>,
 }
 
 impl<'a> PodOnNode<'a> {
@@ -175,6 +172,7 @@ impl<'a> PodOnNode<'a> {
         (!node.is_empty()).then(|| Self {
             node,
             holds: !pod::is_finished(pod),
+            created: pod.metadata().creation_timestamp,
         })
     }
 }

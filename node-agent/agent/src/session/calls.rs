@@ -12,6 +12,7 @@ use bosun_proto::node::session_event::Event;
 use bosun_proto::node::{HeartbeatRequest, HeartbeatResponse, SessionEvent};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
+use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Status, Streaming};
@@ -79,17 +80,19 @@ pub(super) async fn send_heartbeat(
     heartbeat: HeartbeatRequest,
 ) -> Result<(HeartbeatResponse, HeartbeatStream), Status> {
     let mut stream = if let Some(stream) = stream {
+        // This fails if the stream has ended. Then the response says why.
+        drop(stream.heartbeats.send(heartbeat).await);
         stream
     } else {
         let (heartbeats, sent) = mpsc::channel(1);
-        let responses = client.heartbeats(ReceiverStream::new(sent)).await?.into_inner();
+        // The heartbeat goes with the request. Most streams open when servers are busiest, and each round trip is slow then.
+        let sent = tokio_stream::once(heartbeat).chain(ReceiverStream::new(sent));
+        let responses = client.heartbeats(sent).await?.into_inner();
         HeartbeatStream {
             heartbeats,
             responses,
         }
     };
-    // This fails if the stream has ended. Then the response says why.
-    drop(stream.heartbeats.send(heartbeat).await);
     let response = stream.responses.message().await?;
     let response = response.ok_or_else(|| Status::unavailable("the server has ended the stream"))?;
     Ok((response, stream))

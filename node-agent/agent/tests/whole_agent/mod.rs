@@ -91,7 +91,10 @@ impl NodeAgents for Script {
         request: Request<Streaming<HeartbeatRequest>>,
     ) -> Result<Response<Self::HeartbeatsStream>, Status> {
         let count = Arc::clone(&self.heartbeats);
-        let answers = request.into_inner().map(move |heartbeat| {
+        let mut heartbeats = request.into_inner();
+        // An agent must not wait for the response's headers before it sends its first heartbeat.
+        let first = tokio_stream::iter(heartbeats.next().await);
+        let answers = first.chain(heartbeats).map(move |heartbeat| {
             count.send_modify(|count| *count += 1);
             heartbeat.map(|_| HeartbeatResponse {
                 heartbeat_interval_ms: HEARTBEAT_INTERVAL_MS,

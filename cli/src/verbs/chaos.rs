@@ -20,6 +20,7 @@ use bosun_runtime::RuntimeKind;
 use bosun_runtime::images::Store;
 use clap::Args as ClapArgs;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
+use std::net::Ipv4Addr;
 use std::os::unix::fs::DirBuilderExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
@@ -189,6 +190,7 @@ fn in_own_thread(
     let report = runtime.block_on(async {
         let trial = async {
             let mut layout = Layout::new(std::env::current_exe()?, &directory);
+            layout.loopback_base = loopback_base(context.host.entropy.next_u64());
             local_nodes::configure(&mut layout, &args.runtime, &args.registries, &context.environment);
             if has_images && network.is_some() {
                 // Relays do not reach the addresses of pods in the network namespace of another node.
@@ -216,6 +218,13 @@ fn in_own_thread(
             .warning(&format!("cannot remove {}: {error:#}", directory.display()));
     }
     conclude(&report?, args, context.terminal)
+}
+
+/// Random addresses keep the pods and probes of a trial away from other clusters on this machine. The range lies between the
+/// nodes of `bosun up`, in 127.0.0.0/16, and the relays of agents, from 127.64.0.0 on.
+fn loopback_base(random: u64) -> Ipv4Addr {
+    let [second, third, fourth, ..] = random.to_le_bytes();
+    Ipv4Addr::new(127, 1 + second % 62, third, fourth)
 }
 
 /// The files and options that decide a trial. The options about registries are left out, because they may hold passwords.

@@ -1,5 +1,7 @@
 //! `bosun chaos` and `bosun up --servers`: clusters of processes that users break.
 
+use std::collections::BTreeSet;
+
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
@@ -79,6 +81,25 @@ fn an_untested_subject_fails_a_strict_trial_in_all_three_reports() {
     for said in [output.stdout, page] {
         assert!(said.contains("not everything was tested"), "{said}");
     }
+}
+
+#[test]
+fn trials_share_no_node_address_with_each_other_or_with_bosun_up() {
+    let place = TestDirectory::new();
+    let mut reporter = job("x", &format!("echo $IP >>{}", text(&place.path("addresses"))));
+    reporter["spec"]["template"]["spec"]["containers"][0]["env"] =
+        json!([{"name": "IP", "valueFrom": {"fieldRef": {"fieldPath": "status.hostIP"}}}]);
+    let file = place.file("job.yaml", reporter.to_string());
+    let line = format!("chaos {file} --faults kill-agent --duration 0s --seed 1");
+    for _ in 0..2 {
+        place.bosun(&line).succeeded();
+    }
+    let written = std::fs::read_to_string(place.path("addresses")).expect("the Jobs have run");
+    assert_eq!(written.lines().collect::<BTreeSet<_>>().len(), 2, "{written}");
+    assert!(
+        written.lines().all(|address| !address.starts_with("127.0.")),
+        "{written}"
+    );
 }
 
 #[test]

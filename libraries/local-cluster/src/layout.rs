@@ -35,6 +35,8 @@ pub struct Layout {
     pub nodes: u8,
     /// Where the first server listens without a [`Network`]. The others take the next ports; with port 0, each takes a free one.
     pub listen: SocketAddr,
+    /// Without a [`Network`], the nodes get the addresses that follow this one.
+    pub loopback_base: Ipv4Addr,
     /// More options of `bosun server`.
     pub server_options: Vec<String>,
     /// More options of `bosun agent`.
@@ -75,6 +77,7 @@ impl Layout {
             servers: 3,
             nodes: 3,
             listen: (Ipv4Addr::LOCALHOST, 0).into(),
+            loopback_base: Ipv4Addr::new(127, 0, 1, 0),
             server_options: Vec::new(),
             agent_options: ["--runtime", "process"].map(str::to_owned).into(),
             variables: vec![("BOSUN_REGISTRY_MIRROR", "none".into())],
@@ -181,11 +184,12 @@ impl Layout {
     }
 
     fn machine(&self, network: Option<&Network>, name: String, number: u8) -> Result<Processes> {
+        let on_loopback = self.loopback_base.to_bits() + u32::from(number % (FIRST_NODE - 1));
         let (place, address) = match network {
             Some(network) => network
                 .place(number)
                 .map(|(place, address)| (Some(place), address))?,
-            None => (None, IpAddr::from([127, 0, 1, number % (FIRST_NODE - 1)])),
+            None => (None, IpAddr::V4(on_loopback.into())),
         };
         let directory = self.directory.join(&name);
         std::fs::create_dir_all(directory.join("data")).with_context(|| directory.display().to_string())?;

@@ -1,4 +1,4 @@
-//! Starts the tasks that go by time: heartbeats, probes, elections, the leader's contact with its majority, and the comparison of clocks.
+//! Starts the tasks that go by time: heartbeats, probes, pings, elections, the leader's contact with its majority, and the comparison of clocks.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -97,6 +97,7 @@ impl Timing {
         spawn_in(tasks, probes.run());
         spawn_in(tasks, candidacy.run());
         spawn_in(tasks, following);
+        spawn_in(tasks, peers.clone().keep_connected(RoleWatch::of(raft)));
         spawn_in(
             tasks,
             timing.clocks.clone().compare(peers.clone(), RoleWatch::of(raft)),

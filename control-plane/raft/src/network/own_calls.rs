@@ -1,20 +1,26 @@
-//! Calls to the other servers that the library does not make: pre-votes, and heartbeats that overlap.
+//! Calls to the other servers that the library does not make: pre-votes, pings, and heartbeats that overlap.
 
 use std::time::Duration;
 
 use bosun_proto::Time;
 use chrono::DateTime;
+use futures::future::join_all;
 use futures::stream;
+use openraft::ServerState;
 use openraft::raft::{AppendEntriesRequest, VoteRequest, VoteResponse};
+use tokio::time::timeout;
 use tonic::metadata::MetadataMap;
 use tonic::transport::Channel;
 
-use super::{ConnectionUse, Peers, rpc_messages};
+use super::{ConnectionUse, Peers, RaftPeer, rpc_messages};
 use crate::headers::SYNC_MS;
+use crate::role_watch::RoleWatch;
 use crate::types::{ServerAddress, ServerId, Types, Vote};
 
 /// How long a pre-vote may take. It waits for no disk, but may need a new connection.
 const PRE_VOTE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The pause between two pings on a connection for entries.
+const PING_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The answer to a pre-vote, and what its headers say about the server.
 pub(crate) struct PeerAnswer {
@@ -35,22 +41,44 @@ impl Peers {
         request: &VoteRequest<Types>,
     ) -> Option<PeerAnswer> {
         let peer = self.peer(target, server, ConnectionUse::Heartbeat);
-        let mut client = peer.client().ok()?;
-        let call = client.pre_vote(rpc_messages::vote_to_wire(target, request));
-        let (headers, message, _) = peer.bounded(PRE_VOTE_TIMEOUT, call).await.ok()?.into_parts();
-        let date = header(&headers, "date").and_then(|date| DateTime::parse_from_rfc2822(date).ok());
-        let sync_ms = header(&headers, SYNC_MS).and_then(|millis| millis.parse().ok());
-        Some(PeerAnswer {
-            response: rpc_messages::vote_response_from_wire(message).ok()?,
-            date: date.map(|date| date.to_utc().into()),
-            sync_time: Duration::from_millis(sync_ms.unwrap_or(0)),
-        })
+        peer.ask_for_pre_vote(request).await
     }
 
-    /// Asks a server for nothing but the headers of its answer, by a pre-vote for a term that is long over.
+    /// Asks a server for nothing but the headers of its answer.
     pub(crate) async fn ping(&self, target: ServerId, server: &ServerAddress) -> Option<PeerAnswer> {
-        let request = VoteRequest::new(Vote::new(0, 0), None);
-        self.pre_vote(target, server, &request).await
+        self.peer(target, server, ConnectionUse::Heartbeat).ping().await
+    }
+
+    /// Keeps a follower's connections for entries open, until the library stops.
+    ///
+    /// A new leader grants no lease before it has committed an entry. The old leader's agents all connect just then, so a handshake
+    /// would wait behind theirs. A leader sends no such pings, because they would wait behind its entries.
+    pub(crate) async fn keep_connected(self, mut role: RoleWatch) {
+        loop {
+            let report = role.borrow_and_update();
+            if report.state == ServerState::Follower {
+                let membership = report.membership_config.membership();
+                let others = membership.voter_ids().filter(|voter| *voter != report.id);
+                let peers: Vec<_> = others
+                    .filter_map(|voter| {
+                        Some(self.peer(voter, membership.get_node(&voter)?, ConnectionUse::Entries))
+                    })
+                    .collect();
+                join_all(peers.iter().map(RaftPeer::ping)).await;
+            }
+            if let Ok(Err(_)) = timeout(PING_INTERVAL, role.changed()).await {
+                return;
+            }
+        }
+    }
+
+    /// Whether this server has the connections to another one that it would need as the leader.
+    #[cfg(test)]
+    pub(crate) fn is_connected_to(&self, target: ServerId) -> bool {
+        let connections = &self.lock().connections;
+        let entries = connections.get(&(target, ConnectionUse::Entries));
+        entries.is_some_and(|entries| entries.traffic.received() > 0)
+            && connections.contains_key(&(target, ConnectionUse::Heartbeat))
     }
 
     /// The connection that [`Self::ping`] uses; `None` if the address is malformed.
@@ -80,6 +108,27 @@ impl Peers {
             rpc_messages::append_result_from_wire(answer).ok()
         };
         matches!(answer.await, Some(Ok(_)))
+    }
+}
+
+impl RaftPeer {
+    async fn ask_for_pre_vote(&self, request: &VoteRequest<Types>) -> Option<PeerAnswer> {
+        let mut client = self.client().ok()?;
+        let call = client.pre_vote(rpc_messages::vote_to_wire(self.target, request));
+        let (headers, message, _) = self.bounded(PRE_VOTE_TIMEOUT, call).await.ok()?.into_parts();
+        let date = header(&headers, "date").and_then(|date| DateTime::parse_from_rfc2822(date).ok());
+        let sync_ms = header(&headers, SYNC_MS).and_then(|millis| millis.parse().ok());
+        Some(PeerAnswer {
+            response: rpc_messages::vote_response_from_wire(message).ok()?,
+            date: date.map(|date| date.to_utc().into()),
+            sync_time: Duration::from_millis(sync_ms.unwrap_or(0)),
+        })
+    }
+
+    /// A pre-vote for a term that is long over.
+    async fn ping(&self) -> Option<PeerAnswer> {
+        self.ask_for_pre_vote(&VoteRequest::new(Vote::new(0, 0), None))
+            .await
     }
 }
 

@@ -1,6 +1,6 @@
 //! A server that is gone costs the others little, and one that is far away is reached.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use super::*;
 
@@ -54,6 +54,47 @@ impl bosun_host::Network for Counting {
     async fn connect(&self, address: &str) -> std::io::Result<bosun_host::Connection> {
         self.dialled.fetch_add(1, Ordering::Relaxed);
         self.network.connect(address).await
+    }
+}
+
+/// The handshakes of the dead leader's agents may take longer than their leases last.
+#[tokio::test]
+async fn a_new_leader_commits_without_a_new_connection() {
+    let network = Arc::new(Crowded::default());
+    let host = Host {
+        network: network.clone(),
+        ..Host::system()
+    };
+    let mut cluster = Cluster::start_on(host, |settings| settings).await;
+    cluster.propose(0).await;
+    cluster.converge(1).await;
+    let deadline = Instant::now() + TEST_TIMEOUT;
+    for (id, member) in &cluster.running {
+        while !(1..=3).all(|other| other == *id || member.node.inner.peers.is_connected_to(other)) {
+            assert!(Instant::now() < deadline, "server {id} lacks a connection");
+            sleep(Duration::from_millis(1)).await;
+        }
+    }
+    let leader = cluster.leader().await;
+    network.is_full.store(true, Ordering::Relaxed);
+    cluster.stop(leader).await;
+    cluster.propose(1).await;
+    cluster.converge(2).await;
+}
+
+/// The real network. Once it is full, attempts to connect never end.
+#[derive(Default)]
+struct Crowded {
+    is_full: AtomicBool,
+}
+
+#[tonic::async_trait]
+impl bosun_host::Network for Crowded {
+    async fn connect(&self, address: &str) -> std::io::Result<bosun_host::Connection> {
+        if self.is_full.load(Ordering::Relaxed) {
+            return std::future::pending().await;
+        }
+        Host::system().network.connect(address).await
     }
 }
 

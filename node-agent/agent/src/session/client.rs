@@ -217,7 +217,8 @@ impl Driver {
             }
             Outcome::Heartbeat(sent, Ok((response, stream))) => {
                 if let Some(link) = self.clients.get_mut(&sent.connection) {
-                    link.idle = Some(stream);
+                    // An open stream would make a standby connection send pings all the time.
+                    link.idle = (!self.protocol.is_standby(sent.connection)).then_some(stream);
                 }
                 if replace(&mut self.term, response.term) != response.term {
                     self.agent.measured.mark_changed();

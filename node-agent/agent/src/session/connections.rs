@@ -1,13 +1,17 @@
 //! The connections of an agent: its own one, which has the session, and those to other servers. Pure.
 //!
 //! A new connection costs a TLS handshake, and servers are late mostly because they are busy. So a connection is never replaced just
-//! for being slow.
+//! for being slow. For the same reason an agent keeps a standby connection to its next server: when a server fails, the handshakes of
+//! all its agents would take the others seconds.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::mem::replace;
 use std::time::Duration;
 
 use tokio::time::Instant;
+
+/// One in so many heartbeats also goes through the standby connection. That opens it, and shows whether it still works.
+pub(super) const STANDBY_INTERVALS: u32 = 16;
 
 /// A connection to a server. It opens with its first call.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,20 +40,27 @@ pub(super) struct Connections {
     servers: Vec<String>,
     seed: u64,
     pub(super) own: Link,
-    pub(super) others: Vec<Link>,
+    others: Vec<Link>,
     opened: u64,
+    /// The intervals until the next heartbeat through the standby connection.
+    standby_in: u64,
+    /// The server whose connection has just failed. The one after it is the standby instead.
+    unreachable: Option<String>,
 }
 
 impl Connections {
     /// Begins with a random one of these servers, of which there must be at least one.
     pub(super) fn new(servers: Vec<String>, seed: u64, now: Instant) -> Self {
-        let servers = shuffled(servers, seed);
+        let (servers, period) = (shuffled(servers, seed), u64::from(STANDBY_INTERVALS));
         Self {
             own: Link::new(0, &servers[0], now),
             servers,
             seed,
             others: Vec::new(),
             opened: 0,
+            // Agents that start together join first, and then open their standby connections at different times.
+            standby_in: period + random(seed, "standby") % period,
+            unreachable: None,
         }
     }
 
@@ -68,18 +79,44 @@ impl Connections {
 
     /// The first server after this one that owes no answer to a heartbeat; otherwise the very next server.
     pub(super) fn server_after(&self, server: &str) -> String {
-        let place = self.servers.iter().position(|other| other == server);
-        let ring = self
-            .servers
-            .iter()
-            .cycle()
-            .skip(place.map_or(0, |place| place + 1));
-        let ring = ring.take(self.servers.len());
-        let is_waiting = |server: &&String| {
-            let mut links = self.others.iter();
-            links.any(|link| link.is_waiting && link.connection.server == **server)
+        let is_waiting = |server: &&String| self.link_to(server).is_some_and(|link| link.is_waiting);
+        let next = self.ring_after(server).min_by_key(is_waiting);
+        next.expect("there is a server").clone()
+    }
+
+    /// The server for the first hedged heartbeat: if possible, one that needs no handshake. It is the agent's own only if there is no
+    /// other, because a server that has just taken over many agents is late for all of them.
+    pub(super) fn first_hedge(&self) -> String {
+        let own = &self.own.connection.server;
+        let rank = |server: &&String| {
+            let link = self.link_to(server);
+            (
+                *server == own,
+                link.is_some_and(|link| link.is_waiting),
+                link.is_none(),
+            )
         };
-        ring.min_by_key(is_waiting).expect("there is a server").clone()
+        self.ring_after(own).min_by_key(rank).unwrap_or(own).clone()
+    }
+
+    /// Counts an interval in which the agent's own server is on time. Returns the standby connection if a heartbeat is due on it.
+    ///
+    /// Each period begins with the very next server, so that a server that has come back gets its share of agents at the next failure.
+    pub(super) fn standby_if_due(&mut self, now: Instant) -> Option<&mut Link> {
+        self.standby_in -= 1;
+        let mut previous = self.unreachable.take();
+        if self.standby_in == 0 {
+            self.standby_in = STANDBY_INTERVALS.into();
+            previous.get_or_insert_with(|| self.own.connection.server.clone());
+        }
+        let server = self.server_after(&previous?);
+        (server != self.own.connection.server).then(|| self.other(&server, now))
+    }
+
+    /// Closes the connection to this server that is not the agent's own.
+    pub(super) fn note_unreachable(&mut self, server: &str) {
+        self.others.retain(|link| link.connection.server != server);
+        self.unreachable = Some(server.to_owned());
     }
 
     /// The connection to this server that is not the agent's own. Adds it if there is none.
@@ -127,6 +164,17 @@ impl Connections {
     /// Closes other connections that were not used for this long.
     pub(super) fn close_idle(&mut self, idle_max: Duration, now: Instant) {
         self.others.retain(|link| now < link.used_at + idle_max);
+    }
+
+    /// All servers, beginning after this one.
+    fn ring_after(&self, server: &str) -> impl Iterator<Item = &String> {
+        let place = self.servers.iter().position(|other| other == server);
+        let (before, after) = self.servers.split_at(place.map_or(0, |place| place + 1));
+        after.iter().chain(before)
+    }
+
+    fn link_to(&self, server: &str) -> Option<&Link> {
+        self.others.iter().find(|link| link.connection.server == server)
     }
 
     fn take_other(&mut self, server: &str, now: Instant) -> Link {

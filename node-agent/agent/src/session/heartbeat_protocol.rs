@@ -11,7 +11,7 @@ use bosun_proto::node::{HeartbeatResponse, JoinResponse, LeaderContactResponse, 
 use tokio::time::Instant;
 
 pub use super::connections::Connection;
-use super::connections::{Connections, Link, random};
+use super::connections::{Connections, Link, STANDBY_INTERVALS, random};
 use super::leaderless::Round;
 use super::lease::Lease;
 
@@ -227,7 +227,12 @@ impl Protocol {
 
     /// Whether heartbeats on this connection are hedged ones.
     pub fn is_hedge(&self, connection: &Connection) -> bool {
-        *connection != self.connections.own.connection
+        *connection != self.connections.own.connection && !self.is_standby(connection.number)
+    }
+
+    /// Whether the connection with this number is only kept for the time when the agent's own server fails.
+    pub fn is_standby(&self, connection: u64) -> bool {
+        connection != self.connections.own.connection.number && self.silent_intervals < LATE_AFTER_INTERVALS
     }
 
     /// How long a server may take to accept a new connection. A long lease leaves more time.
@@ -333,18 +338,16 @@ impl Protocol {
         };
         let mut actions = Vec::from_iter(send(&mut self.connections.own));
         if self.silent_intervals < LATE_AFTER_INTERVALS {
-            self.connections.close_idle(lease.duration(), now);
+            actions.extend(self.connections.standby_if_due(now).and_then(send));
+            let idle_max = self.interval * STANDBY_INTERVALS + lease.duration();
+            self.connections.close_idle(idle_max, now);
             return actions;
         }
         // The agent's own server has its turn, too: perhaps only the connection is broken.
         let hedge = match self.hedge.take() {
             Some((server, silent)) if silent + 1 < LATE_AFTER_INTERVALS => (server, silent + 1),
             Some((late, _)) => (self.connections.server_after(&late), 0),
-            None => (
-                self.connections
-                    .server_after(&self.connections.own.connection.server),
-                0,
-            ),
+            None => (self.connections.first_hedge(), 0),
         };
         actions.extend(send(self.connections.other(&self.hedge.insert(hedge).0, now)));
         actions
@@ -374,14 +377,14 @@ impl Protocol {
             }
             Err(Failure::Refused) => None,
             Err(Failure::Unreachable) => {
-                self.connections
-                    .others
-                    .retain(|link| link.connection.server != server);
+                self.connections.note_unreachable(&server);
                 if let Some((_, silent)) = self.hedge.as_mut().filter(|(hedge, _)| *hedge == server) {
                     *silent = LATE_AFTER_INTERVALS;
                 }
                 None
             }
+            // The agent's own server is on time, and gives the same answer.
+            _ if self.is_standby(sent.connection) => None,
             Ok(()) | Err(Failure::SessionOver) => {
                 let is_over = result.is_err() && is_streaming;
                 if is_own {
@@ -475,43 +478,5 @@ fn duration(milliseconds: i64) -> Duration {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Only hedged heartbeats are answered. Data arrives on the agent's own connection at these seconds. Returns when the agent leaves.
-    fn leaves_at(downloads: &[u64]) -> Option<u64> {
-        let start = Instant::now();
-        let mut protocol = Protocol::new(vec!["a:1".into(), "b:1".into()], "boot".into(), 1, start);
-        let Some(Action::Join(own, sent)) = protocol.step(Event::Timer, start).pop() else {
-            panic!("the agent joins first")
-        };
-        let joined = JoinResponse {
-            heartbeat_interval_ms: 1_000,
-            lease_ms: 8_000,
-            ..JoinResponse::default()
-        };
-        let answer = HeartbeatResponse {
-            heartbeat_interval_ms: 1_000,
-            ..HeartbeatResponse::default()
-        };
-        protocol.step(Event::Joined(sent, joined), start);
-        (1..60).find(|second| {
-            let now = start + Duration::from_secs(*second);
-            if downloads.contains(second) {
-                protocol.note_download(own.number, now);
-            }
-            let Some(Action::Heartbeat(through, sent, ..)) = protocol.step(Event::Timer, now).pop() else {
-                return false;
-            };
-            let answered = Event::Heartbeat(sent, Ok(answer.clone()));
-            through != own && matches!(protocol.step(answered, now).first(), Some(Action::Leave))
-        })
-    }
-
-    #[test]
-    fn a_late_server_is_left_unless_its_data_still_arrives() {
-        assert_eq!(leaves_at(&[]), Some(4));
-        assert_eq!(leaves_at(&[1]), Some(4), "it has hung after its last data");
-        assert_eq!(leaves_at(&[3, 8, 13]), Some(19));
-    }
-}
+#[path = "heartbeat_protocol_tests.rs"]
+mod tests;

@@ -174,10 +174,9 @@ fn carry_out(world: &mut World, action: Action) -> Option<(Connection, Message)>
         Action::Heartbeat(connection, sent, session_id, origin) => {
             agent.heartbeats.push((sent, fails_at));
             // The server that has the stream of the session adds the origin by itself.
-            let streamed = agent
-                .session
-                .as_ref()
-                .filter(|_| !agent.protocol.is_hedge(&connection));
+            let streamed = agent.session.as_ref().filter(|_| {
+                !agent.protocol.is_hedge(&connection) && !agent.protocol.is_standby(connection.number)
+            });
             let heartbeat = HeartbeatRequest {
                 node_name: NODE.to_owned(),
                 session_id,

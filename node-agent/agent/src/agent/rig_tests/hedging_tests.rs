@@ -34,15 +34,16 @@ async fn a_node_is_heard_and_keeps_its_lease_while_it_changes_to_a_better_server
         script.join_delay = Duration::from_secs(9);
     }
     until(&script, |script| script.heard_through != 1).await;
-    let silence = heard.elapsed();
+    let (silence, better) = (heard.elapsed(), script.lock().unwrap().heard_through);
     assert!(silence < Duration::from_millis(1_600), "{silence:?}");
     sleep(Duration::from_mins(1)).await;
     assert_eq!(asked(&script), STARTED);
     let script = script.lock().unwrap();
     assert_eq!(script.sessions, 2);
+    let handshakes = script.connected.iter().filter(|server| **server == better);
     assert_eq!(
-        script.connected,
-        [1, script.heard_through],
+        handshakes.count(),
+        1,
         "it joins over the connection that it has tried"
     );
 }

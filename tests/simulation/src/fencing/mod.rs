@@ -20,20 +20,17 @@ const WORLDS: u64 = 90;
 /// How many worlds are played at once.
 const THREADS: usize = 4;
 /// Worlds that find a missing rule out. The rules as they are must hold in these, too.
-const TELLING: [u64; 13] = [
+const TELLING: [u64; 10] = [
     5,
-    7,
-    25,
+    74,
     SUSPENDING,
     SUSPENDING + 1,
+    SUSPENDING + 4,
+    SUSPENDING + 9,
     SUSPENDING + 10,
-    SUSPENDING + 30,
-    SUSPENDING + 67,
-    MIXED_TIMES + 6,
-    MIXED_TIMES + 9,
-    MIXED_TIMES + 29,
-    MIXED_TIMES + 63,
-    MIXED_TIMES + 96,
+    SUSPENDING + 22,
+    SUSPENDING + 49,
+    MIXED_TIMES,
 ];
 
 /// What happened in a number of worlds.

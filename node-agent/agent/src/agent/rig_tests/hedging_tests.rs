@@ -42,8 +42,8 @@ async fn a_node_is_heard_and_keeps_its_lease_while_it_changes_to_a_better_server
     assert_eq!(script.sessions, 2);
     let handshakes = script.connected.iter().filter(|server| **server == better);
     assert_eq!(
-        handshakes.count(),
-        1,
+        (script.heard_through, handshakes.count()),
+        (better, 1),
         "it joins over the connection that it has tried"
     );
 }

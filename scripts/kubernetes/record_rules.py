@@ -11,7 +11,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-RECORDED = Path(__file__).resolve().parents[2] / "control-plane/core/src/kinds/expression/recorded"
+RECORDED = Path(__file__).resolve().parents[2] / "control-plane/core/src/cel/recorded"
 FIELDS = json.loads((RECORDED / "fields.json").read_text())
 GROUP = "rules.example.com"
 

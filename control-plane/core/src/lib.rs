@@ -9,6 +9,7 @@
 
 pub mod access;
 pub mod admission;
+mod cel;
 pub mod cron;
 pub mod disruption_budgets;
 pub mod event;
@@ -34,4 +35,5 @@ pub mod state;
 mod test_manifests;
 pub mod traces;
 pub mod unknown_fields;
+mod validation;
 pub mod volumes;

@@ -30,6 +30,8 @@ const CORE: Layers = &[
         "test_manifests",
         "unknown_fields",
     ],
+    &["validation"],
+    &["cel"],
     &["kinds"],
     &["state"],
     &["job_dependencies", "metrics", "plan", "refusal", "volumes"],

@@ -6,8 +6,8 @@ use bosun_proto::IntOrString;
 use bosun_proto::network::PROTOCOLS;
 use ipnet::IpNet;
 
-use super::check::Check;
-use super::names::{self, quoted};
+use crate::validation::check::Check;
+use crate::validation::names::{self, quoted};
 
 /// What is wrong with an IP address.
 pub(super) fn address(text: &str) -> Option<String> {

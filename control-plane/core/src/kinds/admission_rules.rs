@@ -2,8 +2,8 @@
 
 use bosun_proto::admissionregistration_v1::{RuleWithOperations, WebhookClientConfig};
 
-use super::check::Check;
-use super::names;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 pub(super) fn fill_rule(rule: &mut RuleWithOperations) {
     let rule = rule.rule.get_or_insert_default();

@@ -7,10 +7,11 @@ use bosun_proto::admissionregistration_v1::{MatchCondition, RuleWithOperations, 
 use bosun_proto::meta_v1::LabelSelector;
 
 use super::admission_rules::{check_client_config, check_rule};
-use super::check::Check;
 use super::selector::check_label_selector;
-use super::{match_conditions, mutating_webhook_configuration, names, validating_webhook_configuration};
+use super::{match_conditions, mutating_webhook_configuration, validating_webhook_configuration};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 /// A webhook of either kind. The fields are those of the API, with their defaults.
 #[derive(Clone, Copy, Debug)]

@@ -8,9 +8,10 @@ use bosun_proto::k8s::apiregistration::v1::{
 };
 use bosun_proto::scalars::Time;
 
-use super::check::Check;
-use super::{Column, Rules, age, names};
+use super::{Column, Rules, age};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 static NO_SPEC: LazyLock<ApiServiceSpec> = LazyLock::new(ApiServiceSpec::default);
 

@@ -5,9 +5,10 @@ use bosun_proto::rbac_v1::{RoleRef, Subject};
 use bosun_proto::scalars::Time;
 use bosun_proto::{Kind, Name, Object};
 
-use super::check::Check;
-use super::{Column, age, names, service_account};
+use super::{Column, age, service_account};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 /// The API group of roles and bindings, and of the people and groups that bindings name.
 pub(crate) const GROUP: &str = "rbac.authorization.k8s.io";
@@ -163,7 +164,7 @@ macro_rules! binding_rules {
     ($binding:ty) => {
         impl $crate::kinds::Rules for $binding {
             fn name_problem(name: &str) -> Option<String> {
-                $crate::kinds::names::path_segment(name)
+                $crate::validation::names::path_segment(name)
             }
 
             fn fill_defaults(&mut self) {

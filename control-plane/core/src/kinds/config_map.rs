@@ -4,9 +4,10 @@ use bosun_proto::Resource;
 use bosun_proto::core_v1::ConfigMap;
 use bosun_proto::scalars::Time;
 
-use super::check::Check;
-use super::{Column, Rules, age, names};
+use super::{Column, Rules, age};
 use crate::field_error::{FieldError, FieldErrorKind};
+use crate::validation::check::Check;
+use crate::validation::names;
 
 /// The most that the values of a ConfigMap or a Secret may hold together, in bytes. Source: Kubernetes.
 pub const DATA_BYTES_MAX: usize = 1 << 20;

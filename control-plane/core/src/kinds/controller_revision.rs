@@ -9,9 +9,9 @@ use bosun_proto::meta_v1::OwnerReference;
 use bosun_proto::scalars::{RawExtension, Time};
 use serde_json::{Value, json};
 
-use super::check::Check;
 use super::{Column, Rules, age, controller_of, or_none, workload};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
 
 /// The label that says from which revision a pod is. Source: Kubernetes.
 pub const REVISION_LABEL: &str = "controller-revision-hash";

@@ -5,9 +5,10 @@ use bosun_proto::meta_v1::OwnerReference;
 use bosun_proto::scalars::Time;
 use bosun_proto::{Kind, Resource};
 
-use super::check::Check;
-use super::{Column, Rules, age, names, or_none};
+use super::{Column, Rules, age, or_none};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 /// The kinds whose objects have keys.
 const OWNERS: [Kind; 2] = [Kind::User, Kind::Node];

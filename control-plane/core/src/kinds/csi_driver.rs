@@ -7,9 +7,9 @@ use bosun_proto::Resource;
 use bosun_proto::scalars::Time;
 use bosun_proto::storage_v1::{CsiDriver, CsiDriverSpec};
 
-use super::check::Check;
 use super::{Column, Rules, age, or_none};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
 
 static NO_SPEC: LazyLock<CsiDriverSpec> = LazyLock::new(CsiDriverSpec::default);
 

@@ -4,10 +4,11 @@ use bosun_proto::Resource;
 use bosun_proto::scalars::Time;
 use bosun_proto::storage_v1::CsiStorageCapacity;
 
-use super::check::Check;
 use super::selector::check_label_selector;
-use super::{Column, Rules, names, policy_rules};
+use super::{Column, Rules, policy_rules};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 impl Rules for CsiStorageCapacity {
     fn validate(&self) -> Vec<FieldError> {

@@ -6,12 +6,12 @@ use bosun_proto::apps_v1::{DaemonSet, DaemonSetSpec, DaemonSetStatus, DaemonSetU
 use bosun_proto::scalars::{IntOrString, Time};
 use bosun_proto::{Kind, Resource};
 
-use super::check::Check;
 use super::pod::defaults::or_text;
 use super::pod_count::{check_pod_count, rounded_up};
 use super::workload::{self, DEFAULT_REVISIONS, ON_DELETE, ROLLING_UPDATE};
 use super::{Column, Rules, age, or_none, unenforced};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
 
 static NO_SPEC: LazyLock<DaemonSetSpec> = LazyLock::new(DaemonSetSpec::default);
 static NO_STATUS: LazyLock<DaemonSetStatus> = LazyLock::new(DaemonSetStatus::default);

@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 use bosun_proto::discovery_v1::{Endpoint, EndpointSlice};
 use bosun_proto::{Key, Kind, Resource, Time};
 
-use super::check::Check;
-use super::{Column, Rules, addresses, age, first_few, names};
+use super::{Column, Rules, addresses, age, first_few};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 /// The label that names the Service of a slice.
 pub const SERVICE_LABEL: &str = "kubernetes.io/service-name";

@@ -3,9 +3,10 @@
 use bosun_proto::core_v1::{EndpointAddress, EndpointSubset, Endpoints};
 use bosun_proto::{Resource, Time};
 
-use super::check::Check;
-use super::{Column, Rules, addresses, age, first_few, names};
+use super::{Column, Rules, addresses, age, first_few};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 impl Rules for Endpoints {
     fn fill_defaults(&mut self) {

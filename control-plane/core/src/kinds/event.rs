@@ -4,9 +4,10 @@ use bosun_proto::Resource;
 use bosun_proto::core_v1::{Event, EventSource, ObjectReference};
 use bosun_proto::scalars::Time;
 
-use super::check::Check;
-use super::{Column, Rules, age, names};
+use super::{Column, Rules, age};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 /// The namespaces of Events about objects without a namespace.
 const NAMESPACE_OF_CLUSTER_EVENTS: [&str; 2] = ["default", "kube-system"];

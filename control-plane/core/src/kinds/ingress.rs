@@ -7,9 +7,10 @@ use bosun_proto::networking_v1::{
 };
 use bosun_proto::{Resource, Time};
 
-use super::check::Check;
-use super::{Column, Rules, addresses, age, first_few, names, or_none};
+use super::{Column, Rules, addresses, age, first_few, or_none};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 /// The older way to name the class of an Ingress.
 pub const CLASS_ANNOTATION: &str = "kubernetes.io/ingress.class";

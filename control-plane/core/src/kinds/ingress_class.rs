@@ -5,9 +5,10 @@ use std::sync::LazyLock;
 use bosun_proto::networking_v1::{IngressClass, IngressClassSpec};
 use bosun_proto::{Resource, Time};
 
-use super::check::Check;
-use super::{Column, Rules, age, ingress, names, or_none};
+use super::{Column, Rules, age, ingress, or_none};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 const DEFAULT_ANNOTATION: &str = "ingressclass.kubernetes.io/is-default-class";
 /// Source: Kubernetes.

@@ -4,9 +4,10 @@ use bosun_proto::Resource;
 use bosun_proto::access_v1::Invitation;
 use bosun_proto::scalars::Time;
 
-use super::check::Check;
-use super::{Column, Rules, age, names, wrong_time};
+use super::{Column, Rules, age, wrong_time};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 /// How long an invitation is valid by default: one day.
 const EXPIRATION_SECONDS: i64 = 24 * 3_600;

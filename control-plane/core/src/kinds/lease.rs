@@ -5,9 +5,9 @@ use bosun_proto::Resource;
 use bosun_proto::coordination_v1::Lease;
 use bosun_proto::scalars::Time;
 
-use super::check::Check;
 use super::{Column, Rules, age};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
 
 impl Rules for Lease {
     fn validate(&self) -> Vec<FieldError> {

@@ -6,10 +6,10 @@ use bosun_proto::Resource;
 use bosun_proto::core_v1::{LimitRange, LimitRangeItem};
 use bosun_proto::scalars::Time;
 
-use super::check::Check;
 use super::resource_names::{self, ONE, Quantities, nanos};
 use super::{Column, Rules};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
 
 /// The type of an item that bounds each container.
 pub(crate) const CONTAINER: &str = "Container";

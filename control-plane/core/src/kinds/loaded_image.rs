@@ -8,9 +8,10 @@ use bosun_proto::images_v1::{ImageCopies, LoadedImage, LoadedImageSpec};
 use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Resource};
 
-use super::check::Check;
-use super::{Column, Rules, age, image_copies, names, pod};
+use super::{Column, Rules, age, image_copies, pod};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 /// The longest name, as for most kinds.
 const NAME_BYTES_MAX: usize = 253;

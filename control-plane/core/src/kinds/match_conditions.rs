@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use bosun_proto::admissionregistration_v1::MatchCondition;
 
-use super::check::Check;
-use super::expression::{Checker, Type};
-use super::names;
+use crate::cel::{Checker, Type};
+use crate::validation::check::Check;
+use crate::validation::names;
 
 /// Source: Kubernetes.
 const CONDITIONS_MAX: usize = 64;

@@ -8,10 +8,10 @@ use bosun_proto::meta_v1::{ObjectMeta, OwnerReference};
 use bosun_proto::node_loss::{ON_NODE_LOSS_ANNOTATION, ON_NODE_LOSS_VALUES};
 use bosun_proto::{Kind, Object};
 
-use super::check::Check;
-use super::names;
 use super::pod::node_loss_times::{DELAY, PAUSE_LIMIT};
 use crate::field_error::{FieldError, FieldErrorKind};
+use crate::validation::check::Check;
+use crate::validation::names;
 
 /// The most that the keys and values of all annotations of an object may hold together, in bytes.
 const ANNOTATIONS_BYTES_MAX: usize = 256 << 10;

@@ -12,23 +12,21 @@ use bosun_proto::{Kind, Object, Resource, with_message, with_message_type};
 
 use crate::cron::TimeZones;
 use crate::field_error::FieldError;
+use crate::validation::names;
 
 mod addresses;
 mod admission_rules;
 pub(crate) mod admission_webhook;
 pub mod age;
 pub(crate) mod bindings;
-mod check;
 pub(crate) mod custom_schema;
 mod difference;
-pub(crate) mod expression;
 #[cfg(test)]
 mod fixtures;
 pub mod image_copies;
 mod match_conditions;
 pub mod metadata;
 pub mod named_node;
-mod names;
 pub(crate) mod pod_count;
 pub mod pod_security;
 mod pod_warnings;

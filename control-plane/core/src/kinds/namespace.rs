@@ -7,9 +7,10 @@ use bosun_proto::core_v1::{Namespace, NamespaceSpec, NamespaceStatus};
 use bosun_proto::network::{POD_CIDR_ANNOTATION, SERVICE_CIDR_ANNOTATION, SETTINGS_NAMESPACE};
 use bosun_proto::scalars::Time;
 
-use super::check::Check;
-use super::{Column, Rules, age, metadata, names, pod_security};
+use super::{Column, Rules, age, metadata, pod_security};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 /// The label that carries a namespace's name, so that selectors can name it.
 pub const NAME_LABEL: &str = "kubernetes.io/metadata.name";

@@ -7,9 +7,9 @@ use bosun_proto::selector::LabelSelector;
 use bosun_proto::{IntOrString, Resource, Time, meta_v1};
 use ipnet::IpNet;
 
-use super::check::Check;
 use super::{Column, Rules, addresses, age, or_none, selector};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
 
 const TYPES: [&str; 2] = ["Ingress", "Egress"];
 

@@ -6,9 +6,10 @@ use bosun_proto::Resource;
 use bosun_proto::notifications_v1::{Notification, NotificationSpec, NotificationStatus};
 use bosun_proto::scalars::Time;
 
-use super::check::Check;
-use super::{Column, Rules, age, names, or_none};
+use super::{Column, Rules, age, or_none};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 /// What `spec.format` may say.
 pub const FORMATS: [&str; 5] = ["Alertmanager", "Slack", "Teams", "Text", "Webhook"];

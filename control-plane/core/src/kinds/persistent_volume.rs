@@ -10,10 +10,11 @@ use bosun_proto::core_v1::{
 use bosun_proto::scalars::{Quantity, Time};
 pub use bosun_proto::volumes::is_provisioned;
 
-use super::check::Check;
 use super::selector::check_node_selector;
-use super::{Column, Rules, age, names, or_none};
+use super::{Column, Rules, age, or_none};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 /// The phases.
 pub mod phase {

@@ -6,14 +6,15 @@ use bosun_proto::Resource;
 use bosun_proto::core_v1::{PersistentVolumeClaim, PersistentVolumeClaimSpec, PersistentVolumeClaimStatus};
 use bosun_proto::scalars::{Quantity, Time};
 
-use super::check::Check;
 use super::persistent_volume::{
     FILESYSTEM, ONE_POD, STORAGE, add_finalizer, check_access_modes, check_storage, check_volume_mode,
     short_modes,
 };
 use super::selector::check_label_selector;
-use super::{Column, Rules, age, names, or_none};
+use super::{Column, Rules, age, or_none};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 /// The phases.
 pub mod phase {

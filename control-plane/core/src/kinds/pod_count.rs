@@ -2,7 +2,7 @@
 
 use bosun_proto::scalars::IntOrString;
 
-use super::check::Check;
+use crate::validation::check::Check;
 
 /// The number must be 0 or more, and a share at most `percent_max`.
 pub(super) fn check_pod_count(check: &mut Check, field: &str, count: &IntOrString, percent_max: i32) {

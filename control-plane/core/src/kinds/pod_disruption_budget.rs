@@ -7,11 +7,12 @@ use bosun_proto::policy_v1::{PodDisruptionBudget, PodDisruptionBudgetSpec, PodDi
 use bosun_proto::scalars::{IntOrString, Time};
 use bosun_proto::selector::LabelSelector;
 
-use super::check::Check;
 use super::pod_count::check_pod_count;
 use super::selector::check_label_selector;
-use super::{Column, Rules, age, names};
+use super::{Column, Rules, age};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 static NO_SPEC: LazyLock<PodDisruptionBudgetSpec> = LazyLock::new(PodDisruptionBudgetSpec::default);
 static NO_STATUS: LazyLock<PodDisruptionBudgetStatus> = LazyLock::new(PodDisruptionBudgetStatus::default);

@@ -4,10 +4,10 @@ use bosun_proto::core_v1::PodTemplate;
 use bosun_proto::meta_v1::LabelSelector;
 use bosun_proto::scalars::Time;
 
-use super::check::Check;
 use super::pod::validation::check_template;
 use super::{Column, Rules, unenforced, workload};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
 
 impl Rules for PodTemplate {
     fn fill_defaults(&mut self) {

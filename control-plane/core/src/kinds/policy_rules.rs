@@ -6,7 +6,7 @@ use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::rbac_v1::PolicyRule;
 
 use super::Column;
-use super::check::Check;
+use crate::validation::check::Check;
 
 /// The column of both kinds. Source: kubectl, which shows no age for them.
 pub(super) const COLUMNS: &[Column] = &[Column::new("Created At")];

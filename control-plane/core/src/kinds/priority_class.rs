@@ -5,9 +5,10 @@ use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::scalars::Time;
 use bosun_proto::scheduling_v1::PriorityClass;
 
-use super::check::Check;
-use super::{Column, Rules, age, names};
+use super::{Column, Rules, age};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 /// The highest priority of classes that are not built in. Source: Kubernetes.
 pub const PRIORITY_MAX: i32 = 1_000_000_000;

@@ -6,10 +6,10 @@ use bosun_proto::apps_v1::{ReplicaSet, ReplicaSetSpec, ReplicaSetStatus};
 use bosun_proto::scalars::Time;
 use bosun_proto::{Kind, Resource};
 
-use super::check::Check;
 use super::workload::{self, StatusCounts};
 use super::{Column, Rules, age, unenforced};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
 
 static NO_SPEC: LazyLock<ReplicaSetSpec> = LazyLock::new(ReplicaSetSpec::default);
 static NO_STATUS: LazyLock<ReplicaSetStatus> = LazyLock::new(ReplicaSetStatus::default);

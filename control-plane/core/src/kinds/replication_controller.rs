@@ -11,9 +11,9 @@ use bosun_proto::core_v1::{
 use bosun_proto::meta_v1::LabelSelector;
 use bosun_proto::scalars::Time;
 
-use super::check::Check;
 use super::{Column, Rules, unenforced, workload};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
 
 static NO_SPEC: LazyLock<ReplicationControllerSpec> = LazyLock::new(ReplicationControllerSpec::default);
 static NO_STATUS: LazyLock<ReplicationControllerStatus> = LazyLock::new(ReplicationControllerStatus::default);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bosun_proto::scalars::{Amount, Quantity};
 
-use super::names;
+use crate::validation::names;
 
 /// Amounts by the name of their resource.
 pub(crate) type Quantities = BTreeMap<String, Quantity>;

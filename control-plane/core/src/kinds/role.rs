@@ -4,9 +4,10 @@ use bosun_proto::rbac_v1::Role;
 use bosun_proto::scalars::Time;
 use bosun_proto::{Kind, Resource};
 
-use super::check::Check;
-use super::{Column, Rules, names, policy_rules};
+use super::{Column, Rules, policy_rules};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 impl Rules for Role {
     fn name_problem(name: &str) -> Option<String> {

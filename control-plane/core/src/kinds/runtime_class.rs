@@ -4,10 +4,11 @@ use bosun_proto::Resource;
 use bosun_proto::k8s::node::v1::RuntimeClass;
 use bosun_proto::scalars::Time;
 
-use super::check::Check;
 use super::pod::validation::{check_amounts, check_toleration};
-use super::{Column, Rules, age, metadata, names, resource_names};
+use super::{Column, Rules, age, metadata, resource_names};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 impl Rules for RuntimeClass {
     fn validate(&self) -> Vec<FieldError> {

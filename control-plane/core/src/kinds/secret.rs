@@ -5,10 +5,10 @@ use bosun_proto::core_v1::Secret;
 use bosun_proto::scalars::Time;
 use serde::de::IgnoredAny;
 
-use super::check::Check;
 use super::config_map::{check_entries, check_immutable, check_size};
 use super::{Column, Rules, age};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
 
 const DEFAULT_TYPE: &str = "Opaque";
 const ACCOUNT_TOKEN: &str = "kubernetes.io/service-account-token";

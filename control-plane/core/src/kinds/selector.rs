@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use bosun_proto::core_v1::{NodeSelector, NodeSelectorRequirement, NodeSelectorTerm};
 use bosun_proto::meta_v1::LabelSelector;
 
-use super::check::Check;
-use super::{metadata, names};
+use super::metadata;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 /// Whether labels are what a selector asks for; false also for a selector that makes no sense.
 pub(super) fn matches(selector: &LabelSelector, labels: &BTreeMap<String, String>) -> bool {

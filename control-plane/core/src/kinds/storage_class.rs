@@ -6,10 +6,11 @@ use bosun_proto::scalars::Time;
 use bosun_proto::storage_v1::StorageClass;
 use bosun_proto::volumes::LOCAL_PROVISIONER;
 
-use super::check::Check;
 use super::persistent_volume::{DELETE, RETAIN};
-use super::{Column, Rules, age, names};
+use super::{Column, Rules, age};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 /// The provisioner of classes whose volumes are all created by hand. Source: Kubernetes.
 const NO_PROVISIONER: &str = "kubernetes.io/no-provisioner";

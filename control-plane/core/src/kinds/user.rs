@@ -4,9 +4,10 @@ use bosun_proto::Resource;
 use bosun_proto::access_v1::User;
 use bosun_proto::scalars::Time;
 
-use super::check::Check;
-use super::{Column, Rules, age, names, or_none};
+use super::{Column, Rules, age, or_none};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 /// The most groups of a person. The roles of each one are looked up for every request.
 const GROUPS_MAX: usize = 50;

@@ -9,11 +9,12 @@ use bosun_proto::custom::split_api_version;
 use bosun_proto::{Resource, Time};
 
 use super::admission_rules::{check_rule, fill_rule};
-use super::check::Check;
-use super::expression::{Checker, Type, is_identifier, message_problem};
 use super::selector::check_label_selector;
-use super::{Column, Rules, age, match_conditions, names};
+use super::{Column, Rules, age, match_conditions};
+use crate::cel::{Checker, Type, is_identifier, message_problem};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 /// Each variable gets a map of all earlier ones.
 const VARIABLES_MAX: usize = 256;

@@ -8,11 +8,12 @@ use bosun_proto::admissionregistration_v1::{
 use bosun_proto::selector::LabelSelector;
 use bosun_proto::{Resource, Time};
 
-use super::check::Check;
 use super::selector::check_label_selector;
 use super::validating_admission_policy::{check_resources, fill_resources};
-use super::{Column, Rules, age, names};
+use super::{Column, Rules, age};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 impl Rules for ValidatingAdmissionPolicyBinding {
     fn fill_defaults(&mut self) {

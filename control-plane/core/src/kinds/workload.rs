@@ -7,12 +7,13 @@ use bosun_proto::Kind;
 use bosun_proto::core_v1::PodTemplateSpec;
 use bosun_proto::meta_v1::LabelSelector;
 
-use super::check::Check;
+use super::or_none;
 use super::pod::defaults::fill_template;
 use super::pod::validation::check_template;
 use super::selector::{check_label_selector, matches};
-use super::{names, or_none};
 use crate::field_error::{FieldError, FieldErrorKind};
+use crate::validation::check::Check;
+use crate::validation::names;
 
 /// The strategy that replaces pods when the template has changed.
 pub(super) const ROLLING_UPDATE: &str = "RollingUpdate";

@@ -10,7 +10,7 @@ use bosun_proto::{Key, Kind, Object};
 use super::parameters::parameters;
 use crate::access::rbac::{self, AccessRequest, AccessTarget, AccessedObject, Subject, Verdict};
 use crate::admission::review::Request;
-use crate::kinds::expression::{AccessCheck, Error, Scope, Type, Value, parse};
+use crate::cel::{AccessCheck, Error, Scope, Type, Value, parse};
 use crate::state::Snapshot;
 
 /// The most failures, and the most values of annotations, that one binding reports.

@@ -3,7 +3,7 @@
 use bosun_proto::meta_v1::ObjectMeta;
 
 use crate::field_error::FieldError;
-use crate::kinds::check::Check;
+use crate::validation::check::Check;
 
 /// Label of an imported CronJob: what the names of its crontab begin with.
 pub const LABEL: &str = "bosun.dev/crontab";

@@ -22,11 +22,11 @@ pub use options::{
 };
 pub use since::SINCE_ANNOTATION;
 
-use super::check::Check;
 use super::job::{defaults::fill_template_spec, only_indexes, start, validation};
 use super::{Column, Rules, age, metadata, or_none, unenforced, workload};
 use crate::cron::{Schedule, TimeZones};
 use crate::field_error::{FieldError, FieldErrorKind};
+use crate::validation::check::Check;
 
 /// The longest name: a Job's name is a DNS label and has 11 letters more. Source: Kubernetes.
 const NAME_MAX: usize = 52;

@@ -7,9 +7,9 @@ use chrono::TimeDelta;
 
 use super::{spec, triggers};
 use crate::cron::{self, Schedule, ScheduleError, ScheduleRules};
-use crate::kinds::check::Check;
 use crate::kinds::job::{AFTER_ANNOTATION, step};
-use crate::kinds::names;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 /// Annotation: which missed starts to catch up on: `latest`, `all` or `none`.
 const CATCH_UP_ANNOTATION: &str = "bosun.dev/catch-up";

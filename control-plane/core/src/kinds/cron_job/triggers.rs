@@ -7,7 +7,7 @@ use bosun_proto::Resource;
 use bosun_proto::batch_v1::CronJob;
 use bosun_proto::scalars::Time;
 
-use crate::kinds::names;
+use crate::validation::names;
 
 /// The runs that have yet to start, separated by spaces: `TIME` or `TIME/SUFFIX`.
 pub const TRIGGER_ANNOTATION: &str = "bosun.dev/trigger";

@@ -10,10 +10,10 @@ use bosun_proto::k8s::apiextensions::v1::{
 use serde_json::Value;
 
 use super::{columns, version_order};
+use crate::cel::{Patterns, SchemaRules};
 use crate::field_error::{FieldError, FieldErrorKind};
 use crate::json_path::{self, Path};
 use crate::kinds::custom_schema::Schema;
-use crate::kinds::expression::{Patterns, SchemaRules};
 
 /// A custom kind. Each version is compiled on first use, so applying the log reads no schema.
 #[derive(Debug)]

@@ -21,10 +21,10 @@ pub use definition::{Definition, Version};
 use serde_json::Value;
 pub use validation::client_config;
 
-use super::check::Check;
 use super::{Column, Rules};
 use crate::field_error::FieldError;
 use crate::json_path;
+use crate::validation::check::Check;
 
 /// Keeps a deleted definition until its objects are gone. Source: Kubernetes.
 pub const FINALIZER: &str = "customresourcecleanup.apiextensions.k8s.io";

@@ -12,10 +12,10 @@ use bosun_proto::k8s::apiextensions::v1::{
 
 use super::spec;
 use super::version_checks::check_version;
+use crate::cel::Patterns;
 use crate::kinds::admission_rules::check_client_config;
-use crate::kinds::check::Check;
-use crate::kinds::expression::Patterns;
-use crate::kinds::names;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 /// The annotation that a definition in a group of the Kubernetes project needs.
 const APPROVAL: &str = "api-approved.kubernetes.io";

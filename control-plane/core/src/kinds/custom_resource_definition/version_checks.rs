@@ -7,10 +7,10 @@ use bosun_proto::k8s::apiextensions::v1::{
     SelectableField,
 };
 
-use crate::kinds::check::Check;
+use crate::cel::Patterns;
 use crate::kinds::custom_schema::{Schema, Type, check_schema};
-use crate::kinds::expression::Patterns;
-use crate::kinds::names;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 const SELECTABLE_FIELDS_MAX: usize = 8;
 const WARNING_BYTES_MAX: usize = 256;

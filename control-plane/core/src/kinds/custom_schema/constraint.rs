@@ -7,9 +7,9 @@ use std::sync::Arc;
 use regex::Regex;
 use serde_json::{Number, Value};
 
-use super::formats::{self, Format};
 use super::{Schema, Type, elements, properties, text, texts};
-use crate::kinds::expression::Patterns;
+use crate::cel::Patterns;
+use crate::validation::formats::{self, Format};
 
 /// One keyword. It says nothing about values of another type than it is meant for.
 #[derive(Debug)]

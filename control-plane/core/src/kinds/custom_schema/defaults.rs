@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::validation::Validation;
 use super::{FieldPath, Role, Schema};
-use crate::kinds::check::Check;
+use crate::validation::check::Check;
 
 /// How much defaults may add to one object, in bytes of JSON. That is more than any object may have, so admission refuses the result.
 /// Without a limit, a long default for each element of a long list would fill the memory.

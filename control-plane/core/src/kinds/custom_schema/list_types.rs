@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::{LIST_KEYS, LIST_TYPE, MAP_TYPE, elements, text};
-use crate::kinds::check::Check;
+use crate::validation::check::Check;
 
 /// How many keys a list may have. Every apply looks each key up in each element.
 const KEYS_MAX: usize = 32;

@@ -3,7 +3,6 @@
 
 mod constraint;
 mod defaults;
-pub(super) mod formats;
 mod list_types;
 mod prune;
 mod structural;
@@ -13,7 +12,7 @@ use constraint::Constraint;
 use serde_json::{Map, Value};
 pub(super) use structural::check_schema;
 
-use crate::kinds::expression::Patterns;
+use crate::cel::Patterns;
 
 const PRESERVE_UNKNOWN: &str = "x-kubernetes-preserve-unknown-fields";
 const EMBEDDED: &str = "x-kubernetes-embedded-resource";

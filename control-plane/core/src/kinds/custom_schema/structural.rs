@@ -12,8 +12,8 @@ use super::{
     EMBEDDED, IMPLICIT_FIELDS, INT_OR_STRING, LIST_KEYS, LIST_TYPE, MAP_TYPE, PRESERVE_UNKNOWN, RULES,
     Schema, Type, elements, properties, text,
 };
-use crate::kinds::check::Check;
-use crate::kinds::expression::{Patterns, SchemaRules};
+use crate::cel::{Patterns, SchemaRules};
+use crate::validation::check::Check;
 
 /// How deep the JSON of a schema may be nested; a field takes two levels. Readers of JSON stop at 128, and lists and reviews add some.
 const DEPTH_MAX: usize = 100;

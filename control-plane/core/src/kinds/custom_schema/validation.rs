@@ -15,8 +15,9 @@ use crate::field_error::FieldError;
 use crate::field_error::FieldErrorKind::{
     self, Duplicate, Invalid, NotSupported, Required, TooLong, TooMany, TypeInvalid,
 };
-use crate::kinds::check::{Check, ERRORS_MAX};
-use crate::kinds::{metadata, names};
+use crate::kinds::metadata;
+use crate::validation::check::{Check, ERRORS_MAX};
+use crate::validation::names;
 
 /// The most work for one object. A step is a value, a keyword, or [`STEP_BYTES`] of text that a keyword reads.
 const STEPS_MAX: usize = 10_000_000;

@@ -15,11 +15,11 @@ use bosun_proto::{Kind, Resource};
 
 pub use budget::DeploymentBudget;
 
-use super::check::Check;
 use super::pod_count::{check_pod_count, percentage};
 use super::workload::{self, DEFAULT_REVISIONS, ROLLING_UPDATE, StatusCounts};
 use super::{Column, Rules, age, unenforced};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
 
 /// The strategy that ends all old pods before it starts a new one.
 pub const RECREATE: &str = "Recreate";

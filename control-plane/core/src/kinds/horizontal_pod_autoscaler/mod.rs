@@ -13,9 +13,9 @@ use bosun_proto::autoscaling_v2::{
 };
 use bosun_proto::scalars::Time;
 
-use super::check::Check;
 use super::{Column, Rules, age};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
 
 static NO_SPEC: LazyLock<HorizontalPodAutoscalerSpec> = LazyLock::new(HorizontalPodAutoscalerSpec::default);
 static NO_STATUS: LazyLock<HorizontalPodAutoscalerStatus> =

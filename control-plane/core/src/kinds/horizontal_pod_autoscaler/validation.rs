@@ -5,8 +5,9 @@ use bosun_proto::autoscaling_v2::{
     MetricTarget,
 };
 
-use crate::kinds::check::Check;
-use crate::kinds::{names, resource_names};
+use crate::kinds::resource_names;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 /// The most metrics, and the most policies for each direction. The leader walks all pods of the workload for each metric.
 const ENTRIES_MAX: usize = 100;

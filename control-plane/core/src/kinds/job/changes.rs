@@ -4,8 +4,8 @@ use bosun_proto::batch_v1::{Job, JobSpec};
 use bosun_proto::core_v1::{PodSpec, PodTemplateSpec};
 
 use super::{is_indexed, spec, status};
-use crate::kinds::check::Check;
 use crate::kinds::difference::first_difference;
+use crate::validation::check::Check;
 
 const WAY_OUT: &str = "delete the Job and recreate it";
 

@@ -33,9 +33,9 @@ pub use only_indexes::{ONLY_INDEXES_ANNOTATION, skipped_indexes};
 pub use selector::{CONTROLLER_UID_LABELS, JOB_NAME_LABELS};
 pub use start::{AFTER_ANNOTATION, Predecessor, predecessors, set_predecessors, start_deadline_seconds};
 
-use super::check::Check;
 use super::{Column, Rules, unenforced, workload};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
 
 /// The condition of a Job that waits for others. Its status becomes False once the Job may start.
 pub const WAITING: &str = "bosun.dev/Waiting";

@@ -4,7 +4,7 @@ use bosun_proto::batch_v1::{Job, JobSpec};
 use bosun_proto::meta_v1::ObjectMeta;
 
 use super::{Indexes, is_indexed, spec};
-use crate::kinds::check::Check;
+use crate::validation::check::Check;
 
 /// The indexes that run: `3,17-19`. A new Job begins with all others completed. Later changes have no effect.
 pub const ONLY_INDEXES_ANNOTATION: &str = "bosun.dev/only-indexes";

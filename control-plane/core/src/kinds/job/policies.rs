@@ -7,8 +7,8 @@ use bosun_proto::batch_v1::{
 
 use super::{Indexes, is_indexed};
 use crate::field_error::FieldErrorKind;
-use crate::kinds::check::Check;
-use crate::kinds::names;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 /// The most rules of either policy, and the most conditions of one rule.
 const RULES_MAX: usize = 20;

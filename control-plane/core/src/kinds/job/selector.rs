@@ -7,8 +7,8 @@ use bosun_proto::batch_v1::Job;
 use bosun_proto::meta_v1::{LabelSelector, ObjectMeta};
 
 use super::spec;
-use crate::kinds::check::Check;
 use crate::kinds::selector::{check_label_selector, matches};
+use crate::validation::check::Check;
 
 /// The labels by which a Job's pods are found, new and old. The selector uses the first.
 pub const CONTROLLER_UID_LABELS: [&str; 2] = ["batch.kubernetes.io/controller-uid", "controller-uid"];

@@ -7,8 +7,8 @@ use bosun_proto::meta_v1::ObjectMeta;
 use super::JobOutcome;
 use super::step::STOP_ANNOTATION;
 use crate::cron::duration;
-use crate::kinds::check::Check;
-use crate::kinds::names;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 /// Names the Jobs after which this one starts: `load, check=failed`.
 pub const AFTER_ANNOTATION: &str = "bosun.dev/after";

@@ -4,7 +4,7 @@
 use bosun_proto::batch_v1::{Job, JobSpec, JobStatus};
 
 use super::{Indexes, has_condition, is_indexed, spec, status};
-use crate::kinds::check::Check;
+use crate::validation::check::Check;
 
 pub(super) fn check_status_update(check: &mut Check, old_job: &Job, new_job: &Job) {
     let (old, new) = (status(old_job), status(new_job));

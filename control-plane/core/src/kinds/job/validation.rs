@@ -6,9 +6,9 @@ use super::policies::{check_failure_policy, check_success_policy};
 use super::start::check_annotations;
 use super::{is_indexed, only_indexes, restart_policy, selector, spec};
 use crate::field_error::FieldErrorKind;
-use crate::kinds::check::Check;
-use crate::kinds::names;
 use crate::kinds::pod::validation::check_template;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 /// The most pods an Indexed Job may run at once.
 const INDEXED_MAX: i64 = 100_000;

@@ -20,10 +20,11 @@ use bosun_proto::pod_runtime::{
 use bosun_proto::scalars::Time;
 use bosun_proto::{POD_ISOLATION, Resource};
 
-use super::check::Check;
 use super::pod::validation::TAINT_EFFECTS;
-use super::{Column, Rules, age, metadata, names, or_none};
+use super::{Column, Rules, age, metadata, or_none};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 static NO_SPEC: LazyLock<NodeSpec> = LazyLock::new(NodeSpec::default);
 static NO_STATUS: LazyLock<NodeStatus> = LazyLock::new(NodeStatus::default);

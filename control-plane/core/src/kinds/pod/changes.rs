@@ -8,8 +8,8 @@ use bosun_proto::node_loss::ON_NODE_LOSS_ANNOTATION;
 
 use super::node_loss_times::{DELAY, PAUSE_LIMIT};
 use super::{is_finished, phase, spec, status};
-use crate::kinds::check::Check;
 use crate::kinds::difference::first_difference;
+use crate::validation::check::Check;
 
 /// Users may change images, shorten the deadline, add tolerations and remove scheduling gates; nothing else.
 pub(super) fn check_update(check: &mut Check, old: &Pod, new: &Pod) {

@@ -8,8 +8,8 @@ use bosun_proto::core_v1::{
 };
 
 use super::DEFAULT_GRACE_SECONDS;
-use crate::kinds::names::SHA256_DIGITS;
 use crate::kinds::priority_class::DEFAULT_PREEMPTION;
+use crate::validation::names::SHA256_DIGITS;
 
 /// The default time for which a pod tolerates an unreachable node.
 const ABSENCE_TOLERATED_SECONDS: i64 = 300;

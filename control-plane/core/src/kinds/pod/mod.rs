@@ -27,11 +27,11 @@ pub use output::{RunState, has_run, is_past_waiting, run_state, why_no_output};
 pub use settings::{claims_named_by, projected_tokens, settings_named_by, wants_api_access};
 pub(crate) use validation::ephemeral::errors as ephemeral_container_errors;
 
-use super::check::Check;
 use super::controller_revision::REVISION_LABEL;
 use super::deployment::revision::HASH_LABEL;
 use super::{Column, Rules, unenforced};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
 
 /// The default of `terminationGracePeriodSeconds`: the time between the request to stop and the kill. Source:
 /// Kubernetes' pod defaults.

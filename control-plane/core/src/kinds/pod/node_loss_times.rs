@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::cron;
-use crate::kinds::check::Check;
+use crate::validation::check::Check;
 
 /// How much later than other pods the pod is paused or stopped, and replaced.
 pub const DELAY: TimeAnnotation = TimeAnnotation {

@@ -17,8 +17,8 @@ use bosun_proto::core_v1::Namespace;
 
 pub use controls::{Violation, violations};
 
-use super::check::Check;
-use super::names;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 /// The release of Kubernetes whose rules these are.
 pub const RULES_RELEASE: &str = "v1.37";

@@ -13,10 +13,10 @@ use bosun_proto::scalars::Time;
 pub(crate) use measure::Measure;
 pub(crate) use scopes::{covers, names_other_namespaces};
 
-use super::check::Check;
 use super::resource_names::{self, COUNTS, ONE, Quantities, nanos};
 use super::{Column, Rules, age};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
 
 const EXAMPLES: &str = "pods, requests.cpu, limits.memory, requests.nvidia.com/gpu or count/jobs.batch";
 

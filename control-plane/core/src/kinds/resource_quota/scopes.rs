@@ -3,8 +3,8 @@
 use bosun_proto::Object;
 use bosun_proto::core_v1::{PodSpec, ResourceQuotaSpec, ScopedResourceSelectorRequirement};
 
-use crate::kinds::check::Check;
 use crate::kinds::{persistent_volume_claim, pod, resource_names};
+use crate::validation::check::Check;
 
 const SCOPES: [&str; 7] = [
     "BestEffort",

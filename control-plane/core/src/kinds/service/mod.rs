@@ -10,9 +10,10 @@ use bosun_proto::core_v1::{LoadBalancerIngress, Pod, Service, ServicePort, Servi
 use bosun_proto::network::API_SERVICE;
 use bosun_proto::{Resource, Time};
 
-use super::check::Check;
-use super::{Column, Rules, age, first_few, names, or_none, pod};
+use super::{Column, Rules, age, first_few, or_none, pod};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 /// The type of a Service that only the cluster reaches.
 pub const CLUSTER_IP: &str = "ClusterIP";

@@ -9,8 +9,9 @@ use super::{
     CLUSTER_IP, EXTERNAL_NAME, HEADLESS, LOAD_BALANCER, NODE_PORT, has_external_clients, ingress,
     listens_on_nodes, needs_health_check, spec,
 };
-use crate::kinds::check::Check;
-use crate::kinds::{addresses, metadata, names};
+use crate::kinds::{addresses, metadata};
+use crate::validation::check::Check;
+use crate::validation::names;
 
 const AFFINITY_SECONDS_MAX: i64 = 24 * 3600;
 const TRAFFIC_POLICIES: [&str; 2] = ["Cluster", "Local"];

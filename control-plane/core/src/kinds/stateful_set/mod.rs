@@ -10,12 +10,13 @@ use bosun_proto::Resource;
 use bosun_proto::apps_v1::{StatefulSet, StatefulSetSpec, StatefulSetStatus};
 use bosun_proto::scalars::Time;
 
-use super::check::Check;
 use super::pod::defaults::or_text;
 use super::pod_count::rounded_down;
 use super::workload::{self, DEFAULT_REVISIONS, ON_DELETE, ROLLING_UPDATE};
-use super::{Column, Rules, age, names, unenforced};
+use super::{Column, Rules, age, unenforced};
 use crate::field_error::FieldError;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 /// The policy that creates and deletes pods without waiting for others.
 const PARALLEL: &str = "Parallel";

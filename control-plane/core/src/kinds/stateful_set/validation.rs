@@ -8,10 +8,11 @@ use bosun_proto::node_loss::ON_NODE_LOSS_ANNOTATION;
 use bosun_proto::{Kind, Resource};
 
 use super::{DELETE, ORDERED_READY, PARALLEL, RETAIN, identity, spec};
-use crate::kinds::check::Check;
+use crate::kinds::Rules;
 use crate::kinds::pod_count::check_pod_count;
 use crate::kinds::workload::{self, ON_DELETE, ROLLING_UPDATE, StatusCounts};
-use crate::kinds::{Rules, names};
+use crate::validation::check::Check;
+use crate::validation::names;
 
 /// The most claims of a pod. One transaction creates the pod and all of them.
 const CLAIMS_MAX: usize = 100;

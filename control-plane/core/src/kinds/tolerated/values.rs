@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use serde_json::Value;
 
 use crate::kinds::metadata::BUILT_IN_FINALIZERS;
-use crate::kinds::names;
+use crate::validation::names;
 
 /// Objects, and the fields that they need.
 const REQUIRED: &[(&str, &[&str])] = &[

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use bosun_proto::core_v1::{Container, ContainerPort, VolumeMount, VolumeSource};
 
 use super::{environment, probe, resources, security, volume};
-use crate::kinds::check::Check;
-use crate::kinds::names;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 /// The numbers a port may have.
 pub(super) const PORTS: (i64, i64) = (1, 65_535);

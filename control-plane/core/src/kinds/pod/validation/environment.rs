@@ -5,8 +5,8 @@ use bosun_proto::core_v1::{
     ResourceFieldSelector,
 };
 
-use crate::kinds::check::Check;
-use crate::kinds::names;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 /// The fields of the pod that a variable may have as its value.
 const VARIABLE_FIELDS: [&str; 9] = [

@@ -6,8 +6,8 @@ use bosun_proto::core_v1::{Container, PodSpec, ResourceRequirements};
 
 use super::container::check_container;
 use crate::field_error::FieldError;
-use crate::kinds::check::Check;
-use crate::kinds::names;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 const FIELD: &str = "spec.ephemeralContainers";
 const NOT_FOR_EPHEMERAL: &str = "an ephemeral container cannot have this: leave it out";

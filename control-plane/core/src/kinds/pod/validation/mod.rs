@@ -17,9 +17,10 @@ use bosun_proto::core_v1::{Container, PodSpec, PodTemplateSpec};
 pub(in crate::kinds) use placement::{TAINT_EFFECTS, check_toleration};
 pub(in crate::kinds) use resources::check_amounts;
 
-use crate::kinds::check::Check;
+use crate::kinds::metadata;
 use crate::kinds::priority_class::PRIORITY_MAX;
-use crate::kinds::{metadata, names};
+use crate::validation::check::Check;
+use crate::validation::names;
 
 /// All signals that Linux containers may name.
 const LINUX_SIGNALS: &str = "SIGABRT SIGALRM SIGBUS SIGCHLD SIGCLD SIGCONT SIGFPE SIGHUP SIGILL SIGINT SIGIO SIGIOT SIGKILL \

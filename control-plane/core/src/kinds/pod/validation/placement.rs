@@ -8,9 +8,10 @@ use bosun_proto::core_v1::{
 };
 use bosun_proto::meta_v1::LabelSelector;
 
-use crate::kinds::check::Check;
+use crate::kinds::metadata;
 use crate::kinds::selector::{check_label_selector, check_node_selector, check_node_term};
-use crate::kinds::{metadata, names};
+use crate::validation::check::Check;
+use crate::validation::names;
 
 /// The effects a taint may have.
 pub(in crate::kinds) const TAINT_EFFECTS: [&str; 3] = ["NoSchedule", "PreferNoSchedule", "NoExecute"];

@@ -6,8 +6,8 @@ use bosun_proto::core_v1::{
 use bosun_proto::scalars::IntOrString;
 
 use super::container::PORTS;
-use crate::kinds::check::Check;
-use crate::kinds::names;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 pub(super) fn check_probes(check: &mut Check, container: &Container, is_init: bool) {
     let probes = [

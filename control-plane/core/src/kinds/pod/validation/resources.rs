@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use bosun_proto::core_v1::{PodSpec, ResourceRequirements};
 use bosun_proto::scalars::Quantity;
 
-use crate::kinds::check::Check;
-use crate::kinds::names;
 use crate::resource_amounts::ResourceAmounts;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 /// The resources that need no domain in front of their name.
 const BUILT_IN: [&str; 3] = ["cpu", "memory", "ephemeral-storage"];

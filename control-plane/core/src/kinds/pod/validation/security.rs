@@ -2,8 +2,8 @@
 
 use bosun_proto::core_v1::{PodSecurityContext, SeccompProfile, SecurityContext};
 
-use crate::kinds::check::Check;
-use crate::kinds::names;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 pub(super) fn check_of_pod(check: &mut Check, security: &PodSecurityContext) {
     check_ids(

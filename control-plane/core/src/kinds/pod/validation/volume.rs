@@ -7,9 +7,9 @@ use bosun_proto::core_v1::{
 };
 
 use super::environment;
-use crate::kinds::check::Check;
-use crate::kinds::names;
 use crate::kinds::persistent_volume::check_nfs;
+use crate::validation::check::Check;
+use crate::validation::names;
 
 /// The highest mode of a file: `rwxrwxrwx`.
 const MODE_MAX: i64 = 0o777;

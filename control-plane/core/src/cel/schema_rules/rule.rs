@@ -2,12 +2,12 @@
 
 use serde_json::Value as Json;
 
+use crate::cel::evaluation::MESSAGE_BYTES_MAX;
+use crate::cel::lexer::{take_any, take_while};
+use crate::cel::syntax::Expression;
+use crate::cel::{Checker, Error, Scope, Type, message_problem};
 use crate::field_error::{FieldError, FieldErrorKind};
-use crate::kinds::check::Check;
-use crate::kinds::expression::evaluation::MESSAGE_BYTES_MAX;
-use crate::kinds::expression::lexer::{take_any, take_while};
-use crate::kinds::expression::syntax::Expression;
-use crate::kinds::expression::{Checker, Error, Scope, Type, message_problem};
+use crate::validation::check::Check;
 
 /// In steps, for one rule on all values that an object can have for it. Source: Kubernetes.
 const ESTIMATED_COST_MAX: u64 = 10_000_000;

@@ -1,11 +1,9 @@
 //! Conversions between the types of CEL itself.
 
 use super::{malformed, times};
-use crate::kinds::expression::budget::{Budget, Error};
-use crate::kinds::expression::value::Value::{
-    self, Bool, Bytes, Cidr, Double, Duration, Int, Ip, Text, Timestamp, Uint,
-};
-use crate::kinds::expression::value::rounded;
+use crate::cel::budget::{Budget, Error};
+use crate::cel::value::Value::{self, Bool, Bytes, Cidr, Double, Duration, Int, Ip, Text, Timestamp, Uint};
+use crate::cel::value::rounded;
 
 pub(super) const SIGNATURES: &[&str] = &[
     "dyn dyn -> dyn",

@@ -12,7 +12,7 @@ use super::patterns::Patterns;
 use super::syntax::{Expression, Macro, Operation, too_deep, undeclared};
 use super::types::{ListKind, Type, unescape};
 use super::value::{VALUE_DEPTH_MAX, Value};
-use crate::kinds::check::Check;
+use crate::validation::check::Check;
 
 /// Compiles the expressions of one definition, policy or webhook.
 #[derive(Default)]
@@ -45,7 +45,7 @@ impl Checker {
     }
 
     /// Reports an error at `field`, unless `source` has one of the types named in `results`. If none is named, all are allowed.
-    pub(in crate::kinds) fn compile(
+    pub(crate) fn compile(
         &mut self,
         check: &mut Check,
         field: &str,

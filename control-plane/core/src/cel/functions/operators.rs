@@ -3,11 +3,9 @@
 use chrono::TimeDelta;
 
 use super::{lists, times};
-use crate::kinds::expression::budget::{Budget, Error};
-use crate::kinds::expression::comparison::{equal, order};
-use crate::kinds::expression::value::Value::{
-    self, Bool, Bytes, Double, Duration, Int, List, Text, Timestamp, Uint,
-};
+use crate::cel::budget::{Budget, Error};
+use crate::cel::comparison::{equal, order};
+use crate::cel::value::Value::{self, Bool, Bytes, Double, Duration, Int, List, Text, Timestamp, Uint};
 
 pub(super) const SIGNATURES: &[&str] = &[
     "==|!= T T -> bool",

@@ -1,7 +1,7 @@
 //! Functions of strings. Positions count characters, not bytes.
 
-use crate::kinds::expression::budget::{Budget, Error, STEP};
-use crate::kinds::expression::value::Value::{self, Bool, Int, List, Text};
+use crate::cel::budget::{Budget, Error, STEP};
+use crate::cel::value::Value::{self, Bool, Int, List, Text};
 
 pub(super) const SIGNATURES: &[&str] = &[
     ".contains|.startsWith|.endsWith|.matches|matches string string -> bool",

@@ -1,9 +1,9 @@
 //! The named formats of Kubernetes: `format.dns1123Label().validate(name)` has a value if the name is wrong.
 
-use crate::kinds::custom_schema::formats;
-use crate::kinds::expression::budget::{Budget, Error};
-use crate::kinds::expression::value::Value::{self, Format, Text};
-use crate::kinds::names;
+use crate::cel::budget::{Budget, Error};
+use crate::cel::value::Value::{self, Format, Text};
+use crate::validation::formats;
+use crate::validation::names;
 
 pub(super) const SIGNATURES: &[&str] = &[
     "format.dns1123Label|format.dns1123Subdomain|format.dns1035Label -> Format",

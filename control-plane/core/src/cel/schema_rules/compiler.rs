@@ -7,10 +7,10 @@ use serde_json::Value as Json;
 
 use super::rule::{Rule, Subject, check_cost};
 use super::{Node, SchemaRules, Validation};
+use crate::cel::types::ListKind;
+use crate::cel::{Checker, Type, Value};
 use crate::field_error::FieldError;
-use crate::kinds::check::Check;
-use crate::kinds::expression::types::ListKind;
-use crate::kinds::expression::{Checker, Type, Value};
+use crate::validation::check::Check;
 
 const RULES: &str = "x-kubernetes-validations";
 /// In steps, for all rules of a schema.

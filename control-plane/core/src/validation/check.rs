@@ -6,17 +6,17 @@ use bosun_proto::scalars::Quantity;
 use crate::field_error::{FieldError, FieldErrorKind};
 
 /// At most this many errors are reported: more do not help.
-pub(super) const ERRORS_MAX: usize = 50;
+pub(crate) const ERRORS_MAX: usize = 50;
 
 /// Checks an object field by field, and keeps the path of the current field.
-pub(super) struct Check {
+pub(crate) struct Check {
     path: String,
     errors: Vec<FieldError>,
 }
 
 impl Check {
     /// Everything that `rules` find wrong.
-    pub(super) fn collect(rules: impl FnOnce(&mut Self)) -> Vec<FieldError> {
+    pub(crate) fn collect(rules: impl FnOnce(&mut Self)) -> Vec<FieldError> {
         let mut check = Self {
             path: String::new(),
             errors: Vec::new(),
@@ -26,7 +26,7 @@ impl Check {
     }
 
     /// Checks what is below `field`, which may be several steps (`spec.template`).
-    pub(super) fn at(&mut self, field: &str, rules: impl FnOnce(&mut Self)) {
+    pub(crate) fn at(&mut self, field: &str, rules: impl FnOnce(&mut Self)) {
         let length = self.path.len();
         join(&mut self.path, field);
         rules(self);
@@ -34,7 +34,7 @@ impl Check {
     }
 
     /// Checks each element of a list.
-    pub(super) fn each<T>(&mut self, field: &str, items: &[T], mut rules: impl FnMut(&mut Self, &T)) {
+    pub(crate) fn each<T>(&mut self, field: &str, items: &[T], mut rules: impl FnMut(&mut Self, &T)) {
         for (index, item) in items.iter().enumerate() {
             if self.errors.len() == ERRORS_MAX {
                 return;
@@ -46,7 +46,7 @@ impl Check {
     }
 
     /// The list may have `most` elements.
-    pub(super) fn at_most<T>(&mut self, field: &str, items: &[T], most: usize) {
+    pub(crate) fn at_most<T>(&mut self, field: &str, items: &[T], most: usize) {
         if items.len() > most {
             let message = format!("has {} elements: {most} at most", items.len());
             self.error(FieldErrorKind::TooMany, field, message);
@@ -54,7 +54,7 @@ impl Check {
     }
 
     /// Adds an error at `field`, or here when `field` is empty.
-    pub(super) fn error(&mut self, kind: FieldErrorKind, field: &str, message: impl Into<String>) {
+    pub(crate) fn error(&mut self, kind: FieldErrorKind, field: &str, message: impl Into<String>) {
         if self.errors.len() < ERRORS_MAX {
             let mut path = self.path.clone();
             join(&mut path, field);
@@ -63,34 +63,34 @@ impl Check {
     }
 
     /// A malformed value, or one out of range.
-    pub(super) fn invalid(&mut self, field: &str, message: impl Into<String>) {
+    pub(crate) fn invalid(&mut self, field: &str, message: impl Into<String>) {
         self.error(FieldErrorKind::Invalid, field, message);
     }
 
     /// A missing value.
-    pub(super) fn required(&mut self, field: &str, message: impl Into<String>) {
+    pub(crate) fn required(&mut self, field: &str, message: impl Into<String>) {
         self.error(FieldErrorKind::Required, field, message);
     }
 
     /// A field that may not be set here, or not be changed.
-    pub(super) fn forbidden(&mut self, field: &str, message: impl Into<String>) {
+    pub(crate) fn forbidden(&mut self, field: &str, message: impl Into<String>) {
         self.error(FieldErrorKind::Forbidden, field, message);
     }
 
     /// A value that is there twice.
-    pub(super) fn duplicate(&mut self, field: &str, message: impl Into<String>) {
+    pub(crate) fn duplicate(&mut self, field: &str, message: impl Into<String>) {
         self.error(FieldErrorKind::Duplicate, field, message);
     }
 
     /// Adds the result of a check of one value.
-    pub(super) fn text(&mut self, field: &str, problem: Option<String>) {
+    pub(crate) fn text(&mut self, field: &str, problem: Option<String>) {
         if let Some(problem) = problem {
             self.invalid(field, problem);
         }
     }
 
     /// The value may be absent. Otherwise it must be of the form that `problem_of` checks.
-    pub(super) fn optional(
+    pub(crate) fn optional(
         &mut self,
         field: &str,
         value: Option<&str>,
@@ -100,12 +100,12 @@ impl Check {
     }
 
     /// Like [`Check::optional`], where the empty text is the absent value.
-    pub(super) fn unless_empty(&mut self, field: &str, value: &str, problem_of: fn(&str) -> Option<String>) {
+    pub(crate) fn unless_empty(&mut self, field: &str, value: &str, problem_of: fn(&str) -> Option<String>) {
         self.optional(field, Some(value).filter(|value| !value.is_empty()), problem_of);
     }
 
     /// The value must be there, and of the form that `problem_of` checks. `missing` says what to write when it is not there.
-    pub(super) fn required_text(
+    pub(crate) fn required_text(
         &mut self,
         field: &str,
         value: &str,
@@ -120,7 +120,7 @@ impl Check {
     }
 
     /// The value must be one of `allowed`; the empty text is a missing value.
-    pub(super) fn one_of(&mut self, field: &str, value: &str, allowed: &[&str]) {
+    pub(crate) fn one_of(&mut self, field: &str, value: &str, allowed: &[&str]) {
         if value.is_empty() {
             self.required(field, format!("use one of: {}", allowed.join(", ")));
         } else if !allowed.contains(&value) {
@@ -130,19 +130,19 @@ impl Check {
     }
 
     /// Like [`Check::one_of`], for a value that may be missing.
-    pub(super) fn one_of_or_absent(&mut self, field: &str, value: &str, allowed: &[&str]) {
+    pub(crate) fn one_of_or_absent(&mut self, field: &str, value: &str, allowed: &[&str]) {
         if !value.is_empty() {
             self.one_of(field, value, allowed);
         }
     }
 
     /// The number must be 0 or more.
-    pub(super) fn not_negative(&mut self, field: &str, number: impl Into<i64>) {
+    pub(crate) fn not_negative(&mut self, field: &str, number: impl Into<i64>) {
         self.at_least(field, number, 0);
     }
 
     /// The number must be `least` or more.
-    pub(super) fn at_least(&mut self, field: &str, number: impl Into<i64>, least: i64) {
+    pub(crate) fn at_least(&mut self, field: &str, number: impl Into<i64>, least: i64) {
         let number = number.into();
         if number < least {
             self.invalid(field, format!("{number} is too small: must be {least} or more"));
@@ -150,7 +150,7 @@ impl Check {
     }
 
     /// The number must be within both ends.
-    pub(super) fn in_range(&mut self, field: &str, number: impl Into<i64>, first: i64, last: i64) {
+    pub(crate) fn in_range(&mut self, field: &str, number: impl Into<i64>, first: i64, last: i64) {
         let number = number.into();
         if !(first..=last).contains(&number) {
             self.invalid(
@@ -161,7 +161,7 @@ impl Check {
     }
 
     /// The amount must be readable and not negative.
-    pub(super) fn amount(&mut self, field: &str, quantity: &Quantity) {
+    pub(crate) fn amount(&mut self, field: &str, quantity: &Quantity) {
         match quantity.amount() {
             Err(error) => self.invalid(field, error.to_string()),
             Ok(amount) if amount.nanos() < 0 => {
@@ -172,7 +172,7 @@ impl Check {
     }
 
     /// The value may not differ from the stored one.
-    pub(super) fn unchanged<T: PartialEq>(&mut self, field: &str, old: &T, new: &T, way_out: &str) {
+    pub(crate) fn unchanged<T: PartialEq>(&mut self, field: &str, old: &T, new: &T, way_out: &str) {
         if old != new {
             self.forbidden(field, format!("may not be changed; {way_out}"));
         }

@@ -5,8 +5,8 @@ use std::net::IpAddr::{self, V4, V6};
 use ipnet::IpNet;
 
 use super::malformed;
-use crate::kinds::expression::budget::{Budget, Error};
-use crate::kinds::expression::value::Value::{self, Bool, Cidr, Int, Ip, Text};
+use crate::cel::budget::{Budget, Error};
+use crate::cel::value::Value::{self, Bool, Cidr, Int, Ip, Text};
 
 pub(super) const SIGNATURES: &[&str] = &[
     "ip string -> IP",

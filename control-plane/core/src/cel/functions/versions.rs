@@ -3,8 +3,8 @@
 use std::cmp::Ordering;
 
 use super::malformed;
-use crate::kinds::expression::budget::{Budget, Error};
-use crate::kinds::expression::value::Value::{self, Bool, Int, Semver, Text};
+use crate::cel::budget::{Budget, Error};
+use crate::cel::value::Value::{self, Bool, Int, Semver, Text};
 
 pub(super) const SIGNATURES: &[&str] = &[
     "semver string -> Semver",

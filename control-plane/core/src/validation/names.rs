@@ -2,18 +2,18 @@
 //! what would be right, or `None` when it is fine. Source of the forms: Kubernetes' object names and identifiers (RFC 1123).
 
 /// The longest DNS label.
-pub(super) const LABEL_MAX: usize = 63;
+pub(crate) const LABEL_MAX: usize = 63;
 /// The longest DNS subdomain.
-pub(super) const SUBDOMAIN_MAX: usize = 253;
+pub(crate) const SUBDOMAIN_MAX: usize = 253;
 /// The longest name of a port. Source: RFC 6335.
 const PORT_NAME_MAX: usize = 15;
 /// The hexadecimal digits of a SHA-256 hash.
-pub(super) const SHA256_DIGITS: usize = 64;
+pub(crate) const SHA256_DIGITS: usize = 64;
 /// How much of a wrong value a message repeats.
 const QUOTE_MAX: usize = 48;
 
 /// The text in quotes, cut when it is long.
-pub(super) fn quoted(text: &str) -> String {
+pub(crate) fn quoted(text: &str) -> String {
     if text.chars().count() <= QUOTE_MAX {
         return format!("{text:?}");
     }
@@ -21,7 +21,7 @@ pub(super) fn quoted(text: &str) -> String {
 }
 
 /// A DNS label (RFC 1123).
-pub(super) fn dns_label(text: &str) -> Option<String> {
+pub(crate) fn dns_label(text: &str) -> Option<String> {
     if text.len() <= LABEL_MAX && is_label(text) {
         return None;
     }
@@ -32,19 +32,19 @@ pub(super) fn dns_label(text: &str) -> Option<String> {
 }
 
 /// A DNS label that begins with a letter, as in RFC 1035.
-pub(super) fn lettered_label(text: &str) -> Option<String> {
+pub(crate) fn lettered_label(text: &str) -> Option<String> {
     let begins_with_digit = text.starts_with(|first: char| first.is_ascii_digit());
     dns_label(text)
         .or_else(|| begins_with_digit.then(|| format!("{} must begin with a letter", quoted(text))))
 }
 
 /// The name of a kind: a [`lettered_label`] in any case.
-pub(super) fn kind(text: &str) -> Option<String> {
+pub(crate) fn kind(text: &str) -> Option<String> {
     lettered_label(&text.to_ascii_lowercase())
 }
 
 /// A DNS subdomain (RFC 1123).
-pub(super) fn dns_subdomain(text: &str) -> Option<String> {
+pub(crate) fn dns_subdomain(text: &str) -> Option<String> {
     if text.len() <= SUBDOMAIN_MAX && text.split('.').all(is_label) {
         return None;
     }
@@ -56,7 +56,7 @@ pub(super) fn dns_subdomain(text: &str) -> Option<String> {
 }
 
 /// The key of a label, an annotation or a taint, a finalizer, a condition: `name` or `dns.name/name`.
-pub(super) fn qualified_name(text: &str) -> Option<String> {
+pub(crate) fn qualified_name(text: &str) -> Option<String> {
     let (prefix, name) = text
         .split_once('/')
         .map_or((None, text), |(prefix, name)| (Some(prefix), name));
@@ -72,7 +72,7 @@ pub(super) fn qualified_name(text: &str) -> Option<String> {
 }
 
 /// The value of a label.
-pub(super) fn label_value(text: &str) -> Option<String> {
+pub(crate) fn label_value(text: &str) -> Option<String> {
     if is_label_value(text) {
         return None;
     }
@@ -84,7 +84,7 @@ pub(super) fn label_value(text: &str) -> Option<String> {
 }
 
 /// The name of an environment variable. Source: Kubernetes since 1.34, any printable ASCII but '='.
-pub(super) fn environment_name(text: &str) -> Option<String> {
+pub(crate) fn environment_name(text: &str) -> Option<String> {
     let fine = !text.is_empty()
         && text
             .bytes()
@@ -98,7 +98,7 @@ pub(super) fn environment_name(text: &str) -> Option<String> {
 }
 
 /// The key of an entry of a ConfigMap or a Secret: it can be the name of a file.
-pub(super) fn data_key(text: &str) -> Option<String> {
+pub(crate) fn data_key(text: &str) -> Option<String> {
     let fine = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
     if (1..=SUBDOMAIN_MAX).contains(&text.len())
         && text.bytes().all(fine)
@@ -114,7 +114,7 @@ pub(super) fn data_key(text: &str) -> Option<String> {
 }
 
 /// The name of a port (RFC 6335).
-pub(super) fn port_name(text: &str) -> Option<String> {
+pub(crate) fn port_name(text: &str) -> Option<String> {
     let fine = text.len() <= PORT_NAME_MAX
         && is_label(text)
         && !text.contains("--")
@@ -129,7 +129,7 @@ pub(super) fn port_name(text: &str) -> Option<String> {
 }
 
 /// The name of an HTTP header. Source: Kubernetes, which is stricter than RFC 9110.
-pub(super) fn header_name(text: &str) -> Option<String> {
+pub(crate) fn header_name(text: &str) -> Option<String> {
     let fine = !text.is_empty()
         && text
             .bytes()
@@ -141,7 +141,7 @@ pub(super) fn header_name(text: &str) -> Option<String> {
 }
 
 /// A path below a folder that cannot leave it.
-pub(super) fn path_below(text: &str) -> Option<String> {
+pub(crate) fn path_below(text: &str) -> Option<String> {
     if !text.starts_with('/') && text.split('/').all(|step| step != "..") {
         return None;
     }
@@ -149,7 +149,7 @@ pub(super) fn path_below(text: &str) -> Option<String> {
 }
 
 /// A name that can stand in a path: the form for roles and bindings, which often have colons in their names.
-pub(super) fn path_segment(text: &str) -> Option<String> {
+pub(crate) fn path_segment(text: &str) -> Option<String> {
     let is_wrong = |letter: char| letter == '/' || letter == '%' || letter.is_control();
     if (1..=SUBDOMAIN_MAX).contains(&text.len()) && text != "." && text != ".." && !text.contains(is_wrong) {
         return None;
@@ -161,7 +161,7 @@ pub(super) fn path_segment(text: &str) -> Option<String> {
 }
 
 /// A SHA-256 hash.
-pub(super) fn sha256(text: &str) -> Option<String> {
+pub(crate) fn sha256(text: &str) -> Option<String> {
     let is_digit = |byte: u8| byte.is_ascii_digit() || (b'a'..=b'f').contains(&byte);
     if text.len() == SHA256_DIGITS && text.bytes().all(is_digit) {
         return None;

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use crate::kinds::expression::budget::{Budget, Error, STEP};
-use crate::kinds::expression::value::Value::{self, Authorizer, Bool, Decision, Text};
+use crate::cel::budget::{Budget, Error, STEP};
+use crate::cel::value::Value::{self, Authorizer, Bool, Decision, Text};
 
 pub(super) const SIGNATURES: &[&str] = &[
     ".serviceAccount Authorizer string string -> Authorizer",

@@ -3,10 +3,10 @@
 use chrono::{DateTime, Datelike, FixedOffset, Timelike};
 
 use super::malformed;
+use crate::cel::budget::{Budget, Error, STEP};
+use crate::cel::lexer::take_while;
+use crate::cel::value::Value::{self, Duration, Int, Text, Timestamp};
 use crate::cron::{self, TimeZones};
-use crate::kinds::expression::budget::{Budget, Error, STEP};
-use crate::kinds::expression::lexer::take_while;
-use crate::kinds::expression::value::Value::{self, Duration, Int, Text, Timestamp};
 
 pub(super) const SIGNATURES: &[&str] = &[
     "duration string|duration -> duration",

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use percent_encoding::{percent_decode_str, percent_encode_byte};
 
 use super::malformed;
-use crate::kinds::expression::budget::{Budget, Error, STEP};
-use crate::kinds::expression::lexer::{take_any, take_while};
-use crate::kinds::expression::value::Value::{self, Bool, Text, Url};
-use crate::kinds::expression::value::{Key, Map};
+use crate::cel::budget::{Budget, Error, STEP};
+use crate::cel::lexer::{take_any, take_while};
+use crate::cel::value::Value::{self, Bool, Text, Url};
+use crate::cel::value::{Key, Map};
 
 pub(super) const SIGNATURES: &[&str] = &[
     "url string -> URL",

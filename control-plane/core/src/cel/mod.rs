@@ -30,7 +30,7 @@ pub(crate) use types::Type;
 pub(crate) use value::Value;
 
 /// What is wrong with the `message` beside an expression.
-pub(super) fn message_problem(message: &str) -> Option<String> {
+pub(crate) fn message_problem(message: &str) -> Option<String> {
     let message = message.trim();
     (message.is_empty() || message.contains(['\n', '\r'])).then(|| "must be one line of text".to_owned())
 }

@@ -1,9 +1,9 @@
 //! Puts values into messages: `'%s has %d'.format([name, count])`.
 
 use super::conversions::{string, with_long_exponent};
-use crate::kinds::expression::budget::{Budget, Error, STEP};
-use crate::kinds::expression::lexer::{take_any, take_letter, take_while};
-use crate::kinds::expression::value::Value::{self, Bool, Bytes, Int, List, Map, Null, Object, Text, Uint};
+use crate::cel::budget::{Budget, Error, STEP};
+use crate::cel::lexer::{take_any, take_letter, take_while};
+use crate::cel::value::Value::{self, Bool, Bytes, Int, List, Map, Null, Object, Text, Uint};
 
 pub(super) const SIGNATURES: &[&str] = &[".format string list -> string", "strings.quote string -> string"];
 

@@ -1,10 +1,10 @@
 //! Functions of lists, and those that lists share with maps and strings.
 
 use super::{operators, strings};
-use crate::kinds::expression::budget::{Budget, Error, STEP};
-use crate::kinds::expression::comparison::{Lookup, equal, order};
-use crate::kinds::expression::types::ListKind;
-use crate::kinds::expression::value::Value::{self, Bool, Bytes, Int, List, Map, Object, Text};
+use crate::cel::budget::{Budget, Error, STEP};
+use crate::cel::comparison::{Lookup, equal, order};
+use crate::cel::types::ListKind;
+use crate::cel::value::Value::{self, Bool, Bytes, Int, List, Map, Object, Text};
 
 pub(super) const SIGNATURES: &[&str] = &[
     "size|.size string|bytes|list|map -> int",

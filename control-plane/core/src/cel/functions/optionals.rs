@@ -1,9 +1,7 @@
 //! Functions of optional values.
 
-use crate::kinds::expression::budget::{Budget, Error, STEP};
-use crate::kinds::expression::value::Value::{
-    self, Bool, Bytes, Duration, List, Map, Null, Object, Optional, Text,
-};
+use crate::cel::budget::{Budget, Error, STEP};
+use crate::cel::value::Value::{self, Bool, Bytes, Duration, List, Map, Null, Object, Optional, Text};
 
 pub(super) const SIGNATURES: &[&str] = &[
     "optional.of|optional.ofNonZeroValue T -> optional(T)",

@@ -3,9 +3,9 @@
 use bosun_proto::scalars::Amount;
 
 use super::malformed;
-use crate::kinds::expression::budget::{Budget, Error};
-use crate::kinds::expression::value::Value::{self, Bool, Double, Int, Quantity, Text};
-use crate::kinds::expression::value::rounded;
+use crate::cel::budget::{Budget, Error};
+use crate::cel::value::Value::{self, Bool, Double, Int, Quantity, Text};
+use crate::cel::value::rounded;
 
 pub(super) const SIGNATURES: &[&str] = &[
     "quantity string -> Quantity",

@@ -1,10 +1,12 @@
 //! What the HTTP clients for webhooks and for the collector of traces have in common.
 
 use bosun_client::innermost_cause;
+use bosun_identity::tls_error;
 use chrono::DateTime;
 use reqwest::header::{DATE, HeaderMap, RETRY_AFTER};
 use reqwest::redirect::Policy;
 use reqwest::{Client, ClientBuilder, Response};
+use rustls::CertificateError;
 use rustls::pki_types::CertificateDer;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -30,13 +32,15 @@ pub(crate) fn builder_trusting(certificates: Vec<CertificateDer<'static>>) -> Cl
 
 /// Why a request failed, without the address.
 pub(crate) fn cause(error: reqwest::Error) -> String {
-    let cause = innermost_cause(&error.without_url());
-    if cause.ends_with("UnknownIssuer") {
+    if matches!(
+        tls_error(&error),
+        Some(rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer))
+    ) {
         "the server does not trust the certificate of the receiver; install the package ca-certificates on the servers, or add \
          the certificate or its CA to their CA certificates, and restart them"
             .to_owned()
     } else {
-        cause
+        innermost_cause(&error.without_url())
     }
 }
 

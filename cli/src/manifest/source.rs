@@ -187,7 +187,7 @@ fn bounded(source: &str, reader: impl Read) -> Text {
 fn unreadable(source: &str, message: String) -> Text {
     Text {
         source: source.to_owned(),
-        text: Err(YamlError { line: 1, message }),
+        text: Err(YamlError::new(1, message)),
     }
 }
 

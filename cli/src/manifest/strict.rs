@@ -103,7 +103,7 @@ pub(super) fn read(texts: &[Text], namespace: Namespace<'_>, purpose: Purpose) -
             };
             match document {
                 Ok(node) => reader.document(node, &position(node.line)),
-                Err(YamlError { line, message }) => {
+                Err(YamlError { line, message, .. }) => {
                     reader.refuse(&position(*line), "", vec![mistake(*line, message.clone())]);
                 }
             }

@@ -18,6 +18,7 @@ mod handshakes;
 mod invitation_text;
 mod keyring;
 mod server_tls;
+mod tls_error;
 mod tls_network;
 mod tls_settings;
 #[cfg(test)]
@@ -35,6 +36,7 @@ pub use data_keys::{DataKey, DataKeys, DecryptionError, StoredText};
 pub use invitation_text::{InvitationText, InvitationTextError, Secret};
 pub use keyring::{EarlyInvitation, Keyring, KeyringError};
 pub use server_tls::ServerTls;
+pub use tls_error::tls_error;
 pub use tls_network::{Fallback, ServerTrust, TlsClient, TlsNetwork};
 pub use token_key::TokenKey;
 pub use trusted_certificates::{certificates_in, client_trusting, connect_trusting, default_provider};

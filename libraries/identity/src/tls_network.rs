@@ -16,7 +16,7 @@ use tokio_rustls::TlsConnector;
 use crate::authority::COMMON_SERVER_NAME;
 use crate::certified_key::{CertifiedKey, certificate_to_pem};
 use crate::tls_settings::{HANDSHAKE_TIMEOUT, HTTP2, URGENT_HTTP2, client_config, provider, roots};
-use crate::{AuthorityDigest, ClientKey, IdentityError};
+use crate::{AuthorityDigest, ClientKey, IdentityError, tls_error};
 
 /// How a client connects to servers.
 #[derive(Clone, Debug)]
@@ -209,11 +209,6 @@ fn verifier(roots: Arc<RootCertStore>) -> Result<Arc<WebPkiServerVerifier>, Iden
     WebPkiServerVerifier::builder_with_provider(roots, provider())
         .build()
         .map_err(|error| IdentityError::Malformed(error.to_string()))
-}
-
-/// What the TLS library says about a failed handshake.
-fn tls_error(error: &io::Error) -> Option<&rustls::Error> {
-    error.get_ref()?.downcast_ref::<rustls::Error>()
 }
 
 /// Whether the server has shown a certificate of another authority.

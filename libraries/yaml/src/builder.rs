@@ -1,6 +1,7 @@
 //! Owns the building of a tree from the parser's events, within limits. No recursion on the way in, so no input can exhaust the
 //! stack.
 
+use crate::DuplicateField;
 use crate::likely_cause::only_looks_like_space;
 use crate::scalar;
 use crate::tree::{YamlContent, YamlField, YamlNode, YamlStyle};
@@ -44,6 +45,27 @@ enum OpenNodeKind {
     },
 }
 
+/// Why a document cannot be built. The reader adds the line.
+pub(crate) struct BuildError {
+    pub(crate) message: String,
+    pub(crate) duplicate: Option<DuplicateField>,
+}
+
+impl From<String> for BuildError {
+    fn from(message: String) -> Self {
+        Self {
+            message,
+            duplicate: None,
+        }
+    }
+}
+
+impl From<&str> for BuildError {
+    fn from(message: &str) -> Self {
+        Self::from(message.to_owned())
+    }
+}
+
 /// The document under construction.
 #[derive(Default)]
 pub(crate) struct Builder {
@@ -65,7 +87,7 @@ impl Builder {
     }
 
     /// Takes in the next event.
-    pub(crate) fn event(&mut self, event: Event<'_>, line: usize) -> Result<(), String> {
+    pub(crate) fn event(&mut self, event: Event<'_>, line: usize) -> Result<(), BuildError> {
         match event {
             // An alias may only name an anchor of its own document.
             Event::DocumentStart(..) => {
@@ -75,7 +97,7 @@ impl Builder {
             Event::Alias(anchor) => {
                 let Some(size) = self.anchors.get(&anchor).map(|(_, size)| *size) else {
                     return Err(
-                        "an alias (*name) stands inside the value it names; write the value out".to_owned(),
+                        "an alias (*name) stands inside the value it names; write the value out".into(),
                     );
                 };
                 // Counted before it is copied, so that the copy is bounded too.
@@ -194,19 +216,19 @@ impl Builder {
         matches!(open, Some(OpenNodeKind::Mapping { key: None, .. }))
     }
 
-    fn begin(&mut self, open: OpenNode) -> Result<(), String> {
+    fn begin(&mut self, open: OpenNode) -> Result<(), BuildError> {
         self.count(1)?;
         if self.open.len() >= DEPTH_MAX {
-            return Err(too_deep());
+            return Err(too_deep().into());
         }
         if self.expects_name() {
-            return Err("a field name must be text, not a list or a mapping".to_owned());
+            return Err("a field name must be text, not a list or a mapping".into());
         }
         self.open.push(open);
         Ok(())
     }
 
-    fn end(&mut self) -> Result<(), String> {
+    fn end(&mut self) -> Result<(), BuildError> {
         let open = self
             .open
             .pop()
@@ -233,7 +255,7 @@ impl Builder {
     }
 
     /// Puts a finished value where it belongs: a key, a field, a list item or the document itself.
-    fn value(&mut self, node: YamlNode, anchor: usize) -> Result<(), String> {
+    fn value(&mut self, node: YamlNode, anchor: usize) -> Result<(), BuildError> {
         if anchor != 0 {
             // An anchor keeps a copy, and so does each anchor around it.
             let size = size(&node);
@@ -246,9 +268,9 @@ impl Builder {
         }
         let depth = self.open.len() + depth(&node);
         if depth > DEPTH_MAX {
-            return Err(format!(
-                "nested deeper than {DEPTH_MAX} levels once aliases (*name) are expanded"
-            ));
+            return Err(
+                format!("nested deeper than {DEPTH_MAX} levels once aliases (*name) are expanded").into(),
+            );
         }
         let Some(open) = self.open.last_mut() else {
             self.document = Some(node);
@@ -268,9 +290,11 @@ impl Builder {
                     if name != "<<" && !names.insert(name.clone()) {
                         let first = fields.iter().find(|field| field.name == name);
                         let first = first.map_or(node.line, |field| field.line);
-                        return Err(format!(
-                            "the field {name:?} is given twice (first in line {first}); remove one"
-                        ));
+                        let duplicate = DuplicateField { name };
+                        return Err(BuildError {
+                            message: format!("{duplicate} (first in line {first}); remove one"),
+                            duplicate: Some(duplicate),
+                        });
                     }
                     *key = Some((name, node.line));
                 }

@@ -30,6 +30,7 @@ fn utf_8(bytes: &[u8]) -> Result<&str, YamlError> {
         YamlError {
             line: 1 + String::from_utf8_lossy(valid).matches('\n').count(),
             message: "not UTF-8 text; save the file as UTF-8".to_owned(),
+            duplicate: None,
         }
     })
 }
@@ -45,6 +46,7 @@ fn utf_16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, YamlError> {
     Err(YamlError {
         line: 1 + text.matches('\n').count(),
         message: "neither UTF-8 nor UTF-16 text; save the file as UTF-8".to_owned(),
+        duplicate: None,
     })
 }
 

@@ -14,9 +14,10 @@ pub use encoding::decode;
 pub use likely_cause::likely_cause;
 pub use tree::{YamlContent, YamlField, YamlNode, YamlStyle};
 
-use builder::Builder;
+use builder::{BuildError, Builder};
 use granit_parser::{ErrorKind, Event, Marker, Options, Parser, ScalarStyle, ScanError};
 use std::borrow::Cow;
+use std::fmt;
 
 /// Why text is not a readable document, and where.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,6 +26,32 @@ pub struct YamlError {
     pub line: usize,
     /// What is wrong and what to do.
     pub message: String,
+    /// Set if a duplicate field is the cause. The message then begins with the text of this value.
+    pub duplicate: Option<DuplicateField>,
+}
+
+impl YamlError {
+    /// An error that is not about a duplicate field.
+    pub fn new(line: usize, message: String) -> Self {
+        Self {
+            line,
+            message,
+            duplicate: None,
+        }
+    }
+}
+
+/// A field that occurs twice in one mapping.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DuplicateField {
+    /// The name of the field, without its path.
+    pub name: String,
+}
+
+impl fmt::Display for DuplicateField {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "the field {:?} is given twice", self.name)
+    }
 }
 
 /// Reading stops after this many documents of a file with errors.
@@ -134,7 +161,7 @@ impl Reader<'_> {
                             continue;
                         }
                         Ok(()) => continue,
-                        Err(message) => self.explained(at, message),
+                        Err(error) => self.explained(at, error),
                     }
                 }
                 Err(error) => {
@@ -183,7 +210,7 @@ impl Reader<'_> {
             }
             _ => format!("not valid YAML: {}{}", error.info(), self.hint(at)),
         };
-        self.explained(at, message)
+        self.explained(at, message.into())
     }
 
     /// The commonest causes of a syntax error, said in plain words.
@@ -200,16 +227,17 @@ impl Reader<'_> {
     }
 
     /// The error, or what is probably its cause.
-    fn explained(&self, at: Position, message: String) -> YamlError {
+    fn explained(&self, at: Position, error: BuildError) -> YamlError {
         let (before, line) = self.lines_at(at);
         let causes = [(at.lines + 1, line), (at.lines, before)];
         let cause = causes.into_iter().find_map(|(line, text)| {
             let message = likely_cause(text)?;
-            Some(YamlError { line, message })
+            Some(YamlError::new(line, message))
         });
         cause.unwrap_or(YamlError {
             line: at.lines + 1,
-            message,
+            message: error.message,
+            duplicate: error.duplicate,
         })
     }
 

@@ -206,6 +206,15 @@ fn a_duplicate_field_names_itself_and_its_line() {
 }
 
 #[test]
+fn only_the_error_of_a_duplicate_field_carries_the_field() {
+    let error = documents("a: 1\na: 2\n").unwrap_err();
+    let duplicate = error.duplicate.unwrap();
+    assert_eq!(duplicate.name, "a");
+    assert!(error.message.starts_with(&duplicate.to_string()));
+    assert_eq!(documents("a: !secret x\n").unwrap_err().duplicate, None);
+}
+
+#[test]
 fn syntax_errors_have_a_line_and_a_hint() {
     let (line, message) = refused("a: 1\nb: [1, 2\nc: 3\n");
     assert!(line >= 2, "{line}");

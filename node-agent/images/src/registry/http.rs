@@ -5,13 +5,14 @@ use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use bosun_identity::tls_error;
 use bytes::Bytes;
 use reqwest::header::RETRY_AFTER;
 use reqwest::redirect::Policy;
 use reqwest::{Client, ClientBuilder, Request, Response};
-use rustls::ClientConfig;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
+use rustls::{CertificateError, ClientConfig, InvalidMessage};
 use tokio::time::{sleep, timeout};
 
 use super::endpoints::{authority, is_loopback};
@@ -159,20 +160,59 @@ fn stalled(server: &str) -> Failure {
 }
 
 fn unreachable(server: &str, error: reqwest::Error) -> Failure {
-    let is_connect = error.is_connect();
-    let reason = reason(error).message;
-    let cure = if reason.ends_with("UnknownIssuer") {
-        "; install the package ca-certificates on the node, or name the registry's CA with --registry-ca"
-            .to_owned()
-    } else if reason.ends_with("InvalidContentType") {
-        format!("; if it speaks plain HTTP, add --insecure-registry {server}")
-    } else {
-        String::new()
-    };
-    let cause = if is_connect && !reason.contains("certificate") {
+    let tls = tls_error(&error);
+    let cure = tls.and_then(|tls| cure(server, tls)).unwrap_or_default();
+    let cause = if error.is_connect() && !tls.is_some_and(is_about_certificate) {
         Cause::NoConnection
     } else {
         Cause::Other
     };
+    let reason = reason(error).message;
     Failure::new(cause, format!("cannot reach {server}: {reason}{cure}"))
+}
+
+/// What the user can do about a failed handshake, as the end of a message.
+fn cure(server: &str, error: &rustls::Error) -> Option<String> {
+    match error {
+        rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer) => Some(
+            "; install the package ca-certificates on the node, or name the registry's CA with --registry-ca"
+                .to_owned(),
+        ),
+        rustls::Error::InvalidMessage(InvalidMessage::InvalidContentType) => Some(format!(
+            "; if it speaks plain HTTP, add --insecure-registry {server}"
+        )),
+        _ => None,
+    }
+}
+
+/// Whether the server speaks TLS but has not proved its identity. Then a pull must not fall back to plain HTTP.
+fn is_about_certificate(error: &rustls::Error) -> bool {
+    matches!(
+        error,
+        rustls::Error::InvalidCertificate(_) | rustls::Error::NoCertificatesPresented
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_tls_error_decides_the_cure_and_the_fallback_to_plain_http() {
+        let untrusted = rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer);
+        assert!(cure("registry", &untrusted).unwrap().ends_with("--registry-ca"));
+        assert!(is_about_certificate(&untrusted));
+
+        let expired = rustls::Error::InvalidCertificate(CertificateError::Expired);
+        assert_eq!(cure("registry", &expired), None);
+        assert!(is_about_certificate(&expired));
+
+        let plain = rustls::Error::InvalidMessage(InvalidMessage::InvalidContentType);
+        assert!(
+            cure("registry", &plain)
+                .unwrap()
+                .ends_with("--insecure-registry registry")
+        );
+        assert!(!is_about_certificate(&plain));
+    }
 }

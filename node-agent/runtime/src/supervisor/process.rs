@@ -49,7 +49,11 @@ pub fn own_program(host: Host, directory: &Path, kind: &RuntimeKind) -> StartSup
     let kind = kind.clone();
     Arc::new(move || {
         let (host, directory, kind) = (host.clone(), directory.clone(), kind.clone());
-        Box::pin(async move { start(&host, &directory, &kind).await })
+        Box::pin(async move {
+            start(&host, &directory, &kind)
+                .await
+                .map_err(|error| error.to_string())
+        })
     })
 }
 
@@ -139,11 +143,31 @@ pub async fn serve_kind(
     }
 }
 
-async fn start(host: &Host, directory: &Path, kind: &RuntimeKind) -> Result<(), String> {
+/// Why a supervisor has not started.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+enum StartError {
+    /// The supervisor cannot enter a user namespace, for this reason. It may start without one.
+    #[error("no user namespace: {0}")]
+    NoUserNamespace(String),
+    #[error("{0}")]
+    Other(String),
+}
+
+impl StartError {
+    /// Decodes the line that a supervisor has printed instead of [`READY`].
+    fn from_line(line: &str) -> Self {
+        match line.strip_prefix(NO_NAMESPACE) {
+            Some(reason) => Self::NoUserNamespace(reason.to_owned()),
+            None => Self::Other(line.to_owned()),
+        }
+    }
+}
+
+async fn start(host: &Host, directory: &Path, kind: &RuntimeKind) -> Result<(), StartError> {
     // The supervisor changes to another working directory, so the path must be absolute. People also find the
     // process by it.
-    let directory =
-        std::path::absolute(directory).map_err(|error| format!("{}: {error}", directory.display()))?;
+    let directory = std::path::absolute(directory)
+        .map_err(|error| StartError::Other(format!("{}: {error}", directory.display())))?;
     let enters_namespace = !kind.is_engine() && user_namespace::is_needed();
     // The next supervisor cannot do this: leftover processes are found by their environment, which is not readable from
     // another user namespace.
@@ -152,9 +176,7 @@ async fn start(host: &Host, directory: &Path, kind: &RuntimeKind) -> Result<(), 
     }
     let option = enters_namespace.then_some(USER_NAMESPACE);
     let started = start_program(host, &directory, kind, option).await;
-    if let Err(problem) = &started
-        && let Some(reason) = problem.strip_prefix(NO_NAMESPACE)
-    {
+    if let Err(StartError::NoUserNamespace(reason)) = &started {
         tracing::warn!(
             reason,
             "containers see all processes of this user, can end them, and cannot have volumes: the agent lacks CAP_SYS_ADMIN, \
@@ -173,16 +195,16 @@ async fn start(host: &Host, directory: &Path, kind: &RuntimeKind) -> Result<(), 
 }
 
 /// Starts a supervisor and returns when agents can connect. Returns why containers have no PID namespaces, if they have
-/// none. The error is a sentence for people.
+/// none.
 async fn start_program(
     host: &Host,
     directory: &Path,
     kind: &RuntimeKind,
     option: Option<&str>,
-) -> Result<Option<String>, String> {
+) -> Result<Option<String>, StartError> {
     let log_path = directory.join("supervisor.log");
-    let mut command =
-        own_command(host, &log_path).map_err(|error| format!("{}: {error}", log_path.display()))?;
+    let mut command = own_command(host, &log_path)
+        .map_err(|error| StartError::Other(format!("{}: {error}", log_path.display())))?;
     command
         .arg("supervisor")
         .arg("--directory")
@@ -193,7 +215,7 @@ async fn start_program(
         .stdin(Stdio::null());
     let mut child = command
         .spawn()
-        .map_err(|error| format!("cannot run this program again: {error}"))?;
+        .map_err(|error| StartError::Other(format!("cannot run this program again: {error}")))?;
     let mut line = String::new();
     let Some(stdout) = child.stdout.take() else {
         unreachable!("stdout is piped");
@@ -215,13 +237,16 @@ async fn start_program(
     drop(child);
     match read {
         Ok(Ok(_)) if line.trim() == READY => Ok(shared_because),
-        Ok(_) if line.trim().is_empty() => Err(format!("it exited at once; see {}", log_path.display())),
-        Ok(_) => Err(line.trim().to_owned()),
-        Err(_) => Err(format!(
+        Ok(_) if line.trim().is_empty() => Err(StartError::Other(format!(
+            "it exited at once; see {}",
+            log_path.display()
+        ))),
+        Ok(_) => Err(StartError::from_line(line.trim())),
+        Err(_) => Err(StartError::Other(format!(
             "it was not ready within {} s; see {}",
             READY_MAX.as_secs(),
             log_path.display()
-        )),
+        ))),
     }
 }
 
@@ -249,4 +274,21 @@ fn open_log(host: &Host, path: &Path) -> std::io::Result<OwnedFd> {
     }
     host.disk.rename(path, &path.with_extension("log.1"))?;
     Ok(open()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::StartError;
+
+    #[test]
+    fn a_refused_user_namespace_differs_from_other_failures_to_start() {
+        assert_eq!(
+            StartError::from_line("no user namespace: denied"),
+            StartError::NoUserNamespace("denied".to_owned())
+        );
+        assert_eq!(
+            StartError::from_line("denied"),
+            StartError::Other("denied".to_owned())
+        );
+    }
 }

@@ -78,13 +78,14 @@ pub(super) fn invalid_body(error: impl std::fmt::Display) -> RestError {
     Refusal::BadRequest(format!("the body cannot be read: {error}")).into()
 }
 
-fn invalid_yaml(YamlError { line, message }: YamlError) -> RestError {
-    // Clients of Kubernetes know a duplicate field by these words.
-    let duplicate = (message.strip_prefix("the field ")).and_then(|rest| rest.rsplit_once(" is given twice"));
-    invalid_body(match duplicate {
-        Some((name, advice)) => format!("line {line}: key {name} already set in map{advice}"),
-        None => format!("line {line}: {message}"),
-    })
+fn invalid_yaml(error: YamlError) -> RestError {
+    let mut message = error.message;
+    if let Some(duplicate) = error.duplicate {
+        // Clients of Kubernetes know a duplicate field by these words.
+        let words = format!("key {:?} already set in map", duplicate.name);
+        message = message.replacen(&duplicate.to_string(), &words, 1);
+    }
+    invalid_body(format!("line {}: {message}", error.line))
 }
 
 /// Parses a body that can only be JSON.

@@ -148,9 +148,8 @@ impl Rest {
     /// Replaces an object, its status, or its finalizers.
     pub(super) async fn update(&self, request: &ObjectRequest, body: &Bytes) -> Result<Response, RestError> {
         let (object, mut warnings) = object_in_body(request, body)?;
-        if NEED_VERSION.contains(&object.kind()) && object.metadata().resource_version.is_empty() {
-            warnings.push(NO_VERSION.into());
-        }
+        let lacks_version =
+            NEED_VERSION.contains(&object.kind()) && object.metadata().resource_version.is_empty();
         let options = write_options(request)?;
         let id = self.requester.request_id(&request.headers)?;
         let written = match request.target.subresource {
@@ -166,12 +165,14 @@ impl Rest {
                     let wanted = AccessRequest::on_object("create", &key);
                     let operations = self.api.authorize(self.requester.clone(), &wanted).await?;
                     let written = operations.create(id, object, &options).await?;
-                    warnings.retain(|warning| warning != NO_VERSION);
                     return self.object_response(request, StatusCode::CREATED, written, warnings);
                 }
                 updated => updated?,
             },
         };
+        if lacks_version {
+            warnings.push(NO_VERSION.into());
+        }
         self.object_response(request, StatusCode::OK, written, warnings)
     }
 

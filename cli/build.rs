@@ -1,4 +1,4 @@
-//! Sets the version, with the commit, and the link options that save memory.
+//! Sets the version, with the commit.
 
 #![expect(
     clippy::disallowed_methods,
@@ -6,46 +6,10 @@
 )]
 
 use std::path::Path;
-use std::process::Command;
 
 fn main() {
     println!("cargo::rustc-env=BOSUN_VERSION={}", version());
     println!("cargo::rerun-if-changed=build.rs");
-    // Builds with little optimisation are meant to be quick, and the order of functions adds ten seconds to the link.
-    let is_optimised = !matches!(variable("OPT_LEVEL").as_str(), "0" | "1");
-    if cfg!(feature = "daemons") && is_optimised && variable("HOST") == variable("TARGET") {
-        println!("cargo::rerun-if-changed=function-order.ld");
-        for option in link_options().iter().filter(|option| is_supported(option)) {
-            println!("cargo::rustc-link-arg-bins={option}");
-        }
-    }
-}
-
-/// docs/design/performance.md says why these options save memory.
-fn link_options() -> Vec<String> {
-    let mut options = vec!["-Wl,-z,pack-relative-relocs".to_owned()];
-    // The order was recorded and tried on this target, where Rust links with lld.
-    if variable("TARGET") == "x86_64-unknown-linux-gnu" {
-        options.push(format!("-T{}/function-order.ld", variable("CARGO_MANIFEST_DIR")));
-    }
-    options
-}
-
-/// Whether an empty program links with this option, and runs. Packed relocations need glibc 2.36, and users may choose another linker.
-fn is_supported(option: &str) -> bool {
-    let program = Path::new(&variable("OUT_DIR")).join("probe");
-    let source = program.with_extension("rs");
-    let mut rustc = Command::new(variable("RUSTC"));
-    rustc.args(variable("CARGO_ENCODED_RUSTFLAGS").split_terminator('\x1f'));
-    rustc.args(std::env::var("RUSTC_LINKER").map(|linker| format!("-Clinker={linker}")));
-    rustc.arg(format!("-Clink-arg={option}"));
-    rustc.arg(&source).arg("-o").arg(&program);
-    let succeeds = |mut command: Command| command.output().is_ok_and(|output| output.status.success());
-    std::fs::write(&source, "fn main() {}").is_ok() && succeeds(rustc) && succeeds(Command::new(&program))
-}
-
-fn variable(name: &str) -> String {
-    std::env::var(name).unwrap_or_default()
 }
 
 /// `VERSION+COMMIT` for the builds that others get: those of `scripts/package`, which sets the variable, and of

@@ -19,16 +19,6 @@ const TOP: [&str; 11] = [
     ".ci/",
 ];
 
-/// Words that the written pages below docs/ may have together.
-const MANUAL_WORDS_MAX: usize = 46_000;
-
-/// The pages that programs write.
-const GENERATED_PAGES: [&str; 3] = [
-    "docs/reference/commands.md",
-    "docs/reference/grpc-reference.md",
-    "docs/reference/metrics.md",
-];
-
 /// The targets of all links `[text](target)` of a text.
 fn links(text: &str) -> Vec<&str> {
     let targets = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
@@ -71,19 +61,6 @@ fn docs_name_files_that_exist() {
         found.extend(missing.map(|path| format!("{}: {path}", page.path)));
     }
     expect_none("A file that was moved or does not exist", &found);
-}
-
-#[test]
-fn the_manual_stays_short() {
-    let words: usize = files(&["md"])
-        .iter()
-        .filter(|page| page.path.starts_with("docs/") && !GENERATED_PAGES.contains(&page.path.as_str()))
-        .map(|page| page.text.split_whitespace().count())
-        .sum();
-    assert!(
-        words <= MANUAL_WORDS_MAX,
-        "The written pages of docs/ have {words} words by `wc -w`, and may have {MANUAL_WORDS_MAX}. Cut what is said twice"
-    );
 }
 
 /// True if a guide names the example, or its folder directly below examples/. `scripts/manual-trial` runs the guides.

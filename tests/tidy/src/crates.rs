@@ -48,7 +48,7 @@ const ALLOWED: [(&str, &str); 33] = [
     ("tests/simulation", BELOW_CLI),
     (FUZZ, BELOW_CLI),
 ];
-const BELOW_CLI: &str = "chaos client control-plane controllers core features host identity images images-testing local-cluster network node-agent \
+const BELOW_CLI: &str = "chaos client control-plane controllers core host identity images images-testing local-cluster network node-agent \
                          proto raft runtime scheduler yaml";
 const UNSAFE: &str = "node-agent/linux";
 /// The macro of libFuzzer exports functions, which counts as unsafe code.

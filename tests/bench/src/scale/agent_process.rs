@@ -9,6 +9,7 @@ use bosun_local_cluster::Process;
 use parking_lot::{Mutex, MutexGuard};
 
 use super::agents::{Contact, INVITATION, Report};
+use super::cores::Cores;
 use crate::process::spawn;
 use crate::servers::Servers;
 
@@ -23,9 +24,16 @@ pub(super) struct AgentProcess {
 
 impl AgentProcess {
     /// Starts so many agents. The names of their nodes begin with `prefix`.
-    pub(super) fn start(servers: &Servers, prefix: &str, count: usize) -> anyhow::Result<Self> {
-        let mut command = Command::new(std::env::current_exe()?);
+    pub(super) fn start(
+        servers: &Servers,
+        cores: &Cores,
+        prefix: &str,
+        count: usize,
+    ) -> anyhow::Result<Self> {
+        let mut command = Command::new("taskset");
         command
+            .args(["--cpu-list", &cores.agents])
+            .arg(std::env::current_exe()?)
             .args(["agents", "--prefix", prefix, "--count", &count.to_string()])
             .args(["--servers", &servers.machines.addresses.join(",")])
             .stdin(Stdio::piped())

@@ -15,6 +15,7 @@ use tokio::time::sleep;
 
 use super::agent_process::AgentProcess;
 use super::agents::REPORT_INTERVAL;
+use super::cores::Cores;
 use super::health::Health;
 use super::node_watch::NodeWatch;
 use crate::servers::{Protection, Servers, awaited_within, words};
@@ -80,11 +81,11 @@ impl ScaleCluster {
         protection: Protection,
     ) -> anyhow::Result<(Self, Duration)> {
         check_open_files(nodes)?;
+        let cores = Cores::of_this_process()?;
         let servers = Servers::start_with(|layout| {
             layout.program = program.into();
             (layout.servers, layout.has_keyring) = (servers, protection == Protection::Keyring);
-            // Servers get a tenth of the CPU share of agents, which can then do their work in time, as on machines of their own.
-            layout.server_wrapper = words("nice -n 10");
+            layout.server_wrapper = words(&format!("taskset --cpu-list {}", cores.servers));
         })
         .await?;
         let clients =
@@ -99,8 +100,8 @@ impl ScaleCluster {
             pods_per_second: None,
             namespace: None,
             watch,
-            agents: AgentProcess::start(&servers, NODE, nodes - doomed)?,
-            doomed: Some(AgentProcess::start(&servers, DOOMED, doomed)?),
+            agents: AgentProcess::start(&servers, &cores, NODE, nodes - doomed)?,
+            doomed: Some(AgentProcess::start(&servers, &cores, DOOMED, doomed)?),
             sessions_expected: nodes,
             health: Health::default(),
             late_before: Duration::ZERO,

@@ -1,10 +1,11 @@
 //! Many nodes: real servers, and the agents of up to thousands of nodes, whose containers are only timers.
 //!
-//! All of it runs on one machine, so the agents take processor time from the servers.
+//! All of it runs on one machine, whose cores are divided between the servers and the agents.
 
 mod agent_process;
 pub(crate) mod agents;
 mod cluster;
+mod cores;
 mod cron_jobs;
 mod deaths;
 mod health;

@@ -69,7 +69,7 @@ fn alter(manifest: &mut Value, decisions: &Decisions) {
 /// Tries `usual` cases, unless `PROPTEST_CASES` sets another number. Each run tries the same ones, so that a failure is due to a
 /// change and not to chance. `PROPTEST_RNG_SEED=$RANDOM` tries others. A failed case prints its manifests, which belong into a
 /// test of their own.
-fn cases(usual: u32) -> ProptestConfig {
+pub(crate) fn cases(usual: u32) -> ProptestConfig {
     const UNASKED: u32 = 256;
     let asked = ProptestConfig::default();
     ProptestConfig {

@@ -234,7 +234,7 @@ fn the_dask_example_waits_for_its_third_node() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(40))]
+    #![proptest_config(crate::properties::cases(40))]
 
     /// Each Job fits on the empty cluster, so reservations that wait for each other would leave some unfinished.
     #[test]

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 
 use super::gang_tests::GANG;
 use super::queue_model::{CPUS, Model, TEAMS, Work};
@@ -11,21 +10,12 @@ use super::queue_tests::{
     cluster, counts, end, lose, queue, reserved, running, serve, set_quota, stream, submit_with,
 };
 use crate::Fixture;
+use crate::properties::cases;
 
 /// A priority that counts against all namespaces, because the fixture has no `kube-system`.
 const URGENT: &str = "priority: 1, preemptionPolicy: Never";
 /// No pod of a stream runs for longer.
 const RUN_SECONDS_MAX: usize = 3;
-
-fn config() -> ProptestConfig {
-    let usual = ProptestConfig::default();
-    ProptestConfig {
-        cases: 12,
-        rng_seed: RngSeed::Fixed(1),
-        failure_persistence: None,
-        ..usual
-    }
-}
 
 /// Submits Jobs of these parallelisms and priorities within one second, runs one pod at a time, and returns their order.
 fn order_of_starts(fixture: &mut Fixture, jobs: &[(usize, bool)]) -> Vec<String> {
@@ -112,7 +102,7 @@ fn nothing_is_left_over_for_others_before_a_replacement_is_created() {
 }
 
 proptest! {
-    #![proptest_config(config())]
+    #![proptest_config(cases(12))]
 
     #[test]
     fn the_scheduler_starts_and_reserves_what_the_model_does(

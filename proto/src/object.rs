@@ -478,7 +478,3 @@ impl Serialize for Object {
         map.end()
     }
 }
-
-#[cfg(test)]
-#[path = "object_tests.rs"]
-mod tests;

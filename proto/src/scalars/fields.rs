@@ -29,23 +29,3 @@ impl ReadJson for FieldsV1 {
 }
 
 implement_deserialize!(FieldsV1);
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn json_passes_through() {
-        let text = r#"{"f:metadata":{"f:labels":{".":{},"f:app":{}}}}"#;
-        let fields: FieldsV1 = serde_json::from_str(text).unwrap();
-        assert_eq!(fields.raw, text);
-        assert_eq!(serde_json::to_string(&fields).unwrap(), text);
-        assert_eq!(
-            serde_json::to_string(&FieldsV1 {
-                raw: Bytes::from("[1]")
-            })
-            .unwrap(),
-            "{}"
-        );
-    }
-}

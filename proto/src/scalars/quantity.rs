@@ -351,7 +351,3 @@ impl ReadJson for Quantity {
 }
 
 implement_deserialize!(Quantity);
-
-#[cfg(test)]
-#[path = "quantity_tests.rs"]
-mod tests;

@@ -221,6 +221,50 @@ fn documentation_has_no_tests() {
     );
 }
 
+/// True if a Cargo.toml turns the unit tests of its library off.
+fn has_unit_tests_off(manifest: &str) -> bool {
+    let section = manifest.lines().skip_while(|line| *line != "[lib]").skip(1);
+    section
+        .take_while(|line| !line.starts_with('['))
+        .any(|line| line.starts_with("test = false"))
+}
+
+#[test]
+fn no_test_is_in_a_library_whose_tests_are_off() {
+    let folders: Vec<String> = files(&["toml"])
+        .iter()
+        .filter(|file| has_unit_tests_off(&file.text))
+        .map(|file| file.path.replace("Cargo.toml", "src/"))
+        .collect();
+    assert!(
+        folders.iter().any(|folder| folder == "proto/src/"),
+        "the manifests were not understood"
+    );
+    let attributes = ["#[test]", "#[tokio::test", "#[cfg(test)]"];
+    let mut found = Vec::new();
+    for file in files(&["rs"]) {
+        if !folders.iter().any(|folder| file.path.starts_with(folder)) {
+            continue;
+        }
+        // An exported macro may define tests for another crate.
+        let mut in_macro = false;
+        for (number, line) in file.text.lines().enumerate() {
+            in_macro = line == "#[macro_export]" || (in_macro && line != "}");
+            if !in_macro
+                && attributes
+                    .iter()
+                    .any(|start| line.trim_start().starts_with(start))
+            {
+                found.push(format!("{}:{}", file.path, number + 1));
+            }
+        }
+    }
+    expect_none(
+        "This test never runs, because its library has `test = false`. Move it to a test program",
+        &found,
+    );
+}
+
 #[test]
 fn the_parts_of_a_file_are_told_apart() {
     let text = "//! x\nfn a() {}\n#[cfg(test)]\nmod tests {\n    fn b() {}\n}\n#[cfg(test)]\nmod elsewhere;\nfn c() {}\n";

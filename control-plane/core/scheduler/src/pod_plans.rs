@@ -123,33 +123,3 @@ pub(crate) fn message(nodes: usize, reasons: &BTreeMap<Objection, usize>) -> Str
     }
     format!("0/{nodes} nodes are available: {}.", counted.join(", "))
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_message_counts_the_nodes_of_each_reason_and_stays_readable() {
-        let reasons = |reasons: &[(&'static str, usize)]| {
-            reasons
-                .iter()
-                .map(|(reason, count)| (Objection::Borrowed(*reason), *count))
-                .collect()
-        };
-        let two = reasons(&[
-            ("node(s) had untolerated taint {k: v}", 2),
-            ("Insufficient cpu", 1),
-        ]);
-        let expected = "0/3 nodes are available: 1 Insufficient cpu, 2 node(s) had untolerated taint {k: v}.";
-        assert_eq!(message(3, &two), expected);
-        assert_eq!(message(0, &reasons(&[])), "no nodes available to schedule pods");
-        let many = (0..25)
-            .map(|number| (Objection::Owned(format!("Insufficient r{number:02}")), 1))
-            .collect();
-        let said = message(25, &many);
-        assert!(
-            said.ends_with("1 Insufficient r19, and 5 more reasons."),
-            "{said}"
-        );
-    }
-}

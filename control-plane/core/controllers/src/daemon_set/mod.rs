@@ -27,6 +27,8 @@ use bosun_scheduler::quota_line;
 use super::ownership::{self, controller_key};
 use crate::controller::Controller;
 
+pub use node_pods::add_tolerations;
+
 /// The source of its Events.
 const NAME: &str = "daemonset-controller";
 

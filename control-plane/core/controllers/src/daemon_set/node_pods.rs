@@ -103,7 +103,7 @@ fn eligibility(snapshot: &Snapshot, spec: &PodSpec, need: ImageNeed, node: &Node
 
 /// Adds the tolerations of all pods of DaemonSets: they stay on nodes in trouble, and run on cordoned ones. Source:
 /// Kubernetes.
-pub(super) fn add_tolerations(spec: &mut PodSpec) {
+pub fn add_tolerations(spec: &mut PodSpec) {
     let network = ("network-unavailable", "NoSchedule");
     let tolerated = [
         ("not-ready", "NoExecute"),
@@ -132,34 +132,5 @@ pub(super) fn add_tolerations(spec: &mut PodSpec) {
             lasting != toleration
         });
         spec.tolerations.push(toleration);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_daemon_outlasts_trouble_even_if_its_template_gives_up_earlier() {
-        let unreachable = Toleration {
-            key: "node.kubernetes.io/unreachable".into(),
-            operator: "Exists".into(),
-            effect: "NoExecute".into(),
-            toleration_seconds: Some(5),
-            ..Toleration::default()
-        };
-        let mut spec = PodSpec {
-            tolerations: vec![unreachable].into(),
-            ..PodSpec::default()
-        };
-        add_tolerations(&mut spec);
-        assert_eq!(spec.tolerations.len(), 6);
-        assert!(spec.tolerations.iter().all(|it| it.toleration_seconds.is_none()));
-        let once = spec.clone();
-        add_tolerations(&mut spec);
-        assert_eq!(spec, once);
-        spec.host_network = true;
-        add_tolerations(&mut spec);
-        assert_eq!(spec.tolerations.len(), 7);
     }
 }

@@ -15,7 +15,7 @@ use super::context::JobContext;
 const BACKOFF: Backoff = Backoff::new(Duration::from_secs(10), Duration::from_mins(10));
 
 /// When new pods may be created after `failures` in a row, the last one at `last_end`.
-pub(super) fn after(failures: i32, last_end: Time) -> Time {
+pub fn after(failures: i32, last_end: Time) -> Time {
     last_end.plus(BACKOFF.after(u32::try_from(failures).unwrap_or(0)))
 }
 
@@ -40,7 +40,7 @@ pub(super) fn wait_until(context: &JobContext<'_>) -> Option<Time> {
 }
 
 /// When a pod that has failed ended, if this causes a back-off.
-pub(super) fn end_of_failure(pod: &Pod, now: Time) -> Option<Time> {
+pub fn end_of_failure(pod: &Pod, now: Time) -> Option<Time> {
     let end = pod::finished_at(pod).filter(|_| ended_by_itself(pod))?;
     // A leader whose clock was ahead has stored a later one. The Job would wait until then.
     (end <= now.plus(BACKOFF.longest())).then_some(end)
@@ -62,35 +62,4 @@ fn last_success(context: &JobContext<'_>) -> Option<Time> {
     let pods = context.snapshot.controlled_by::<Pod>(&context.job.metadata().uid);
     let succeeded = pods.filter(|pod| pod::status(pod).phase == pod::phase::SUCCEEDED);
     succeeded.filter_map(|pod| pod::finished_at(pod)).max()
-}
-
-#[cfg(test)]
-mod tests {
-    use bosun_proto::meta_v1::ObjectMeta;
-
-    use super::*;
-
-    #[test]
-    fn a_failure_in_the_future_causes_no_wait() {
-        let end = Time::from_seconds(10_000);
-        let pod = Pod {
-            metadata: Some(ObjectMeta {
-                creation_timestamp: Some(end),
-                ..ObjectMeta::default()
-            }),
-            ..Pod::default()
-        };
-        assert_eq!(end_of_failure(&pod, end.plus_seconds(-60)), Some(end));
-        assert_eq!(end_of_failure(&pod, end.plus_seconds(-3_600)), None);
-    }
-
-    #[test]
-    fn the_wait_doubles_from_ten_seconds_to_ten_minutes() {
-        let end = Time::from_seconds(1_000);
-        let waits: Vec<i64> = (0..10)
-            .chain([i32::MAX])
-            .map(|n| after(n, end).millis_since(end) / 1_000)
-            .collect();
-        assert_eq!(waits, [0, 10, 20, 40, 80, 160, 320, 600, 600, 600, 600]);
-    }
 }

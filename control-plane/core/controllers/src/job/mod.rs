@@ -11,7 +11,7 @@
 //! back-off and deadlines follow from stored times.
 
 mod adoption;
-mod backoff;
+pub mod backoff;
 pub mod context;
 mod finishing;
 mod gang_restart;

@@ -6,7 +6,7 @@
 
 mod adoption;
 mod owner;
-mod ranking;
+pub mod ranking;
 pub mod replicas;
 mod status;
 

@@ -3,6 +3,7 @@
 mod autoscaler_tests;
 mod controllers_tests;
 mod cron_job;
+mod daemon_set_tests;
 mod deployment;
 mod garbage_collection;
 mod images_tests;
@@ -12,6 +13,7 @@ mod node_lifecycle;
 mod object_limit_tests;
 mod owned_objects_tests;
 mod persistent_volume;
+mod queue_tests;
 mod replica_set;
 mod revisions_tests;
 mod stateful_set;

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use bosun_core::kinds::node::taints::UNSCHEDULABLE;
 use bosun_core::kinds::pod;
+use bosun_core::kinds::toleration::covering;
 use bosun_core::plan::Plan;
 use bosun_core::state::Write;
-use bosun_proto::core_v1::{Node, Pod, Taint};
+use bosun_proto::core_v1::{Node, Pod, Taint, Toleration};
 use bosun_proto::{Key, Kind, Resource};
 use bosun_scheduler::{BATCH_PLANS_MAX, keys, schedule, touched_by};
 
@@ -441,4 +443,78 @@ fn a_change_costs_one_key_however_many_pods_wait_and_none_when_none_waits() {
         touched(&mut fixture, &|fixture| fixture.finish("runs", 0)),
         [node]
     );
+}
+
+#[test]
+fn the_message_counts_the_nodes_of_each_reason_and_stays_readable() {
+    let message = |mut fixture: Fixture| {
+        add_pod(&mut fixture, "p", "3000m", "");
+        fixture.settle();
+        why_not(&fixture, "p")
+    };
+    let mut three = cluster(&["a", "b", "c"]);
+    for node in ["a", "b"] {
+        taint(&mut three, node, "k", "v", "NoSchedule");
+    }
+    let expected = "0/3 nodes are available: 1 Insufficient cpu, 2 node(s) had untolerated taint {k: v}.";
+    assert_eq!(message(three), expected);
+    assert_eq!(message(cluster(&[])), "no nodes available to schedule pods");
+    let mut many = cluster(&[]);
+    for number in 0..25 {
+        let node = format!("n{number:02}");
+        many.add_node(&node, SMALL);
+        taint(&mut many, &node, "k", &node, "NoSchedule");
+    }
+    let said = message(many);
+    assert!(said.ends_with("taint {k: n19}, and 5 more reasons."), "{said}");
+}
+
+#[test]
+fn a_pod_can_come_to_a_node_that_was_just_uncordoned() {
+    let mut fixture = cluster(&["a"]);
+    add_pod(&mut fixture, "p", "500m", "");
+    taint(&mut fixture, "a", UNSCHEDULABLE, "", "NoSchedule");
+    assert_eq!(fixture.get::<Node>("a").spec.unwrap().taints.len(), 1);
+    // Only the scheduler runs, because a controller would remove the taint.
+    let snapshot = fixture.snapshot();
+    let plans = schedule(&snapshot, &keys(&snapshot), fixture.now());
+    let mut writes = plans.iter().flat_map(|(_, plan)| &plan.writes);
+    assert!(writes.any(|write| matches!(write, Write::Bind { .. })));
+}
+
+#[test]
+fn what_a_toleration_covers() {
+    let taint = Taint {
+        key: "disk".into(),
+        value: "slow".into(),
+        effect: "NoSchedule".into(),
+        ..Taint::default()
+    };
+    // key, operator, value, effect
+    let table = [
+        ("disk", "Equal", "slow", "NoSchedule", true),
+        ("disk", "", "slow", "", true),
+        ("disk", "Equal", "fast", "NoSchedule", false),
+        ("disk", "Equal", "slow", "NoExecute", false),
+        ("disk", "Exists", "", "NoSchedule", true),
+        ("", "Exists", "", "", true),
+        ("", "Equal", "slow", "", false),
+        ("", "Exists", "", "NoExecute", false),
+        ("net", "Exists", "", "", false),
+    ];
+    for (key, operator, value, effect, expected) in table {
+        let toleration = Toleration {
+            key: key.into(),
+            operator: operator.into(),
+            value: value.into(),
+            effect: effect.into(),
+            toleration_seconds: None,
+        };
+        assert_eq!(
+            covering(&[toleration], &taint).is_some(),
+            expected,
+            "{key} {operator} {value} {effect}"
+        );
+    }
+    assert!(covering(&[], &taint).is_none());
 }

@@ -2,3 +2,4 @@
 
 mod cron_job_tests;
 mod handover_tests;
+mod overdue_tests;

@@ -1,4 +1,5 @@
 //! Tests of the Job controller.
 
+mod backoff_tests;
 mod job_tests;
 mod lost_pods_tests;

@@ -1,6 +1,6 @@
 //! Quantities: canonical forms, refusals, rounding, order.
 
-use super::*;
+use bosun_proto::scalars::{Amount, Quantity};
 
 fn amount(text: &str) -> Amount {
     text.parse().unwrap()

@@ -1,9 +1,9 @@
-//! Objects of every kind in both encodings, and how unfit JSON is told.
+//! Objects of every kind in both encodings, and the errors for JSON that does not fit the schema.
 
-use serde_json::json;
-
-use super::*;
-use crate::{batch_v1, core_v1};
+use bosun_proto::meta_v1::ObjectMeta;
+use bosun_proto::{Kind, MicroTime, Object, Resource, Time, api, batch_v1, core_v1};
+use prost::Message as _;
+use serde_json::{Value, json};
 
 fn job() -> Value {
     json!({
@@ -233,7 +233,7 @@ fn a_plain_kind_is_all_spec() {
 
 #[test]
 fn times_never_set_are_absent_on_entry() {
-    let zero = Some(crate::Time::default());
+    let zero = Some(Time::default());
     let metadata = ObjectMeta {
         creation_timestamp: zero,
         deletion_timestamp: zero,
@@ -253,7 +253,7 @@ fn times_never_set_are_absent_on_entry() {
         ..Default::default()
     };
     let event = core_v1::Event {
-        event_time: Some(crate::MicroTime::default()),
+        event_time: Some(MicroTime::default()),
         ..Default::default()
     };
     let object = Object::from_kubernetes_bytes(Kind::Event, &event.encode_to_vec()).unwrap();

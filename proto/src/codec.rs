@@ -3,11 +3,10 @@
 use std::any::TypeId;
 use std::marker::PhantomData;
 
-use bytes::Buf;
-use prost::{Message, Name};
+use bytes::{Buf, Bytes};
+use prost::{DecodeError, EncodeError, Message, Name};
 use tonic::Status;
-use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder};
-use tonic_prost::ProstEncoder;
+use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 
 use crate::{api, node, request_size};
 
@@ -29,16 +28,16 @@ impl<T, U> Default for SmallBufferCodec<T, U> {
 
 impl<T, U> Codec for SmallBufferCodec<T, U>
 where
-    T: Message + 'static,
-    U: Name + Default + 'static,
+    T: GrpcMessage,
+    U: GrpcMessage,
 {
     type Encode = T;
     type Decode = U;
-    type Encoder = ProstEncoder<T>;
+    type Encoder = MessageEncoder<T>;
     type Decoder = BytesDecoder<U>;
 
-    fn encoder(&mut self) -> ProstEncoder<T> {
-        ProstEncoder::new(buffers())
+    fn encoder(&mut self) -> MessageEncoder<T> {
+        MessageEncoder(PhantomData)
     }
 
     fn decoder(&mut self) -> BytesDecoder<U> {
@@ -46,11 +45,52 @@ where
     }
 }
 
+/// A request or response of a gRPC service. Unlike the methods of prost, these are not generic, for the reason in [`crate::encoding`].
+pub(crate) trait GrpcMessage: Name + Sized + 'static {
+    fn encode_into(&self, buffer: &mut EncodeBuf<'_>) -> Result<(), EncodeError>;
+
+    fn decode_from(bytes: Bytes) -> Result<Self, DecodeError>;
+}
+
+macro_rules! implement_grpc_message {
+    ($message:ty) => {
+        impl GrpcMessage for $message {
+            fn encode_into(&self, buffer: &mut EncodeBuf<'_>) -> Result<(), EncodeError> {
+                Message::encode(self, buffer)
+            }
+
+            fn decode_from(bytes: Bytes) -> Result<Self, DecodeError> {
+                Message::decode(bytes)
+            }
+        }
+    };
+}
+
+include!("generated/codec.rs");
+
+/// Encodes directly into the buffer of a call.
+pub(crate) struct MessageEncoder<T>(PhantomData<T>);
+
+impl<T: GrpcMessage> Encoder for MessageEncoder<T> {
+    type Item = T;
+    type Error = Status;
+
+    fn encode(&mut self, message: T, buffer: &mut EncodeBuf<'_>) -> Result<(), Status> {
+        message
+            .encode_into(buffer)
+            .map_err(|error| Status::internal(error.to_string()))
+    }
+
+    fn buffer_settings(&self) -> BufferSettings {
+        buffers()
+    }
+}
+
 /// Decodes from `Bytes`, as the log does. The decoders of all messages are compiled once for each type of buffer, so tonic's own type
 /// would add another copy of them to the program.
 pub(crate) struct BytesDecoder<U>(PhantomData<U>);
 
-impl<U: Name + Default + 'static> Decoder for BytesDecoder<U> {
+impl<U: GrpcMessage> Decoder for BytesDecoder<U> {
     type Item = U;
     type Error = Status;
 
@@ -61,7 +101,7 @@ impl<U: Name + Default + 'static> Decoder for BytesDecoder<U> {
             request_size::check_protobuf::<U>(&message, values_max)
                 .map_err(|error| Status::invalid_argument(format!("the request cannot be read: {error}")))?;
         }
-        let decoded = U::decode(message);
+        let decoded = U::decode_from(message);
         // Source: gRPC's list of status codes, "error parsing request proto".
         decoded
             .map(Some)

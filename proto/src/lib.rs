@@ -9,6 +9,7 @@ mod backoff;
 mod codec;
 mod command;
 pub mod custom;
+mod encoding;
 mod ephemeral_containers;
 pub mod images;
 pub mod json;

@@ -13,6 +13,7 @@
 #[path = "../../src/kinds.rs"]
 mod kinds;
 
+mod codec;
 mod descriptors;
 mod fingerprint;
 mod json;
@@ -76,6 +77,7 @@ fn generate(folder: &Path, reference: &Path) -> Result<(), Box<dyn Error>> {
     let fingerprint = fingerprint::of_inputs(Path::new(PACKAGE))?;
     let mut compiler = compile()?;
     let pool = compiler.descriptor_pool();
+    let codec = codec::generate(&pool)?;
     let json = json::generate(&pool, &SCALARS);
     let schema = schema::generate(&pool, &SCALARS);
 
@@ -84,6 +86,7 @@ fn generate(folder: &Path, reference: &Path) -> Result<(), Box<dyn Error>> {
         fs::remove_dir_all(folder)?;
     }
     fs::create_dir_all(folder)?;
+    fs::write(folder.join("codec.rs"), codec)?;
     fs::write(folder.join("json.rs"), json)?;
     fs::write(folder.join("schema.rs"), schema)?;
     compiler.include_source_info(true);

@@ -91,7 +91,7 @@ pub(super) async fn show(context: &CommandContext, args: HistoryArgs) -> Result<
     for (index, key) in keys.iter().enumerate() {
         let revisions = revisions(&client, &client.get(key).await?).await?;
         if let Some(wanted) = args.revision.filter(|wanted| *wanted != 0) {
-            let template = serde_json::to_value(&find(key, &revisions, wanted)?.template)?;
+            let template = find(key, &revisions, wanted)?.template.to_json();
             print_bytes(yaml::write(&template).as_bytes())?;
             continue;
         }
@@ -194,7 +194,7 @@ fn going_back(present: &Object, wanted: &Revision) -> Result<Option<serde_json::
         annotations.extend(then.map(|(name, value)| (name.clone(), value.clone())));
     }
     let mut changed = changed.to_json();
-    changed["spec"]["template"] = serde_json::to_value(&wanted.template)?;
+    changed["spec"]["template"] = wanted.template.to_json();
     Ok(difference(&present.to_json(), &changed))
 }
 

@@ -59,8 +59,7 @@ fn reference(owner: &OwnerReference) -> String {
 
 /// The data of a revision with this template. Source of the form: Kubernetes.
 pub fn data(template: &PodTemplateSpec) -> RawExtension {
-    let mut template =
-        serde_json::to_value(template).expect("messages have string keys and no failing parts");
+    let mut template = template.to_json();
     template["$patch"] = "replace".into();
     RawExtension {
         raw: json!({"spec": {"template": template}}).to_string().into(),

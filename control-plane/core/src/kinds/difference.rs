@@ -1,16 +1,14 @@
 //! Finds the first field in which two values differ, so that errors about fields that may not change can name it.
 
-use serde::Serialize;
 use serde_json::Value;
 
 /// The path of the first difference, below the values themselves; `None` when there is none. Empty when they differ as a whole.
-pub(super) fn first_difference<T: Serialize + PartialEq>(old: &T, new: &T) -> Option<String> {
+pub(super) fn first_difference<T: PartialEq>(old: &T, new: &T, to_json: fn(&T) -> Value) -> Option<String> {
     if old == new {
         return None;
     }
-    let as_json = |value: &T| serde_json::to_value(value).unwrap_or(Value::Null);
     let mut path = String::new();
-    descend(&mut path, &as_json(old), &as_json(new));
+    descend(&mut path, &to_json(old), &to_json(new));
     Some(path)
 }
 
@@ -74,7 +72,11 @@ mod tests {
             (json!(1), json!(2), Some("")),
         ];
         for (old, new, path) in cases {
-            assert_eq!(first_difference(&old, &new).as_deref(), path, "{old} {new}");
+            assert_eq!(
+                first_difference(&old, &new, Value::clone).as_deref(),
+                path,
+                "{old} {new}"
+            );
         }
     }
 }

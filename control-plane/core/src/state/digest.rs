@@ -5,7 +5,7 @@ use std::io::{self, Write};
 
 use bosun_proto::{Kind, Object};
 
-use super::persist::write_message;
+use super::persist::{write_message, write_object};
 use super::snapshot::Snapshot;
 use super::write::version_of;
 
@@ -48,7 +48,7 @@ pub fn write_digested(state: &Snapshot, out: &mut dyn Write) -> io::Result<()> {
     for object in Kind::STORED.iter().flat_map(|kind| state.list(*kind, None)) {
         let version = version_of(object);
         if version > state.newest_format.since {
-            write_message(&object.to_wire(), out)?;
+            write_object(object, out)?;
         } else {
             out.write_all(object.metadata().uid.as_bytes())?;
             out.write_all(&version.to_le_bytes())?;

@@ -60,7 +60,7 @@ pub fn encode_snapshot(state: &Snapshot, out: &mut dyn Write) -> io::Result<()> 
     };
     write_message(&header, out)?;
     for object in Kind::STORED.iter().flat_map(|kind| state.list(*kind, None)) {
-        write_message(&object.to_wire(), out)?;
+        write_object(object, out)?;
     }
     for (request_id, done) in state.requests().iter() {
         write_message(&done.to_wire(request_id), out)?;
@@ -99,7 +99,7 @@ impl Snapshot {
             since: header.newest_format_since.saturating_add(skipped),
         };
         for _ in 0..header.object_count {
-            let wire: api::Object = read_message(bytes)?;
+            let wire = api::Object::from_bytes(&read_frame(bytes)?)?;
             let mut object = Object::from_wire(wire).ok_or(DamagedSnapshot::UnknownKind)?;
             if skipped > 0 {
                 let version = version_of(&object).saturating_add(skipped);
@@ -126,13 +126,25 @@ impl Snapshot {
 }
 
 pub(super) fn write_message(message: &impl Message, out: &mut dyn Write) -> io::Result<()> {
-    let bytes = message.encode_to_vec();
+    write_frame(&message.encode_to_vec(), out)
+}
+
+pub(super) fn write_object(object: &Object, out: &mut dyn Write) -> io::Result<()> {
+    write_frame(&object.to_wire().to_bytes(), out)
+}
+
+/// Writes an encoded message behind its length.
+fn write_frame(bytes: &[u8], out: &mut dyn Write) -> io::Result<()> {
     let length = u32::try_from(bytes.len()).map_err(io::Error::other)?;
     out.write_all(&length.to_le_bytes())?;
-    out.write_all(&bytes)
+    out.write_all(bytes)
 }
 
 fn read_message<M: Message + Default>(bytes: &mut dyn Read) -> Result<M, DamagedSnapshot> {
+    Ok(M::decode(read_frame(bytes)?.as_slice())?)
+}
+
+fn read_frame(bytes: &mut dyn Read) -> Result<Vec<u8>, DamagedSnapshot> {
     let mut length = [0; 4];
     bytes.read_exact(&mut length)?;
     let length = usize::try_from(u32::from_le_bytes(length)).unwrap_or(usize::MAX);
@@ -141,5 +153,5 @@ fn read_message<M: Message + Default>(bytes: &mut dyn Read) -> Result<M, Damaged
     }
     let mut message = vec![0; length];
     bytes.read_exact(&mut message)?;
-    Ok(M::decode(message.as_slice())?)
+    Ok(message)
 }

@@ -124,17 +124,17 @@ impl Encryption {
     pub(crate) fn decode_entry(&self, bytes: &Bytes) -> io::Result<wire::Entry> {
         let stored = wire::EncryptedEntry::decode(bytes.clone())?;
         if stored.encrypted.is_empty() {
-            return Ok(wire::Entry::decode(bytes.clone())?);
+            return Ok(wire::Entry::from_bytes(bytes.clone())?);
         }
         let mut text = stored.encrypted.to_vec();
         self.decrypt(StoredText::LogEntry, &mut text)?;
-        Ok(wire::Entry::decode(Bytes::from(text))?)
+        Ok(wire::Entry::from_bytes(Bytes::from(text))?)
     }
 }
 
 /// A new entry for the log and for the other servers.
 fn encode_entry(entry: wire::Entry, encryptor: Option<&Encryptor>) -> Proposal {
-    let mut bytes = entry.encode_to_vec();
+    let mut bytes = entry.to_bytes();
     if let Some(encryptor) = encryptor {
         encryptor.encrypt(StoredText::LogEntry, &mut bytes);
         let stored = wire::EncryptedEntry {

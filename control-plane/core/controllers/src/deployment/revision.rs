@@ -14,7 +14,6 @@ use bosun_proto::apps_v1::{Deployment, ReplicaSet, ReplicaSetSpec, ReplicaSetSta
 use bosun_proto::core_v1::PodTemplateSpec;
 use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::{Kind, Object, Resource};
-use prost::Message as _;
 
 /// The most letters of earlier numbers that are kept. Source: Kubernetes.
 const EARLIER_NUMBERS_MAX: usize = 2_000;
@@ -223,7 +222,7 @@ fn size(deployment: &Deployment) -> (i32, i32) {
 
 /// Ten letters that follow from the template.
 fn hash(template: &PodTemplateSpec, collisions: i32) -> String {
-    let mut content = template.encode_to_vec();
+    let mut content = template.to_bytes();
     if collisions != 0 {
         content.extend(collisions.to_le_bytes());
     }

@@ -64,7 +64,7 @@ fn check_template(check: &mut Check, old_job: &Job, new: &JobSpec) {
     if is_at_rest && status(old_job).active == 0 {
         keep_resources(old, &mut compared);
     }
-    if let Some(field) = first_difference(old, &compared) {
+    if let Some(field) = first_difference(old, &compared, PodTemplateSpec::to_json) {
         check.at("template", |check| {
             let message = format!(
                 "may not be changed (in a Job that is suspended and runs nothing, labels, annotations, nodeSelector, node \

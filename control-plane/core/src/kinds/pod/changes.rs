@@ -22,7 +22,7 @@ pub(super) fn check_update(check: &mut Check, old: &Pod, new: &Pod) {
         if gate_added {
             check.forbidden("schedulingGates", "gates can only be taken away from a pod that exists");
         }
-        if let Some(field) = first_difference(old, &without_mutable_fields(old, new)) {
+        if let Some(field) = first_difference(old, &without_mutable_fields(old, new), PodSpec::to_json) {
             let message = "may not be changed once the pod exists, only images, activeDeadlineSeconds (shorter), \
                            tolerations (more) and schedulingGates (fewer) may: delete the pod and recreate it";
             check.forbidden(&field, message);

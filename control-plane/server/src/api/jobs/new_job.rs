@@ -107,8 +107,7 @@ pub(super) fn identify(job: &mut Job, work: &Work, key: &str, request_id: &[u8])
             format!("has more than {KEY_BYTES_MAX} bytes; use a digest of it"),
         ));
     }
-    let mut encoded = Vec::new();
-    work.encode(&mut encoded);
+    let encoded = work.to_bytes();
     let metadata = job.metadata_mut();
     metadata
         .annotations

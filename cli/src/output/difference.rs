@@ -1,15 +1,17 @@
 //! Owns the comparison of two texts line by line, in the form that `diff -u` prints.
 
-use similar::{ChangeTag, DiffOp, TextDiff};
+use similar::algorithms::{Capture, Compact, Replace, myers};
+use similar::{ChangeTag, DiffOp, DiffableStr as _, group_diff_ops};
 
 /// How many unchanged lines are shown around a change.
 const CONTEXT: usize = 3;
 
 /// The changes with the lines around them, each hunk below a line with its position in both texts. Empty for equal texts.
 pub(crate) fn unified(old: &str, new: &str) -> Vec<String> {
-    let diff = TextDiff::from_lines(old, new);
+    let old_lines = old.tokenize_lines();
+    let new_lines = new.tokenize_lines();
     let mut text = Vec::new();
-    for hunk in diff.grouped_ops(CONTEXT) {
+    for hunk in group_diff_ops(steps(&old_lines, &new_lines), CONTEXT) {
         // With a length of 1, too, which the library's own header leaves out.
         let [old, new] = [DiffOp::old_range, DiffOp::new_range].map(|range_of| {
             let length: usize = hunk.iter().map(|step| range_of(step).len()).sum();
@@ -19,7 +21,7 @@ pub(crate) fn unified(old: &str, new: &str) -> Vec<String> {
         text.push(format!("@@ -{old} +{new} @@"));
         text.extend(
             hunk.iter()
-                .flat_map(|step| diff.iter_changes(step))
+                .flat_map(|step| step.iter_changes(&old_lines, &new_lines))
                 .map(|change| {
                     let sign = match change.tag() {
                         ChangeTag::Equal => ' ',
@@ -31,6 +33,14 @@ pub(crate) fn unified(old: &str, new: &str) -> Vec<String> {
         );
     }
     text
+}
+
+/// The steps from the old lines to the new lines, by the algorithm of Myers. `similar::TextDiff` chooses an algorithm at run time, so
+/// it would compile all of them into the program, several times each.
+fn steps<'a>(old: &[&'a str], new: &[&'a str]) -> Vec<DiffOp> {
+    let mut hook = Compact::new(Replace::new(Capture::new()), old, new);
+    let Ok(()) = myers::diff(&mut hook, old, 0..old.len(), new, 0..new.len());
+    hook.into_inner().into_inner().into_ops()
 }
 
 #[cfg(test)]

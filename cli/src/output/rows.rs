@@ -118,6 +118,11 @@ fn cells(kind: &AnyKind, object: &Object, now: Time) -> Vec<String> {
         .collect()
 }
 
+/// Sorts Events by when they happened last. Objects of other kinds come first, and keep their order.
+pub(crate) fn sort_events(objects: &mut [Object]) {
+    objects.sort_by_key(|object| Event::from_object(object).and_then(|event| last_seen(event)));
+}
+
 /// When an event happened last.
 pub(crate) fn last_seen(event: &Event) -> Option<Time> {
     let of_series = event

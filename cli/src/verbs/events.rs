@@ -5,7 +5,7 @@ use crate::command_context::CommandContext;
 use crate::failure::UsageError;
 use crate::output::format::{self, Format};
 use crate::output::names::kind_and_name;
-use crate::output::rows::{Columns, last_seen};
+use crate::output::rows::{Columns, last_seen, sort_events};
 use crate::output::terminal::print_lines;
 use crate::signals::Stop;
 use crate::target::{self, Target};
@@ -238,7 +238,7 @@ impl Printer {
     }
 
     fn print(&mut self, mut events: Vec<Object>, now: Time) -> Result<()> {
-        events.sort_by_key(|event| Event::from_object(event).and_then(|event| last_seen(event)));
+        sort_events(&mut events);
         if events.is_empty() && (self.is_watch || self.format.is_table()) {
             return Ok(());
         }

@@ -5,15 +5,14 @@ use crate::command_context::CommandContext;
 use crate::failure::{AlreadyReported, UsageError, render_api};
 use crate::options::Selection;
 use crate::output::format::{self, Format};
-use crate::output::rows::{Columns, last_seen};
+use crate::output::rows::{Columns, sort_events};
 use crate::output::terminal::{print_line, print_lines};
 use crate::signals::Stop;
 use crate::target::{self, Target};
 use anyhow::Result;
 use bosun_client::{ApiError, Client, Query, Step};
 use bosun_core::json_path::{Path, text};
-use bosun_proto::core_v1::Event;
-use bosun_proto::{Object, Resource as _};
+use bosun_proto::Object;
 use clap::Args as ClapArgs;
 use serde_json::Value;
 use std::cmp::Ordering;
@@ -81,7 +80,7 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
         }
     }
     // By name, events would come in an order that says nothing.
-    objects.sort_by_key(|object| Event::from_object(object).and_then(|event| last_seen(event)));
+    sort_events(&mut objects);
     if let Some(path) = &args.sort_by {
         objects.sort_by(|one, other| compare(path, one, other));
     }

@@ -28,8 +28,7 @@ fn read(reader: &mut Reader, block: &str) -> Result<BTreeMap<String, String>, Pr
 #[test]
 fn the_dictionary_has_the_checksum_of_the_protocol() {
     // The value of the header "all" consists of back references that copy the reader's whole dictionary.
-    let block =
-        "78f9e3c6a7c202a62346705198034c78acfd00000000ffff62182d9d474be7d1d279b4741e2d9d0743e90c000000ffff";
+    let block = "78f9e3c6a7c202a62346705198034c78acfda3a5f368e93c5a3a8f96cea3a5f3a0289d01000000ffff";
     let headers = read(&mut Reader::new(), block).unwrap();
     let dictionary = headers["all"].as_bytes();
     let (low, high) = dictionary.iter().fold((1_u32, 0_u32), |(low, high), byte| {

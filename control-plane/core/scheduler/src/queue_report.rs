@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::batch::Batch;
 use super::fair_queue::{FairQueue, Lookahead};
+use super::filters::INSUFFICIENT;
 use super::standing::Standings;
 use super::{dominant_share, quota_line};
 
@@ -106,7 +107,7 @@ impl QueueReport {
         for (pods, position) in shown {
             let mut entry = entry(pods, position);
             let may_be_hopeless =
-                entry.position.is_some() && pods.reserved.is_empty() && entry.reason.contains("Insufficient");
+                entry.position.is_some() && pods.reserved.is_empty() && entry.reason.contains(INSUFFICIENT);
             if may_be_hopeless && waiting.len() < ENTRIES_MAX && !batch.will_fit(pods.first) {
                 entry
                     .reason

@@ -20,6 +20,7 @@ use super::pod_requirements::PodRequirements;
 pub(crate) use affinity::NOT_SELECTED;
 pub use affinity::selects;
 pub(crate) use host_ports::taken_port;
+pub(crate) use resources::INSUFFICIENT;
 pub(crate) use taints::tolerates;
 
 /// Why a node is not suitable. Follows a number, as in "2 node(s) ...".

@@ -4,6 +4,9 @@ use super::super::node_info::NodeInfo;
 use super::super::pod_requirements::PodRequirements;
 use super::Objection;
 
+/// Kubernetes' word for a lack of room. It is stored in the conditions of pods, where the report of the queue looks for it.
+pub(crate) const INSUFFICIENT: &str = "Insufficient";
+
 /// Each resource that is short, unless only a reservation makes it so.
 pub(super) fn explain(requirements: &PodRequirements<'_>, node_info: &NodeInfo<'_>) -> Vec<Objection> {
     let objections: Vec<Objection> = node_info
@@ -13,7 +16,7 @@ pub(super) fn explain(requirements: &PodRequirements<'_>, node_info: &NodeInfo<'
             if resource == "pods" {
                 "Too many pods".into()
             } else {
-                format!("Insufficient {resource}").into()
+                format!("{INSUFFICIENT} {resource}").into()
             }
         })
         .collect();

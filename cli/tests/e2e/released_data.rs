@@ -2,27 +2,11 @@
 //! server's data directory, and the objects that it listed, one list a line. The key of the backup protects nothing else.
 
 use std::ops::RangeInclusive;
-use std::process::Command;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
-use crate::program::text;
-
-const RELEASED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/released");
-
-/// A server on a copy of the data directory of this release. The data gets older with each day, so nothing may expire.
-fn open(release: &str) -> Cluster {
-    let mut cluster = Cluster::not_started();
-    let archive = format!("{RELEASED}/{release}/server.tar.gz");
-    let into = text(&cluster.place.path(""));
-    let unpacked = Command::new("tar")
-        .args(["--no-same-owner", "-xzf", &archive, "-C", &into])
-        .status();
-    assert!(unpacked.expect("tar runs").success());
-    cluster.start_server("--keep-logs 36500d");
-    cluster
-}
+use crate::support::released::{RELEASED, open};
 
 /// Controllers rightly change the status and version of objects, and how far a schedule has come. `bosun get` leaves out the managed fields.
 fn assert_has_objects_of(cluster: &Cluster, release: &str) {
@@ -74,7 +58,7 @@ fn assert_contains(opened: &Value, stored: &Value, path: &str) {
 
 #[test]
 fn the_data_directories_of_all_releases_open() {
-    for release in ["6b23446", "5a823d95", "d392794e"] {
+    for release in ["6b23446", "5a823d95", "d392794e", "18576c7f"] {
         let cluster = open(release);
         assert_has_objects_of(&cluster, release);
         let output = cluster.ok("logs job/broken -n shop");
@@ -102,6 +86,11 @@ fn the_runs_that_d392794e_has_recorded_stay_readable() {
     assert_has_runs("d392794e", 1_798_644_077..=1_798_644_092);
 }
 
+#[test]
+fn the_runs_that_18576c7f_has_recorded_stay_readable() {
+    assert_has_runs("18576c7f", 1_798_871_241..=1_798_871_256);
+}
+
 fn assert_backup_is_restored(release: &str) {
     // Relative, because the path of the checkout may have a space.
     let options = format!("--restore cli/tests/released/{release}/backup --lease 1s --lost-after 3s");
@@ -116,6 +105,36 @@ fn a_backup_of_5a823d95_is_restored() {
 #[test]
 fn a_backup_of_d392794e_is_restored() {
     assert_backup_is_restored("d392794e");
+}
+
+#[test]
+fn a_backup_of_18576c7f_is_restored() {
+    assert_backup_is_restored("18576c7f");
+}
+
+#[test]
+fn the_custom_object_of_18576c7f_keeps_its_values_schema_and_policy() {
+    let cluster = open("18576c7f");
+    let notes = json!({"large": 9_007_199_254_740_991_u64, "small": 0.25, "text": "Möwe ⚓", "none": null});
+    cluster.ok(r#"patch boat/tern -n shop --type merge -p {"spec":{"crew":4}}"#);
+    assert_eq!(
+        cluster.get("boat/tern -n shop")["spec"],
+        json!({"crew": 4, "berths": 4, "notes": notes})
+    );
+    for (crew, rule) in [(5, "self.crew <= self.berths"), (0, "object.spec.crew > 0")] {
+        let boat = json!({
+            "apiVersion": "harbour.example/v1", "kind": "Boat", "metadata": {"name": "gull"},
+            "spec": {"crew": crew},
+        });
+        cluster.pipe("create -f -", boat).refused(&[rule]);
+    }
+}
+
+/// A system test starts pods from the image.
+#[test]
+fn the_image_that_18576c7f_has_loaded_stays_listed() {
+    let images = open("18576c7f").ok("image list");
+    assert!(images.contains("greeter:1"), "{images}");
 }
 
 #[test]

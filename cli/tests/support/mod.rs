@@ -6,3 +6,4 @@ pub(crate) mod manifests;
 pub(crate) mod node;
 pub(crate) mod ordinary_user;
 pub(crate) mod program;
+pub(crate) mod released;

@@ -22,6 +22,9 @@ mod network;
 mod pipelines;
 mod pressure;
 mod python;
+// The program in the stored image is for x86-64.
+#[cfg(target_arch = "x86_64")]
+mod released_images;
 mod small_disk;
 mod unprivileged;
 mod web_page;

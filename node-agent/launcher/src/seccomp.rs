@@ -204,3 +204,7 @@ const fn instruction(code: u16, value: u32, skipped: u8) -> sock_filter {
         k: value,
     }
 }
+
+#[cfg(test)]
+#[path = "seccomp_tests.rs"]
+mod tests;

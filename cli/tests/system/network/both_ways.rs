@@ -12,9 +12,13 @@ use crate::network::{PROCESS, Team, lab};
 
 /// Runs a check with each way. The check gets a function that returns a new team.
 fn check_both_ways(check: fn(&dyn Fn() -> Team)) {
-    static RELAYED: OnceLock<Lab> = OnceLock::new();
     check(&Team::new);
-    check(&|| Team::within(RELAYED.get_or_init(|| lab(&["process --network relay"]))));
+    check(&relayed_team);
+}
+
+fn relayed_team() -> Team {
+    static RELAYED: OnceLock<Lab> = OnceLock::new();
+    Team::within(RELAYED.get_or_init(|| lab(&["process --network relay"])))
 }
 
 fn service(team: &Team, name: &str, pod: &str, port: u16) {
@@ -65,28 +69,43 @@ fn a_reset_of_the_backend_reaches_the_client() {
     });
 }
 
+/// Gives `front` the Service `web`, and then starts a pod of `back` that listens on the Service's port number. Returns the
+/// Service's address.
+fn listen_on_port_of_service(front: &Team, back: &Team) -> String {
+    service(front, "web", "front", back.port);
+    front.pods(&[("front", PROCESS)], "");
+    let address = format!("web:{}", back.port);
+    front.expect_answers("front", &address, "front");
+    back.pods(&[("back", PROCESS)], "");
+    back.expect_answers("back", &format!("127.0.0.1:{}", back.port), "back");
+    assert_eq!(
+        back.field("pod/back", ".status.containerStatuses[0].restartCount"),
+        "0"
+    );
+    address
+}
+
 #[test]
-fn a_service_does_not_keep_a_pod_from_listening_on_its_port_number() {
-    check_both_ways(|new_team| {
-        let (front, back) = (new_team(), new_team());
-        service(&front, "web", "front", back.port);
-        front.pods(&[("front", PROCESS)], "");
-        let address = format!("web:{}", back.port);
-        front.expect_answers("front", &address, "front");
-        back.pods(&[("back", PROCESS)], "");
-        assert_eq!(
-            back.field("pod/back", ".status.containerStatuses[0].restartCount"),
-            "0"
-        );
-        if front.answers("front", &address) != "front" {
-            assert_eq!(front.answers("front", &address), "none");
-            let describe = format!("bosun -n {} describe service web", front.namespace);
-            front
-                .lab
-                .hub
-                .until(&format!("{describe} | grep 'NotServed.*a pod has it'"));
-        }
-    });
+fn a_routed_service_shares_its_port_number_with_a_pod() {
+    let front = Team::new();
+    let back = Team::new();
+    let address = listen_on_port_of_service(&front, &back);
+    assert_eq!(front.answers("front", &address), "front");
+    let described = front.bosun("describe service web");
+    assert!(!described.contains("NotServed"), "{described}");
+}
+
+#[test]
+fn a_relayed_service_leaves_its_port_number_to_a_pod_and_gets_an_event() {
+    let front = relayed_team();
+    let back = relayed_team();
+    let address = listen_on_port_of_service(&front, &back);
+    assert_eq!(front.answers("front", &address), "none");
+    let describe = format!("bosun -n {} describe service web", front.namespace);
+    front
+        .lab
+        .hub
+        .until(&format!("{describe} | grep 'NotServed.*a pod has it'"));
 }
 
 #[test]

@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::probes;
-use super::upstream::{MESSAGE_BYTES_MAX, Transport, Upstream, read_framed, write_framed};
+use super::upstream::{MESSAGE_BYTES_MAX, Transport, Upstream, read_framed, upstream_servers, write_framed};
 use crate::View;
 use crate::zone::{Lookup, TTL_SECONDS, lookup, start_of_authority};
 
@@ -82,7 +82,7 @@ impl NameServer {
             view,
             forwarded: ConcurrencyLimit::new(FORWARDED_MAX),
             connections: ConcurrencyLimit::new(CONNECTIONS_MAX),
-            upstream: Upstream::default(),
+            upstream: Upstream::new(upstream_servers),
         });
         let mut tasks = JoinSet::new();
         tasks.spawn(Arc::clone(&resolver).serve_udp(UdpSocket::from_std(udp.into())?));
@@ -259,49 +259,86 @@ fn answer(view: &View, query: &mut Message) -> (Message, bool) {
 
 #[cfg(test)]
 mod tests {
+    use futures::FutureExt as _;
     use hickory_proto::op::Query;
 
     use super::*;
     use crate::testing::{backend, service, view};
     use crate::zone::absolute;
 
-    /// The response over UDP while no further query can be forwarded. The headless Service has 100 addresses.
-    async fn respond(name: &str) -> Option<Message> {
+    /// Forwards one query at a time. The headless Service has 100 addresses.
+    fn resolver(upstream: Upstream) -> Resolver {
         let backends: Vec<_> = (1..=100)
             .map(|pod| backend(&format!("10.192.0.{pod}"), 80))
             .collect();
-        let resolver = Resolver {
+        Resolver {
             view: Arc::new(view([service("one", "10.96.0.2", []), service("many", "None", backends)]).into()),
-            forwarded: ConcurrencyLimit::new([0, 0]),
+            forwarded: ConcurrencyLimit::new([1, 1]),
             connections: ConcurrencyLimit::new([0, 0]),
-            upstream: Upstream::default(),
-        };
-        let mut query = Message::new(1, MessageType::Query, OpCode::Query);
+            upstream,
+        }
+    }
+
+    fn query(id: u16, name: &str) -> Vec<u8> {
+        let mut query = Message::new(id, MessageType::Query, OpCode::Query);
         query
             .queries
             .push(Query::query(absolute(name).unwrap(), RecordType::A));
-        let (query, client) = (query.to_vec().unwrap(), Ipv4Addr::LOCALHOST.into());
-        let response = resolver.respond(&query, client, Transport::Udp).await?;
+        query.to_vec().unwrap()
+    }
+
+    /// The response over UDP, for which the resolver must not wait.
+    fn respond(resolver: &Resolver, name: &str) -> Option<Message> {
+        let query = query(1, name);
+        let response = resolver.respond(&query, Ipv4Addr::LOCALHOST.into(), Transport::Udp);
+        let response = response.now_or_never().expect("the resolver does not wait")?;
         assert!(response.len() <= 512);
         Some(Message::from_vec(&response).unwrap())
     }
 
-    #[tokio::test]
-    async fn names_of_the_cluster_do_not_wait_for_forwarded_queries() {
-        assert!(respond("far.example").await.is_none());
-        assert_eq!(
-            respond("one.default.svc.cluster.local")
-                .await
-                .unwrap()
-                .answers
-                .len(),
-            1
-        );
+    async fn receive(socket: &UdpSocket) -> (Message, std::net::SocketAddr) {
+        let mut buffer = [0; 512];
+        let received = timeout(CLIENT_TIMEOUT, socket.recv_from(&mut buffer)).await;
+        let (length, sender) = received.expect("a message arrives").unwrap();
+        (Message::from_vec(&buffer[..length]).unwrap(), sender)
     }
 
     #[tokio::test]
-    async fn a_truncated_response_has_the_records_that_fit() {
-        let response = respond("many.default.svc.cluster.local").await.unwrap();
+    async fn names_of_the_cluster_do_not_wait_for_forwarded_queries() {
+        let upstream = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+        let server = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+        let client = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+        client.connect(server.local_addr().unwrap()).await.unwrap();
+        let address = upstream.local_addr().unwrap();
+        let resolver = Arc::new(resolver(Upstream::new(move || vec![address])));
+        tokio::spawn(Arc::clone(&resolver).serve_udp(server));
+
+        client.send(&query(1, "far.example")).await.unwrap();
+        let (pending, forwarder) = receive(&upstream).await;
+        // The pending query has used up the concurrency limit.
+        assert!(respond(&resolver, "other.example").is_none());
+
+        client
+            .send(&query(2, "one.default.svc.cluster.local"))
+            .await
+            .unwrap();
+        let first = receive(&client).await.0;
+        assert_eq!((first.metadata.id, first.answers.len()), (2, 1));
+
+        // Only a query that is still pending gets this code. After a timeout, the code is ServFail.
+        let missing = Message::error_msg(pending.metadata.id, OpCode::Query, ResponseCode::NXDomain);
+        upstream
+            .send_to(&missing.to_vec().unwrap(), forwarder)
+            .await
+            .unwrap();
+        let second = receive(&client).await.0.metadata;
+        assert_eq!((second.id, second.response_code), (1, ResponseCode::NXDomain));
+    }
+
+    #[test]
+    fn a_truncated_response_has_the_records_that_fit() {
+        let resolver = resolver(Upstream::new(Vec::new));
+        let response = respond(&resolver, "many.default.svc.cluster.local").unwrap();
         assert_eq!((response.metadata.truncation, response.answers.len()), (true, 29));
     }
 

@@ -52,8 +52,10 @@ fn sockets_of(config: &ResolverConfig) -> Vec<SocketAddr> {
 }
 
 /// The node's name servers, and what they have answered.
-#[derive(Default)]
-pub(super) struct Upstream(Mutex<State>);
+pub(super) struct Upstream {
+    list_servers: Box<dyn Fn() -> Vec<SocketAddr> + Send + Sync>,
+    state: Mutex<State>,
+}
 
 #[derive(Default)]
 struct State {
@@ -64,11 +66,20 @@ struct State {
 }
 
 impl Upstream {
+    /// Each query calls `list_servers`, because the servers may change.
+    pub(super) fn new(list_servers: impl Fn() -> Vec<SocketAddr> + Send + Sync + 'static) -> Self {
+        Self {
+            list_servers: Box::new(list_servers),
+            state: Mutex::default(),
+        }
+    }
+
     /// Asks the servers in turn, until one does not fail or refuse.
     pub(super) async fn forward(&self, query: &[u8], transport: Transport) -> Option<Vec<u8>> {
-        let (listed, now) = (upstream_servers(), Instant::now());
+        let listed = (self.list_servers)();
+        let now = Instant::now();
         let servers = {
-            let mut state = self.0.lock();
+            let mut state = self.state.lock();
             state.set_servers(listed);
             if let Some(cached) = state
                 .cache
@@ -82,7 +93,7 @@ impl Upstream {
         let failures = [ResponseCode::ServFail.low(), ResponseCode::Refused.low()];
         for server in servers {
             let answer = timeout(UPSTREAM_TIMEOUT, exchange(server, query, transport)).await;
-            let mut state = self.0.lock();
+            let mut state = self.state.lock();
             state.note(server, answer.is_err().then(|| Instant::now() + DEAD_FOR));
             // The low half of the fourth byte is the response code.
             if let Ok(Ok(response)) = answer

@@ -91,8 +91,8 @@ fn trials_share_no_node_address_with_each_other_or_with_bosun_up() {
         json!([{"name": "IP", "valueFrom": {"fieldRef": {"fieldPath": "status.hostIP"}}}]);
     let file = place.file("job.yaml", reporter.to_string());
     let line = format!("chaos {file} --faults kill-agent --duration 0s --seed 1");
-    for _ in 0..2 {
-        place.bosun(&line).succeeded();
+    for trial in [place.start(&line), place.start(&line)] {
+        trial.end().succeeded();
     }
     let written = std::fs::read_to_string(place.path("addresses")).expect("the Jobs have run");
     assert_eq!(written.lines().collect::<BTreeSet<_>>().len(), 2, "{written}");

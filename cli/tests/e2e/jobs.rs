@@ -23,6 +23,8 @@ fn successes_and_failures_are_counted_and_finished_pods_stay() {
     manifest["spec"]["parallelism"] = json!(2);
     manifest["spec"]["completionMode"] = json!("Indexed");
     manifest["spec"]["backoffLimit"] = json!(2);
+    // Each index then has its own back-off of 10 s. Two failures of the whole Job would wait for 20 s.
+    manifest["spec"]["backoffLimitPerIndex"] = json!(1);
     cluster.apply(&manifest);
     cluster.wait("job/counted", "condition=Complete");
     let job = cluster.get("job/counted");

@@ -1,4 +1,4 @@
-# All checks are in .ci/run, so that a contributor can run the same ones. This file only prepares the machine.
+# All checks are in .ci/run, so that a contributor can run the same ones. This file prepares a machine for each part.
 name: CI
 
 on:
@@ -14,7 +14,24 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
+  parts:
+    runs-on: ubuntu-24.04
+    outputs:
+      names: ${{ steps.list.outputs.names }}
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - id: list
+        run: echo "names=$(.ci/run --list | jq --raw-input --null-input --compact-output '[inputs]')" >>"$GITHUB_OUTPUT"
+
   check:
+    name: ${{ matrix.part }}
+    needs: parts
+    strategy:
+      fail-fast: false
+      matrix:
+        part: ${{ fromJSON(needs.parts.outputs.names) }}
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:
@@ -23,17 +40,13 @@ jobs:
           # scripts/build-release builds the previous release from the history.
           fetch-depth: 0
           persist-credentials: false
-      - name: Install Rust
-        run: |
-          version=$(sed -n 's/^rust-version = "\(.*\)"$/\1/p' Cargo.toml)
-          rustup toolchain install "$version" --profile minimal --component clippy,rustfmt
-          rustup default "$version"
+      - run: .ci/install-rust
       - uses: mamba-org/setup-micromamba@v2
       - uses: actions/cache@v4
         with:
           path: ~/.cache/bosun
-          key: builds-${{ hashFiles('Cargo.lock', 'proto/released/*') }}
-          restore-keys: builds-
+          key: builds-${{ matrix.part }}-${{ hashFiles('Cargo.lock', 'proto/released/*') }}
+          restore-keys: builds-${{ matrix.part }}-
       # As root, because tests create network namespaces, mounts and control groups.
-      - name: Run all checks
-        run: sudo env "PATH=$PATH" "HOME=$HOME" CI=true .ci/run
+      - name: Run the part
+        run: sudo env "PATH=$PATH" "HOME=$HOME" CI=true .ci/run ${{ matrix.part }}

@@ -26,7 +26,7 @@ const RUN_BYTES_MAX: usize = 256 << 10;
 /// How long entries are applied before other tasks get a turn. On small machines, raft's heartbeats share this thread.
 const TURN_MAX: Duration = Duration::from_millis(10);
 /// A larger entry may take longer than that by itself, so another thread applies it.
-const QUICK_ENTRY_BYTES_MAX: usize = 8 << 10;
+const QUICK_ENTRY_BYTES_MAX: usize = 32 << 10;
 
 /// Any [`StateMachine`]. Behind this trait, all of them have one type for the raft library. So the library is
 /// compiled in this crate, and not again in each crate that has a state machine.

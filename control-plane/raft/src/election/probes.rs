@@ -22,16 +22,6 @@ use crate::types::{ServerAddress, ServerId, Vote};
 
 /// The pause between two probes for a follower. Together with a round trip, it must be shorter than the time for which a leader is certain.
 const INTERVAL: Duration = Duration::from_millis(20);
-/// The pause is at least this many times as long as its last timer was late, ...
-const PAUSE_PER_LATENESS: u32 = 6;
-/// ... but no longer than this.
-const PAUSE_MAX: Duration = Duration::from_millis(120);
-
-/// The pause after a probe whose timer was this late. A late timer means that this thread lacks CPU time. Then the answers are late for
-/// the same reason, and each probe delays them further.
-fn pause_after(lateness: Duration) -> Duration {
-    (lateness * PAUSE_PER_LATENESS).clamp(INTERVAL, PAUSE_MAX)
-}
 
 /// The probes of one lead that were accepted.
 #[derive(Clone, Debug, Default)]
@@ -122,7 +112,7 @@ impl Probes {
                 },
                 () = sleep_until(next) => {
                     let sent = Instant::now();
-                    next = sent + pause_after(sent.saturating_duration_since(next));
+                    next = sent + INTERVAL;
                     // This server is a part of the majority. So it looks at its own vote, after it has taken the time.
                     if self.voting.accepts(&vote) && *self.handed_over.borrow() != term {
                         for (follower, server) in self.late_followers(begin, &failed) {
@@ -178,12 +168,6 @@ impl Probes {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_leader_that_lacks_cpu_time_sends_fewer_probes() {
-        let pauses = [0, 3, 10, 5_000].map(|late| pause_after(Duration::from_millis(late)).as_millis());
-        assert_eq!(pauses, [20, 20, 60, 120]);
-    }
 
     #[test]
     fn a_majority_of_each_set_of_voters_must_have_accepted_a_probe_of_this_term() {

@@ -138,7 +138,7 @@ fn crates_use_only_lower_layers() {
                 .split(' ')
                 .any(|name| other.name == format!("bosun-{name}"))
                 || FOR_TESTS.contains(&other.name.as_str())
-                || (other.name == "bosun-features" && other.only_for_tests)
+                || (other.name == "bosun-features" && (other.only_for_tests || folder.starts_with("tests/")))
         };
         for other in ours.filter(|other| !is_allowed(other)) {
             found.push(format!("{folder}/Cargo.toml: {itself} uses {}", other.name));

@@ -12,3 +12,45 @@ pub fn covering<'a>(tolerations: &'a [Toleration], taint: &Taint) -> Option<&'a 
         effect && key && (exists || toleration.value == taint.value)
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_a_toleration_covers() {
+        let taint = Taint {
+            key: "disk".into(),
+            value: "slow".into(),
+            effect: "NoSchedule".into(),
+            ..Taint::default()
+        };
+        // key, operator, value, effect
+        let table = [
+            ("disk", "Equal", "slow", "NoSchedule", true),
+            ("disk", "", "slow", "", true),
+            ("disk", "Equal", "fast", "NoSchedule", false),
+            ("disk", "Equal", "slow", "NoExecute", false),
+            ("disk", "Exists", "", "NoSchedule", true),
+            ("", "Exists", "", "", true),
+            ("", "Equal", "slow", "", false),
+            ("", "Exists", "", "NoExecute", false),
+            ("net", "Exists", "", "", false),
+        ];
+        for (key, operator, value, effect, expected) in table {
+            let toleration = Toleration {
+                key: key.into(),
+                operator: operator.into(),
+                value: value.into(),
+                effect: effect.into(),
+                toleration_seconds: None,
+            };
+            assert_eq!(
+                covering(&[toleration], &taint).is_some(),
+                expected,
+                "{key} {operator} {value} {effect}"
+            );
+        }
+        assert!(covering(&[], &taint).is_none());
+    }
+}

@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 
 use bosun_core::kinds::node::taints::UNSCHEDULABLE;
 use bosun_core::kinds::pod;
-use bosun_core::kinds::toleration::covering;
 use bosun_core::plan::Plan;
 use bosun_core::state::Write;
-use bosun_proto::core_v1::{Node, Pod, Taint, Toleration};
+use bosun_proto::core_v1::{Node, Pod, Taint};
 use bosun_proto::{Key, Kind, Resource};
 use bosun_scheduler::{BATCH_PLANS_MAX, keys, schedule, touched_by};
 
@@ -480,41 +479,4 @@ fn a_pod_can_come_to_a_node_that_was_just_uncordoned() {
     let plans = schedule(&snapshot, &keys(&snapshot), fixture.now());
     let mut writes = plans.iter().flat_map(|(_, plan)| &plan.writes);
     assert!(writes.any(|write| matches!(write, Write::Bind { .. })));
-}
-
-#[test]
-fn what_a_toleration_covers() {
-    let taint = Taint {
-        key: "disk".into(),
-        value: "slow".into(),
-        effect: "NoSchedule".into(),
-        ..Taint::default()
-    };
-    // key, operator, value, effect
-    let table = [
-        ("disk", "Equal", "slow", "NoSchedule", true),
-        ("disk", "", "slow", "", true),
-        ("disk", "Equal", "fast", "NoSchedule", false),
-        ("disk", "Equal", "slow", "NoExecute", false),
-        ("disk", "Exists", "", "NoSchedule", true),
-        ("", "Exists", "", "", true),
-        ("", "Equal", "slow", "", false),
-        ("", "Exists", "", "NoExecute", false),
-        ("net", "Exists", "", "", false),
-    ];
-    for (key, operator, value, effect, expected) in table {
-        let toleration = Toleration {
-            key: key.into(),
-            operator: operator.into(),
-            value: value.into(),
-            effect: effect.into(),
-            toleration_seconds: None,
-        };
-        assert_eq!(
-            covering(&[toleration], &taint).is_some(),
-            expected,
-            "{key} {operator} {value} {effect}"
-        );
-    }
-    assert!(covering(&[], &taint).is_none());
 }

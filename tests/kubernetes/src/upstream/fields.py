@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Writes fields.txt. The argument is the folder with the source of k8s-pb, from https://crates.io/crates/k8s-pb:
+"""Writes fields.txt. The argument is the folder with the source of the crate k8s-pb:
 
     tests/kubernetes/src/upstream/fields.py k8s-pb-0.9.0 > tests/kubernetes/src/upstream/fields.txt
 

@@ -201,3 +201,22 @@ fn uuid_marks(text: &str) -> Option<(u8, u8)> {
     let plain = text.replacen('-', "", 4).to_ascii_lowercase();
     is_hex(&plain, 32).then(|| (plain.as_bytes()[12], plain.as_bytes()[16]))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_one_check_digit_completes_a_number() {
+        for (format, digits, expected) in [
+            ("creditcard", "5555 5555 5555 444", 4),
+            ("creditcard", "37828224631000", 5),
+            ("isbn10", "0-306-40615-", 2),
+            ("isbn13", "978-0-306-40615-", 7),
+        ] {
+            let (_, is_valid) = named(format).unwrap();
+            let valid = (0..10).filter(|last| is_valid(&format!("{digits}{last}")));
+            assert_eq!(valid.collect::<Vec<_>>(), [expected], "{digits}");
+        }
+    }
+}

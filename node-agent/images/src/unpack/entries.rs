@@ -254,3 +254,26 @@ pub(crate) fn components(path: &[u8]) -> Option<Vec<Vec<u8>>> {
 fn invalid(problem: &str) -> io::Error {
     io::Error::other(format!("not a valid tar archive: {problem}"))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn content_that_the_caller_has_not_read_is_skipped() {
+        let mut builder = tar::Builder::new(Vec::new());
+        for name in ["first", "second"] {
+            let mut header = Header::new_gnu();
+            header.set_size(1000);
+            builder.append_data(&mut header, name, &[1; 1000][..]).unwrap();
+        }
+        let archive = builder.into_inner().unwrap();
+        for read_bytes in [0, 1, 512, 1000] {
+            let mut source = archive.as_slice();
+            let mut entries = Entries::new(&mut source, 1 << 20);
+            entries.next_entry().unwrap();
+            entries.read_exact(&mut vec![0; read_bytes]).unwrap();
+            assert_eq!(entries.next_entry().unwrap().unwrap().path, b"second");
+        }
+    }
+}

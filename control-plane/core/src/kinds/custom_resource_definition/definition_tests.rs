@@ -92,11 +92,20 @@ fn defaults_stop_when_the_object_is_too_large_to_be_stored() {
 }
 
 #[test]
+fn defaulted_fields_count_by_their_names_and_by_their_number() {
+    for (name, filled) in [("a".repeat(100_000), 16), ("a".to_owned(), 125_001)] {
+        let item = json!({"type": "object", "properties": {&name: {"type": "integer", "default": 0}}});
+        let (object, _) = admit(&list_of(item), &json!(vec![json!({}); filled + 1]));
+        assert!(object["spec"][filled - 1][&name] == 0 && object["spec"][filled][&name].is_null());
+    }
+}
+
+#[test]
 fn defaults_stop_at_the_values_of_one_request_and_the_object_is_refused() {
     let mut numbers = list_of(json!({"type": "integer"}));
-    numbers["default"] = json!(vec![0; 10_000]);
+    numbers["default"] = json!(vec![0; 10_001]);
     let (object, errors) = admit(&list_of(numbers), &json!(vec![Value::Null; 30]));
-    assert!(object["spec"][26].is_null());
+    assert!(object["spec"][24].is_array() && object["spec"][25].is_null());
     assert!(errors.contains("more than 250000 values"), "{errors}");
 }
 
@@ -105,6 +114,14 @@ fn a_check_that_runs_out_of_steps_fails_even_below_not() {
     let schema = list_of(json!({"type": "string", "not": {"enum": ["a".repeat(160_000)]}}));
     assert_eq!(admit(&schema, &json!(vec!["b"; 990])).1, "");
     assert!(admit(&schema, &json!(vec!["b"; 1010])).1.contains("steps"));
+}
+
+#[test]
+fn even_the_shortest_pattern_takes_steps_for_the_length_of_the_text() {
+    let schema = |patterns| json!({"type": "string", "allOf": vec![json!({"pattern": "^a"}); patterns]});
+    let text = json!("a".repeat(1_600_000));
+    assert_eq!(admit(&schema(90), &text).1, "");
+    assert!(admit(&schema(110), &text).1.contains("steps"));
 }
 
 #[test]

@@ -48,6 +48,8 @@ impl Model {
         };
         self.works.push(replacement.clone());
         self.give_turns(Some(&replacement));
+        // A reservation is stored in its pod, so the age of the reservation counts only from the pod's creation.
+        self.works.last_mut().unwrap().reserved_at = None;
     }
 
     fn give_turns(&mut self, uncreated: Option<&Work>) {
@@ -60,7 +62,7 @@ impl Model {
         while let Some(turn) = waiting
             .iter()
             .copied()
-            .min_by_key(|it| self.rank(&self.works[*it]))
+            .min_by_key(|it| self.rank(&self.works[*it], uncreated))
         {
             waiting.remove(&turn);
             let (work, used) = (self.works[turn].clone(), self.running(|_| true));
@@ -111,10 +113,11 @@ impl Model {
         }
     }
 
-    fn rank(&self, work: &Work) -> impl Ord + use<> {
+    fn rank(&self, work: &Work, uncreated: Option<&Work>) -> impl Ord + use<> {
         let share = 3 * self.running(|it| it.team == work.team) / TEAMS[work.team].1;
         (
             Reverse((work.is_urgent, work.is_replacement)),
+            uncreated == Some(work),
             work.reserved_at.unwrap_or(usize::MAX),
             share,
             work.created,

@@ -101,6 +101,32 @@ fn nothing_is_left_over_for_others_before_a_replacement_is_created() {
     ]);
 }
 
+#[test]
+fn a_waiting_replacement_reserves_before_one_that_is_not_created_yet() {
+    compare(&[
+        (0, 1, 1, 1),
+        (0, 0, 2, 1),
+        (0, 0, 1, 0),
+        (1, 1, 2, 0),
+        (0, 0, 3, 0),
+        (9, 0, 0, 1),
+        (9, 0, 0, 0),
+        (9, 0, 0, 1),
+    ]);
+}
+
+#[test]
+fn a_waiting_replacement_starts_before_one_that_is_not_created_yet() {
+    compare(&[
+        (0, 0, 3, 1),
+        (0, 0, 1, 1),
+        (0, 1, 2, 1),
+        (0, 0, 1, 0),
+        (9, 0, 0, 1),
+        (9, 0, 0, 1),
+    ]);
+}
+
 proptest! {
     #![proptest_config(cases(12))]
 

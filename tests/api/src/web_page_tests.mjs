@@ -152,6 +152,10 @@ const [found, ...others] = attention({...all, problems, jobs: [failed]});
 assert.equal(others.length, 0);
 assert.deepEqual([found.kind, found.text, found.job], ['cronjob', 'failed: why', failed]);
 assert.deepEqual(found.output, {namespace: 'shop', pod: 'p', container: 'main'});
+// A workload that is down looks worse than one that lacks a replica.
+const crash = (isDown) => problem('d', 'Stuck', 'Crash', {kind: 'Deployment', needsAttention: true, isDown});
+const crashes = attention({...all, problems: [crash(true), crash(false)], jobs: []});
+assert.deepEqual(crashes.map(({level, text}) => `${level} ${text}`), ['bad is down. Crash: why', 'warn Crash: why']);
 const unused = {
   ...cronJob,
   metadata: {...cronJob.metadata, name: 'new', uid: 'new'}
@@ -171,6 +175,9 @@ assert.equal(lastRuns([{...cronJob, status: {lastScheduleTime: 'then'}}], []), '
 assert.equal(schedule(cronJob, [failed]).last, failed);
 assert.equal(jobState(failed).word, 'Failed');
 assert.equal(podState(pod).detail, 'exit code 3');
+assert.equal(podState({...pod, status: {...pod.status, phase: 'Failed', reason: 'NodeLost', message: 'why'}}).detail, 'why');
+const onSilentNode = {phase: 'Running', conditions: [{type: 'Ready', reason: 'NodeNotReady', message: 'why'}]};
+assert.deepEqual(podState({metadata: {}, status: onSilentNode}), {level: 'bad', word: 'NodeNotReady', detail: 'why'});
 assert.equal(jobFailure(failed), '');
 assert.equal(time('an annotation'), undefined);
 

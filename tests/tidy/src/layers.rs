@@ -61,7 +61,12 @@ const SCHEDULER: Layers = &[
     &["fair_queue", "running_pod"],
     &["candidates", "node_info"],
     &["domains", "filters", "siblings"],
-    &["anti_affinity", "preassigned", "topology_counts"],
+    &[
+        "anti_affinity",
+        "preassigned",
+        "suitable_nodes",
+        "topology_counts",
+    ],
     &["scores", "topology_filters"],
     &["group"],
     &["chunks", "preemption_preview"],

@@ -36,6 +36,7 @@ mod running_pod;
 mod scores;
 mod siblings;
 mod standing;
+mod suitable_nodes;
 mod topology_counts;
 mod topology_filters;
 mod topology_rules;
@@ -54,6 +55,7 @@ pub use batch::decisions::BATCH_PLANS_MAX;
 pub use batch::prefetch::prefetch_nodes;
 pub use filters::selects;
 pub use queue_report::{NamespaceShare, QueueEntry, QueueReport};
+pub use suitable_nodes::SuitableNodes;
 pub use triggers::{keys, touched_by};
 
 /// The source of its Events, and the `schedulerName` of the pods that it handles. Source: Kubernetes.

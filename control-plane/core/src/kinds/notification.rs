@@ -3,7 +3,7 @@
 use std::sync::LazyLock;
 
 use bosun_proto::Resource;
-use bosun_proto::notifications_v1::{Notification, NotificationSpec, NotificationStatus};
+use bosun_proto::notifications_v1::{Notification, NotificationSpec, NotificationStatus, Problem};
 use bosun_proto::scalars::Time;
 
 use super::{Column, Rules, age, or_none};
@@ -45,7 +45,7 @@ impl Rules for Notification {
         let open = status
             .problems
             .iter()
-            .filter(|problem| problem.end_time.is_none());
+            .filter(|problem| problem.end_time.is_none() && !is_pending(problem));
         let last = status.last_message_time.map(|last| age::since(Some(last), now));
         let works = match (&last, status.last_error.as_str()) {
             (Some(_), "") => "yes",
@@ -82,6 +82,11 @@ fn check_spec(check: &mut Check, spec: &NotificationSpec) {
     if !spec.cron_job_name.is_empty() && !spec.format.is_empty() {
         check.invalid("format", "has no effect with cronJobName: leave it out");
     }
+}
+
+/// Whether a problem is only listed to measure how long it lasts. No message is due for it yet.
+pub fn is_pending(problem: &Problem) -> bool {
+    problem.untold_since.is_none() && problem.told_time.is_none()
 }
 
 /// The spec; an empty one when there is none.

@@ -41,6 +41,9 @@ pub struct Problem {
     pub job: String,
     /// The container whose output explains the problem.
     pub output: Option<FailedContainer>,
+    /// The name of the pod that has the problem; empty if no pod has it.
+    #[serde(skip)]
+    pub pod: String,
 }
 
 /// How bad a problem is, the worst first.
@@ -75,6 +78,7 @@ impl Problem {
             since: since.unwrap_or_default(),
             job: String::new(),
             output: None,
+            pod: String::new(),
         }
     }
 
@@ -182,7 +186,7 @@ fn without_node(pod: &Pod) -> Option<Problem> {
 fn failed_end(container: &ContainerStatus) -> Option<&ContainerStateTerminated> {
     let mut states = container.state.iter().chain(container.last_state.as_deref());
     states
-        .find_map(|state| state.terminated.as_ref())
+        .find_map(|state| state.terminated.as_ref().filter(|end| !pod::is_assumed(end)))
         .filter(|end| end.exit_code != 0)
 }
 

@@ -6,7 +6,7 @@ use bosun_proto::Resource;
 use bosun_proto::batch_v1::{CronJob, Job};
 use bosun_proto::scalars::Time;
 
-use super::{last_event, of_job};
+use super::{BLOCKED, LATE, last_event, of_job};
 use crate::kinds::cron_job::{self, LAST_RESULT_ANNOTATION, last_result};
 use crate::kinds::job;
 use crate::kinds::problem::{Problem, Severity};
@@ -49,7 +49,7 @@ fn starts_no_runs(snapshot: &Snapshot, cron_job: &Arc<CronJob>, now: Time) -> Op
         ));
     }
     if let Membership::Blocked(why) = Membership::of(snapshot, cron_job) {
-        return Some(Problem::new(Severity::Stuck, "Blocked", &why, since));
+        return Some(Problem::new(Severity::Stuck, BLOCKED, &why, since));
     }
     let starts = snapshot
         .controlled_by::<Job>(&metadata.uid)
@@ -71,7 +71,7 @@ fn starts_no_runs(snapshot: &Snapshot, cron_job: &Arc<CronJob>, now: Time) -> Op
         .next_schedule_time
         .filter(|due| due.plus_seconds(LATE_SECONDS) < now && status.active.is_empty())?;
     let message = format!("the run of {due} has not started");
-    Some(Problem::new(Severity::Stuck, "Late", &message, Some(due)))
+    Some(Problem::new(Severity::Stuck, LATE, &message, Some(due)))
 }
 
 fn last_failure(snapshot: &Snapshot, cron_job: &CronJob) -> Option<Problem> {

@@ -3,6 +3,7 @@
 //! [`of`] decides. The rules that need only the object itself are in [`crate::kinds::problem`], because `get` has no snapshot.
 
 mod cron_jobs;
+pub mod replicas;
 mod report;
 mod workloads;
 
@@ -14,7 +15,7 @@ use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Kind, Object, Resource};
 
-pub use report::{ProblemEntry, ProblemReport};
+pub use report::{ProblemEntry, ProblemReport, all};
 pub use workloads::uncreated_pods;
 
 use crate::kinds::problem::{self, Problem, Severity};
@@ -24,13 +25,29 @@ use crate::state::Snapshot;
 /// At most this many unready pods of one object are looked at.
 const PODS_READ_MAX: usize = 1_000;
 /// A shorter wait needs no attention.
-const WAIT_SECONDS: i64 = 60;
+pub const WAIT_SECONDS: i64 = 60;
 /// The reason of a pod that is not ready, although nothing has failed.
-const SLOW: &str = "Unready";
+pub const SLOW: &str = "Unready";
+/// The reason of a pod that waits for its node.
+pub const NODE_NOT_READY: &str = "NodeNotReady";
+/// The reason of a CronJob that cannot be a step of its pipeline.
+pub const BLOCKED: &str = "Blocked";
+/// The reason of a CronJob whose run is overdue.
+pub const LATE: &str = "Late";
 
 /// The worst problem of an object; `None` if it is well, or only needs time to start.
 pub fn of(snapshot: &Snapshot, object: &Object, now: Time) -> Option<Problem> {
-    let found = match object {
+    from_first_moment(snapshot, object, now).filter(|found| !may_be_starting(found, now))
+}
+
+/// Whether the problem is only that a pod has not been ready for less than [`WAIT_SECONDS`].
+pub fn may_be_starting(problem: &Problem, now: Time) -> bool {
+    problem.reason == SLOW && now < problem.since.plus_seconds(WAIT_SECONDS)
+}
+
+/// [`of`], including the problems for which [`may_be_starting`] holds.
+fn from_first_moment(snapshot: &Snapshot, object: &Object, now: Time) -> Option<Problem> {
+    match object {
         Object::Job(job) => of_job(snapshot, job),
         Object::CronJob(cron_job) => cron_jobs::of(snapshot, cron_job, now),
         Object::Pod(pod) => of_pod(snapshot, pod),
@@ -54,8 +71,7 @@ pub fn of(snapshot: &Snapshot, object: &Object, now: Time) -> Option<Problem> {
             _ => worst_pod(snapshot, snapshot.pods_with_claim(&object.key())),
         },
         _ => None,
-    };
-    found.filter(|found| found.reason != SLOW || found.since.plus_seconds(WAIT_SECONDS) <= now)
+    }
 }
 
 /// [`of`] for a Job. Pods that wait for room are no problem while other pods of the Job run.
@@ -68,7 +84,7 @@ pub fn of_job(snapshot: &Snapshot, job: &Job) -> Option<Problem> {
     let all = own
         .into_iter()
         .chain(worst_pod(snapshot, snapshot.open_pods_of(uid)));
-    worst(all).filter(|found| !runs || found.severity != Severity::Waiting)
+    worst(all).filter(|found| !runs || found.severity != Severity::Waiting || found.reason == NODE_NOT_READY)
 }
 
 /// Adds to the failure of a Job how its last pod has failed.
@@ -97,7 +113,7 @@ fn of_pod(snapshot: &Snapshot, pod: &Pod) -> Option<Problem> {
     let ready = snapshot
         .find::<Node>("", name)
         .and_then(|node| node::condition(node, "Ready"));
-    match ready {
+    let found = match ready {
         // The reported states of its containers are out of date.
         Some(ready) if ready.status != "True" && !pod::is_finished(pod) => {
             let message = format!(
@@ -105,13 +121,17 @@ fn of_pod(snapshot: &Snapshot, pod: &Pod) -> Option<Problem> {
             );
             Some(Problem::new(
                 Severity::Waiting,
-                "NodeNotReady",
+                NODE_NOT_READY,
                 &message,
                 ready.last_transition_time,
             ))
         }
         _ => problem::of_pod(pod).or_else(|| slow_start(pod)),
-    }
+    }?;
+    Some(Problem {
+        pod: pod.metadata().name.clone(),
+        ..found
+    })
 }
 
 /// A pod that ends by itself need not be ready while it works, and a pull may take long.
@@ -126,18 +146,23 @@ fn slow_start(pod: &Pod) -> Option<Problem> {
     Some(Problem::new(Severity::Waiting, SLOW, &pod::obstacle(pod)?, since))
 }
 
-/// The worst problem among the pods that have not ended.
+/// The worst problem among the pods that are not ready and have not ended.
 fn worst_pod<'a>(snapshot: &Snapshot, pods: impl Iterator<Item = &'a Arc<Pod>>) -> Option<Problem> {
-    let unready = pods.filter(|pod| !pod::is_finished(pod) && !pod::is_ready(pod));
+    worst_of_pods(snapshot, pods.filter(|pod| !pod::is_ready(pod)))
+}
+
+/// The worst problem among the pods that have not ended.
+fn worst_of_pods<'a>(snapshot: &Snapshot, pods: impl Iterator<Item = &'a Arc<Pod>>) -> Option<Problem> {
     worst(
-        unready
+        pods.filter(|pod| !pod::is_finished(pod))
             .take(PODS_READ_MAX)
             .filter_map(|pod| of_pod(snapshot, pod)),
     )
 }
 
+/// A long wait for room must not hide a pod that waits for a dead node.
 fn worst(problems: impl Iterator<Item = Problem>) -> Option<Problem> {
-    problems.min_by_key(|found| (found.severity, found.since))
+    problems.min_by_key(|found| (found.severity, found.reason != NODE_NOT_READY, found.since))
 }
 
 /// The latest Event with this reason about an object, for the kinds whose status has no condition for it.

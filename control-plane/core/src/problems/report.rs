@@ -7,7 +7,7 @@ use bosun_proto::scalars::Time;
 use bosun_proto::{Kind, Object};
 use serde::Serialize;
 
-use super::WAIT_SECONDS;
+use super::{WAIT_SECONDS, from_first_moment, may_be_starting, replicas};
 use crate::kinds::job::retry::RETRY_OF_ANNOTATION;
 use crate::kinds::problem::{Problem, Severity};
 use crate::kinds::{self, cron_job, node};
@@ -55,6 +55,8 @@ pub struct ProblemEntry {
     pub uid: String,
     /// False for a short wait, an old or retried failure, and a problem that the object's controller has as well.
     pub needs_attention: bool,
+    /// Whether the object needs attention and has no ready replica.
+    pub is_down: bool,
     /// What is wrong.
     #[serde(flatten)]
     pub problem: Problem,
@@ -75,36 +77,33 @@ impl ProblemReport {
             .list(Kind::Job, namespace)
             .filter_map(|job| job.metadata().annotations.get(RETRY_OF_ANNOTATION))
             .collect();
-        let entry = |object: &Object| {
+        let entry = |(object, problem): (&Object, Problem)| {
             let metadata = object.metadata();
-            let has_controller = kinds::controller_of(metadata)
-                .is_some_and(|owner| shown.iter().any(|kind| kind.info().kind == owner.kind));
-            if has_controller && object.kind() == Kind::Pod {
-                return None;
-            }
-            let problem = super::of(snapshot, object, now)?;
-            // A CronJob has the failure of its last run, but not the problem of a run that cannot start.
-            let is_own = !has_controller
-                || (cron_job::owner_name(metadata).is_some() && problem.severity != Severity::Failed);
-            Some(ProblemEntry {
+            let needs_attention = is_own(object, &problem, &shown)
+                && !retried.contains(&metadata.uid)
+                && is_current(object, &problem, now);
+            ProblemEntry {
                 kind: object.kind().info().kind,
                 namespace: metadata.namespace.clone(),
                 name: metadata.name.clone(),
                 uid: metadata.uid.clone(),
-                needs_attention: is_own
-                    && !retried.contains(&metadata.uid)
-                    && is_current(object, &problem, now),
+                needs_attention,
+                is_down: needs_attention && replicas::is_down(snapshot, object),
                 problem,
-            })
+            }
         };
-        let objects = shown
-            .iter()
-            .flat_map(|kind| snapshot.list(*kind, namespace.filter(|_| kind.info().namespaced)));
-        let mut items: Vec<ProblemEntry> = objects.filter_map(entry).collect();
+        let mut items: Vec<ProblemEntry> = of_kinds(snapshot, namespace, &shown, now)
+            .filter(|(_, problem)| !may_be_starting(problem, now))
+            .map(entry)
+            .collect();
         items.sort_by_key(|item| {
             (
                 !item.needs_attention,
-                item.problem.severity,
+                if item.is_down {
+                    Severity::Failed
+                } else {
+                    item.problem.severity
+                },
                 Reverse(item.problem.since),
             )
         });
@@ -115,6 +114,36 @@ impl ProblemReport {
             needing_attention,
         }
     }
+}
+
+/// The problems from which the report of the whole cluster is made, however young they are. Each is listed once, with the outermost object.
+pub fn all(snapshot: &Snapshot, now: Time) -> impl Iterator<Item = (&Object, Problem)> {
+    of_kinds(snapshot, None, &KINDS, now).filter(|(object, problem)| is_own(object, problem, &KINDS))
+}
+
+fn of_kinds<'a>(
+    snapshot: &'a Snapshot,
+    namespace: Option<&'a str>,
+    shown: &'a [Kind],
+    now: Time,
+) -> impl Iterator<Item = (&'a Object, Problem)> {
+    shown
+        .iter()
+        .flat_map(move |kind| snapshot.list(*kind, namespace.filter(|_| kind.info().namespaced)))
+        .filter(move |object| object.kind() != Kind::Pod || !has_controller(object, shown))
+        .filter_map(move |object| Some((object, from_first_moment(snapshot, object, now)?)))
+}
+
+fn has_controller(object: &Object, shown: &[Kind]) -> bool {
+    kinds::controller_of(object.metadata())
+        .is_some_and(|owner| shown.iter().any(|kind| kind.info().kind == owner.kind))
+}
+
+/// False if the object's controller has the problem as well. A CronJob has the failure of its last run, but not the problem of a run that
+/// cannot start.
+fn is_own(object: &Object, problem: &Problem, shown: &[Kind]) -> bool {
+    !has_controller(object, shown)
+        || (cron_job::owner_name(object.metadata()).is_some() && problem.severity != Severity::Failed)
 }
 
 fn is_current(object: &Object, problem: &Problem, now: Time) -> bool {

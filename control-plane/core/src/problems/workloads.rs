@@ -1,33 +1,45 @@
 //! The problems of objects that keep pods running: Deployments, ReplicaSets, StatefulSets and DaemonSets.
 
-use bosun_proto::apps_v1::ReplicaSet;
-use bosun_proto::{Object, Resource};
+use bosun_proto::Object;
 
-use super::{last_event, worst, worst_pod};
+use super::{last_event, replicas, worst, worst_of_pods};
 use crate::kinds::deployment::conditions::REPLICA_FAILURE;
-use crate::kinds::problem::{self, Problem};
-use crate::kinds::{daemon_set, deployment, job, replica_set, replication_controller, stateful_set};
+use crate::kinds::problem::{self, Problem, Severity};
+use crate::kinds::{daemon_set, deployment, job, pod, replica_set, replication_controller, stateful_set};
 use crate::state::Snapshot;
 
 const FAILED_CREATE: &str = "FailedCreate";
 
 pub(super) fn of(snapshot: &Snapshot, object: &Object) -> Option<Problem> {
-    let uid = &object.metadata().uid;
-    let of_pods = if let Object::Deployment(deployment) = object {
-        let sets = snapshot.controlled_by::<ReplicaSet>(uid);
-        let of_pods = worst_pod(
-            snapshot,
-            sets.flat_map(|set| snapshot.open_pods_of(&set.metadata().uid)),
-        );
-        if let Some(hang) = problem::of_rollout(deployment) {
-            let output = of_pods.and_then(|found| found.output);
-            return Some(Problem { output, ..hang });
-        }
-        of_pods
+    let is_down = replicas::is_down(snapshot, object);
+    let of_pods = if is_down {
+        worst_of_pods(snapshot, replicas::pods(snapshot, object))
     } else {
-        worst_pod(snapshot, snapshot.open_pods_of(uid))
+        worst_of_pods(snapshot, replicas::unready(snapshot, object))
     };
-    worst(of_pods.into_iter().chain(uncreated_pods(snapshot, object)))
+    if let Object::Deployment(deployment) = object
+        && let Some(hang) = problem::of_rollout(deployment)
+    {
+        let (output, pod) = of_pods.map(|found| (found.output, found.pod)).unwrap_or_default();
+        return Some(Problem { output, pod, ..hang });
+    }
+    let found = worst(of_pods.into_iter().chain(uncreated_pods(snapshot, object)));
+    if found.is_none() && is_down {
+        return only_failed_pods(snapshot, object);
+    }
+    found
+}
+
+/// That all pods have failed, for example by evictions, and the controller backs off before it creates the next one.
+fn only_failed_pods(snapshot: &Snapshot, object: &Object) -> Option<Problem> {
+    if !replicas::pods(snapshot, object).all(|found| pod::is_finished(found)) {
+        return None;
+    }
+    let last = replicas::pods(snapshot, object).max_by_key(|found| pod::finished_at(found))?;
+    Some(Problem {
+        severity: Severity::Waiting,
+        ..problem::of_pod(last)?
+    })
 }
 
 /// The problem that the conditions of a status name. Each kind has its own type for them.

@@ -12,9 +12,10 @@ use std::future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bosun_controllers::notifications::{CENTRAL_NAMESPACE, servers};
+use bosun_controllers::notifications::{CENTRAL_NAMESPACE, outages, servers};
 use bosun_core::state::{Outcome, Snapshot, Write};
 use bosun_host::Host;
+use bosun_proto::Kind;
 use bosun_proto::notifications_v1::Notification;
 use tokio::time::sleep;
 
@@ -40,7 +41,7 @@ pub(crate) async fn run(replica: &Replica, host: &Host, client: Option<&Arc<dyn 
             None => future::pending().await,
         }
     };
-    tokio::join!(sending, watch_servers(replica));
+    tokio::join!(sending, watch_servers(replica), watch_outages(replica, host));
 }
 
 async fn send(replica: &Replica, host: &Host, client: &Arc<dyn WebhookClient>) {
@@ -67,6 +68,29 @@ async fn send(replica: &Replica, host: &Host, client: &Arc<dyn WebhookClient>) {
         tokio::select! {
             () = next_look => {}
             () = sender.finish_next() => {}
+        }
+    }
+}
+
+/// Records the outages, if somebody wants to know. A worker scans for them, because this task also runs the controllers.
+async fn watch_outages(replica: &Replica, host: &Host) {
+    loop {
+        let interval = outages::interval(&replica.snapshot());
+        sleep(interval).await;
+        let snapshot = replica.snapshot();
+        if snapshot.count(Kind::Notification) == 0 {
+            continue;
+        }
+        let now = replica.now();
+        let scan = move || outages::scan(&snapshot, now);
+        match host.workers.run("outage-scan", scan).await {
+            Ok(found) => {
+                write(replica, |snapshot| {
+                    outages::record(snapshot, &found, replica.now())
+                })
+                .await;
+            }
+            Err(error) => tracing::warn!(%error, "cannot scan for outages; trying again"),
         }
     }
 }

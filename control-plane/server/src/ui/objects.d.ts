@@ -42,6 +42,7 @@ interface Problem {
   namespace: string;
   uid: string;
   severity: 'Failed'|'Stuck'|'Waiting';
+  isDown: boolean;
   reason: string;
   message: string;
   detail: string;

@@ -8,6 +8,7 @@ use bosun_proto::scalars::Time;
 use bosun_proto::{Backoff, Resource};
 
 use super::news::CANNOT_START;
+use super::outage_kind::OutageKind;
 use super::pipeline_news::PIPELINE_RUN;
 use super::servers::DIFFERS;
 use super::subject::SERVER;
@@ -80,7 +81,9 @@ impl NotificationMessage {
             .problems
             .iter()
             .filter(|problem| problem.untold_since.is_some());
-        let problems: Vec<Problem> = untold.cloned().collect();
+        let mut problems: Vec<Problem> = untold.cloned().collect();
+        // A dead node comes before the outages that it causes, because a long text is cut at its end.
+        problems.sort_by_key(OutageKind::of);
         Self {
             generation: metadata.generation,
             namespace: metadata.namespace.clone(),
@@ -186,6 +189,11 @@ pub(super) fn is_over_before_told(problem: &Problem) -> bool {
 /// What is wrong with an object, or that nothing is any more.
 pub(super) fn headline(problem: &Problem) -> String {
     let (kind, namespace, name) = (&problem.kind, &problem.namespace, &problem.name);
+    let slash = if namespace.is_empty() { "" } else { "/" };
+    if let Some((during, after)) = OutageKind::of(problem).map(OutageKind::words) {
+        let words = if problem.end_time.is_none() { during } else { after };
+        return format!("{kind} {namespace}{slash}{name} {words}");
+    }
     let is_pipeline = problem.reason == PIPELINE_RUN;
     let (present, past) = match kind.as_str() {
         "Deployment" => ("hangs", "hung"),
@@ -200,7 +208,6 @@ pub(super) fn headline(problem: &Problem) -> String {
         _ => ("has failed", "failed"),
     };
     let kind = if is_pipeline { "Pipeline" } else { kind };
-    let slash = if namespace.is_empty() { "" } else { "/" };
     let subject = format!("{kind} {namespace}{slash}{name}");
     match problem.end_time {
         None => format!("{subject} {present}"),
@@ -220,6 +227,10 @@ pub(super) fn detail(problem: &Problem) -> String {
         ("Deployment", _) => format!("describe deployment {name} -n {namespace}"),
         ("Node", _) => format!("describe node {name}"),
         (SERVER, _) => "servers".to_owned(),
+        ("Notification", _) => return format!("{message}. See the overview of the web page"),
+        (kind, _) if OutageKind::of(problem).is_some() => {
+            format!("describe {} {name} -n {namespace}", kind.to_lowercase())
+        }
         _ if problem.reason == REPLACED_REASON => format!("history cronjob/{name} -n {namespace}"),
         (_, "") if problem.reason == PIPELINE_RUN => format!("history pipeline/{name} -n {namespace}"),
         (_, "") => format!("describe cronjob {name} -n {namespace}"),

@@ -2,15 +2,18 @@
 //!
 //! The status of a Notification lists the problems in its namespace, and what of them has still to be told. So nothing is forgotten when
 //! another server leads. [`NotificationController`] keeps this list. [`news`] finds failed Jobs and missed runs, [`problems`] adds them to the
-//! list, and [`message`] decides when to tell them, so that a burst gives one message.
+//! list, and [`message`] decides when to tell them, so that a burst gives one message. The leader adds [`outages`] and [`servers`].
 //!
 //! The leader posts messages, and then records that it has ([`post`]). Messages for programs start a Job instead ([`message_job`]), which the
 //! controller creates by itself. [`pings`] are for watchdogs of CronJobs, and need no Notification.
 
 mod address;
+mod lost_work;
 mod message;
 mod message_job;
 pub mod news;
+mod outage_kind;
+pub mod outages;
 pub mod pings;
 mod pipeline_news;
 pub mod post;
@@ -35,6 +38,7 @@ use bosun_core::kinds::notification::{spec, status};
 use bosun_core::kinds::problem::Severity;
 use bosun_core::plan::Plan;
 use bosun_core::state::{Change, Snapshot, Write};
+use outage_kind::OutageKind;
 use subject::ProblemSubject;
 
 use crate::controller::Controller;
@@ -108,7 +112,7 @@ impl Controller for NotificationController {
         }
         let stored = status(notification);
         let mut wanted = stored.clone();
-        let more_seconds = stored.problems.len() / PROBLEMS_PER_SECOND;
+        let more_seconds = stored.problems.len().min(PROBLEMS_MAX) / PROBLEMS_PER_SECOND;
         let pause = CHANGE_SECONDS + i64::try_from(more_seconds).unwrap_or(0);
         let next_change = stored.observed_time.unwrap_or_default().plus_seconds(pause);
         if has_come(next_change, now, pause) {
@@ -153,15 +157,20 @@ fn observe(snapshot: &Snapshot, key: &Key, status: &mut NotificationStatus, now:
     if is_central {
         observe_nodes(snapshot, status, now, plan);
     }
-    // That somebody has deleted a failed Job is no news.
+    // That somebody has deleted a failed Job is no news. The next scan ends the outage of a deleted object.
     let problems = &mut status.problems;
-    problems.retain(|problem| problem.untold_since.is_some() || subject::exists(snapshot, problem));
+    problems.retain(|problem| {
+        problem.untold_since.is_some()
+            || OutageKind::of(problem).is_some()
+            || subject::exists(snapshot, problem)
+    });
 }
 
 fn observe_nodes(snapshot: &Snapshot, status: &mut NotificationStatus, now: Time, plan: &mut Plan) {
     // A node that was due before this time is in the list, or had no room in it. It must not be counted again and again. A time that has
     // not come yet is from a leader whose clock was ahead.
     let observed = status.observed_time.filter(|observed| *observed <= now);
+    let mut newly_lost = Vec::new();
     for found in snapshot.list(Kind::Node, None) {
         // A node that never had an agent is not lost.
         let Some(ready) = Node::from_object(found).and_then(|found| node::condition(found, "Ready")) else {
@@ -177,9 +186,13 @@ fn observe_nodes(snapshot: &Snapshot, status: &mut NotificationStatus, now: Time
         };
         if !has_come(due, now, NODE_SECONDS) {
             plan.requeue_at(due);
-        } else if observed < Some(due) {
+        } else if observed < Some(due) && !problems::is_open(status, &subject) {
             problems::begin(status, &subject, "", &lost.message, since, now);
+            newly_lost.push(subject);
         }
+    }
+    if !newly_lost.is_empty() {
+        lost_work::add(snapshot, status, &newly_lost, now);
     }
 }
 

@@ -4,9 +4,10 @@ use bosun_proto::notifications_v1::{NotificationStatus, Problem};
 use bosun_proto::scalars::Time;
 
 use super::news::{CANNOT_START, News, NewsKind};
+use super::outage_kind::OutageKind;
 use super::subject::{ProblemSubject, SERVER};
 
-/// The most problems in the list, besides those of servers. Each change of the status writes the whole list.
+/// The most problems in the list, besides outages and those of servers. Each change of the status writes the whole list.
 pub const PROBLEMS_MAX: usize = 50;
 /// The longest text about a problem, in bytes.
 const MESSAGE_BYTES_MAX: usize = 300;
@@ -37,8 +38,7 @@ pub(super) fn begin(
     since: Time,
     now: Time,
 ) {
-    let is_known = find(status, subject).is_some_and(|known| known.end_time.is_none());
-    if !is_known {
+    if !is_open(status, subject) {
         let kind = NewsKind::Problem {
             reason: reason.to_owned(),
             message: message.to_owned(),
@@ -51,6 +51,14 @@ pub(super) fn begin(
         };
         note(status, &news, now);
     }
+}
+
+/// Whether the subject has a problem that has not ended.
+pub(super) fn is_open(status: &NotificationStatus, subject: &ProblemSubject) -> bool {
+    status
+        .problems
+        .iter()
+        .any(|known| subject.has(known) && known.end_time.is_none())
 }
 
 /// Ends the problem of this subject, if it has one that began before `time`.
@@ -67,6 +75,7 @@ pub(super) fn mark_told(status: &mut NotificationStatus, told: &[Problem], now: 
     status.problems.retain_mut(|problem| {
         let is_same = |told: &&Problem| {
             (&told.kind, &told.namespace, &told.name) == (&problem.kind, &problem.namespace, &problem.name)
+                && OutageKind::of(told) == OutageKind::of(problem)
         };
         let Some(told) = told.iter().find(is_same) else {
             return true;
@@ -85,7 +94,8 @@ fn find<'a>(status: &'a mut NotificationStatus, subject: &ProblemSubject) -> Opt
     status.problems.iter_mut().find(|problem| subject.has(problem))
 }
 
-fn new_problem(
+/// An entry that has still to be told.
+pub(super) fn new_problem(
     subject: &ProblemSubject,
     reason: &str,
     message: &str,
@@ -133,8 +143,10 @@ fn happen_again(known: &mut Problem, again: Problem, now: Time) {
 /// Adds a problem to the list. If that is full, the problem takes the place of one that was told already, or is only counted. There is
 /// always room for servers, which are few.
 fn insert(status: &mut NotificationStatus, problem: Problem) {
-    if status.problems.len() >= PROBLEMS_MAX && problem.kind != SERVER {
-        let can_go = |known: &Problem| known.untold_since.is_none() && known.kind != SERVER;
+    let counts = |known: &Problem| OutageKind::of(known).is_none();
+    if status.problems.iter().filter(|known| counts(known)).count() >= PROBLEMS_MAX && problem.kind != SERVER
+    {
+        let can_go = |known: &Problem| counts(known) && known.untold_since.is_none() && known.kind != SERVER;
         let told = status.problems.iter().position(can_go);
         let Some(told) = told else {
             status.omitted_problems = status.omitted_problems.saturating_add(1);

@@ -1,5 +1,7 @@
 //! What a problem is about.
 
+use std::fmt;
+
 use bosun_core::kinds;
 use bosun_core::kinds::job::retry::{RETRY_OF_ANNOTATION, first_name};
 use bosun_core::state::Snapshot;
@@ -10,6 +12,8 @@ use bosun_proto::meta_v1::ObjectMeta;
 use bosun_proto::notifications_v1::Problem;
 use bosun_proto::{Kind, Object};
 
+use super::outage_kind::OutageKind;
+
 /// The kind of servers in problems. They are no objects.
 pub(super) const SERVER: &str = "Server";
 /// How many retries are followed back to the first Job. Anybody can write annotations that lead in a circle.
@@ -17,7 +21,7 @@ const RETRIES_MAX: usize = 1_000;
 
 /// The object or server that has a problem. A Job that a CronJob controls is a run of it, so its problem is that of the CronJob: a later
 /// run can end it. In the same way, the problem of a retry is that of the first Job.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ProblemSubject {
     pub(super) kind: &'static str,
     pub(super) namespace: String,
@@ -54,6 +58,20 @@ impl ProblemSubject {
         })
     }
 
+    /// The subject of this object's outage: the CronJob of a run, or else the object itself.
+    pub(super) fn of_outage(object: &Object) -> Self {
+        let metadata = object.metadata();
+        let (kind, name) = match kinds::cron_job::owner_name(metadata) {
+            Some(cron_job) => (Kind::CronJob, cron_job),
+            None => (object.kind(), metadata.name.as_str()),
+        };
+        Self {
+            kind: kind.info().kind,
+            namespace: metadata.namespace.clone(),
+            name: name.to_owned(),
+        }
+    }
+
     /// The node of this name.
     pub(super) fn node(name: &str) -> Self {
         Self {
@@ -72,9 +90,26 @@ impl ProblemSubject {
         }
     }
 
-    /// Whether it has this problem.
+    /// Whether it has this problem, and the problem is no outage. Outages have entries of their own, which begin and end independently.
     pub(super) fn has(&self, problem: &Problem) -> bool {
+        self.is_named_by(problem) && OutageKind::of(problem).is_none()
+    }
+
+    /// Whether the problem is the subject's outage of this kind.
+    pub(super) fn has_outage(&self, kind: OutageKind, problem: &Problem) -> bool {
+        self.is_named_by(problem) && problem.reason == kind.name()
+    }
+
+    /// Whether the problem, of any kind, is about this subject.
+    pub(super) fn is_named_by(&self, problem: &Problem) -> bool {
         problem.kind == self.kind && problem.name == self.name && problem.namespace == self.namespace
+    }
+}
+
+impl fmt::Display for ProblemSubject {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let slash = if self.namespace.is_empty() { "" } else { "/" };
+        write!(formatter, "{} {}{slash}{}", self.kind, self.namespace, self.name)
     }
 }
 

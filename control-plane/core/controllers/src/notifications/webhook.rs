@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 use super::address::Address;
 use super::message::{NotificationMessage, TEXT_BYTES_MAX, detail, headline, is_over_before_told};
+use super::outage_kind::OutageKind;
 
 const ALERTMANAGER: &str = "Alertmanager";
 const JSON: &str = "application/json";
@@ -173,11 +174,21 @@ fn labels(problem: &Problem) -> Value {
         "Node" => "NodeNotReady",
         _ => "BosunServerDown",
     };
+    let name = OutageKind::of(problem).map_or(name, OutageKind::name);
     let mut labels = json!({"alertname": name, "kind": problem.kind, "name": problem.name});
     if !problem.namespace.is_empty() {
         labels["namespace"] = json!(problem.namespace);
     }
     labels
+}
+
+/// Tells the problems of all objects apart, and the outages of one object.
+fn fingerprint(problem: &Problem) -> String {
+    let subject = format!("{}/{}/{}", problem.kind, problem.namespace, problem.name);
+    match OutageKind::of(problem) {
+        Some(kind) => format!("{subject}/{}", kind.name()),
+        None => subject,
+    }
 }
 
 fn annotations(problem: &Problem) -> Value {
@@ -229,7 +240,7 @@ fn webhook(message: &NotificationMessage) -> Value {
             "startsAt": start(problem),
             "endsAt": end.as_deref().unwrap_or(NO_TIME),
             "generatorURL": "",
-            "fingerprint": format!("{}/{}/{}", problem.kind, problem.namespace, problem.name),
+            "fingerprint": fingerprint(problem),
         })
     });
     json!({

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use bosun_controllers::notifications::{PROBLEMS_MAX, WebhookRequest, news, post};
+use bosun_controllers::notifications::{PROBLEMS_MAX, WebhookRequest, news, outages, post};
 use bosun_core::kinds::job;
 use bosun_core::kinds::notification::status;
 use bosun_core::node_health::NodeHealth;
@@ -18,6 +18,8 @@ use crate::Fixture;
 mod cron_jobs;
 #[path = "machine_tests.rs"]
 mod machines;
+#[path = "outage_tests.rs"]
+mod outage_tests;
 #[path = "receiver_tests.rs"]
 mod receivers;
 
@@ -74,8 +76,22 @@ fn record(fixture: &mut Fixture, writes: impl IntoIterator<Item = Write>) -> usi
 
 /// The messages of the next minutes.
 fn messages(fixture: &mut Fixture, minutes: i64) -> Vec<String> {
+    messages_within(fixture, minutes * 60)
+}
+
+/// The messages of the next seconds, while the leader scans for outages.
+fn messages_within(fixture: &mut Fixture, seconds: i64) -> Vec<String> {
     let mut messages = Vec::new();
-    for _ in 0..minutes * 60 {
+    for second in 0..seconds {
+        if second % 5 == 0 {
+            fixture.settle();
+            let snapshot = fixture.snapshot();
+            let now = fixture.now();
+            record(
+                fixture,
+                outages::record(&snapshot, &outages::scan(&snapshot, now), now),
+            );
+        }
         fixture.advance(1);
         messages.extend(post_all(fixture));
     }

@@ -18,12 +18,13 @@ function entryOf(problem, cronJobs, jobs) {
   const {level, word, detail} = stateOfProblem(problem);
   const job = jobs.find(({metadata}) => metadata.namespace === namespace && metadata.name === problem.job);
   const cronJob = cronJobs.find(({metadata}) => metadata.uid === uid);
+  const down = problem.isDown ? 'is down. ' : '';
   return {
     level,
     kind: kind.toLowerCase(),
     object: cronJob ?? {metadata: {namespace, name}},
     at: time(since),
-    text: `${problem.job ? 'failed' : word}: ${job?.record ? jobFailure(job) : detail}`,
+    text: `${down}${problem.job ? 'failed' : word}: ${job?.record ? jobFailure(job) : detail}`,
     job,
     // Servers keep the end of the output when the Job is deleted.
     output: job?.record?.pod ? {namespace, pod: job.record.pod} : outputOfProblem(problem),

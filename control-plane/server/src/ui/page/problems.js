@@ -22,8 +22,8 @@ export function learnProblems(problems) {
 export const problemOf = ({metadata}) => known.get(metadata?.uid);
 
 /** @type {(problem: Problem) => State} */
-export const stateOfProblem = ({severity, reason, message, detail}) =>
-  ({level: LEVELS[severity], word: reason, detail: [message, detail].filter(Boolean).join(': ')});
+export const stateOfProblem = ({severity, isDown, reason, message, detail}) =>
+  ({level: isDown ? 'bad' : LEVELS[severity], word: reason, detail: [message, detail].filter(Boolean).join(': ')});
 
 /** @param {Problem | undefined} problem */
 export const outputOfProblem = (problem) => problem?.output && {namespace: problem.namespace, ...problem.output};

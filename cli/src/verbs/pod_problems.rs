@@ -73,7 +73,7 @@ pub(super) fn bad_container(pod: &Pod) -> Option<(&str, &ContainerStateTerminate
             .filter_map(|state| state.terminated.as_ref());
         let bad = ends
             .into_iter()
-            .find(|end| end.exit_code != 0 || end.signal != 0)?;
+            .find(|end| (end.exit_code != 0 || end.signal != 0) && !kinds::pod::is_assumed(end))?;
         Some((container.name.as_str(), bad))
     })
 }

@@ -223,9 +223,5 @@ fn first_failure(containers: &[ContainerStatus]) -> Option<&ContainerStateTermin
 }
 
 fn last_end(container: &ContainerStatus) -> Option<&ContainerStateTerminated> {
-    let present = container
-        .state
-        .as_ref()
-        .and_then(|state| state.terminated.as_ref());
-    present.or_else(|| container.last_state.as_ref()?.terminated.as_ref())
+    pod::reported_end(container).or_else(|| container.last_state.as_ref()?.terminated.as_ref())
 }

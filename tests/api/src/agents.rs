@@ -21,6 +21,7 @@ use tonic::{Code, Status, Streaming};
 
 use crate::server::{TestServer, job, next, object, send_heartbeat, soon, stream_request};
 
+mod lost_pods;
 mod output;
 mod settings;
 

@@ -239,17 +239,14 @@ fn never_started(pod: &Pod, args: &Args) -> Vec<String> {
 /// The present runs of a pod's containers, as far as they have begun.
 fn last_runs(pod: &Pod) -> impl Iterator<Item = Run> {
     let has_begun = |container: &&ContainerStatus| {
-        let state = container.state.clone().unwrap_or_default();
         let last = container
             .last_state
             .as_ref()
             .and_then(|last| last.terminated.as_ref());
-        let has_ended = state
-            .terminated
-            .as_ref()
+        let has_ended = kinds::pod::reported_end(container)
             .or(last)
             .is_some_and(kinds::pod::has_run);
-        has_ended || state.running.is_some() || container.restart_count > 0
+        has_ended || kinds::pod::is_reported_running(container) || container.restart_count > 0
     };
     let begun = kinds::pod::container_statuses(pod).filter(has_begun);
     begun.map(move |container| {

@@ -14,7 +14,10 @@ use super::{deletion, readiness_gates, reported_times};
 use crate::kinds;
 use crate::kinds::job::counting;
 use crate::kinds::job::pods::has_tracking_finalizer;
-use crate::kinds::pod::{is_active, is_finished, keep_since, set_condition, status};
+use crate::kinds::pod::{
+    ASSUMED_ENDS_FORMAT, assume_ends, disrupted_at, finished_at, is_active, is_finished, keep_since,
+    lacks_ends, set_condition, status,
+};
 use crate::state::{Snapshot, Write};
 
 /// The writes for what an agent reports of a stored pod.
@@ -52,7 +55,7 @@ pub fn report(
 }
 
 /// The writes that change the stored pod `old` into `pod`: a replacement, or a removal when nothing delays it any
-/// more; and the addition to its Job's counters, when this finishes the pod.
+/// more; and the addition to its Job's counters, when this finishes the pod. No container of a finished pod stays running.
 ///
 /// A pod that finishes while it is being deleted is stored once more, so that watches see its last status. Then
 /// garbage collection removes it.
@@ -69,6 +72,10 @@ pub fn transition(snapshot: &Snapshot, old: &Arc<Pod>, mut pod: Pod, now: Time) 
         writes.extend(count.map(|count| Write::Count(Count { active, ..count })));
     }
     let finishes = is_finished(&pod) && !is_finished(old);
+    if lacks_ends(&pod) && snapshot.entry_format() >= ASSUMED_ENDS_FORMAT {
+        let earlier_end = finished_at(old).max(disrupted_at(old)).filter(|_| !finishes);
+        assume_ends(&mut pod, earlier_end.unwrap_or(now));
+    }
     let (mut old, mut new) = (Object::from(old.clone()), Object::from(pod));
     // Agents report times with fractions of a second, which are not stored.
     old.cut_times();

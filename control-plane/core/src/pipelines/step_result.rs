@@ -35,7 +35,7 @@ pub fn of_pod(found: &Pod) -> Option<JobCondition> {
         return None;
     }
     let containers = status.container_statuses.iter();
-    let ends = containers.filter_map(|container| container.state.as_ref()?.terminated.as_ref());
+    let ends = containers.filter_map(pod::reported_end);
     let last = ends
         .filter(|end| !end.message.is_empty())
         .max_by_key(|end| end.finished_at)?;

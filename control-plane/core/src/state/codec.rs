@@ -33,7 +33,9 @@ use crate::kinds::job::node_losses::NODE_LOSSES_FORMAT;
 /// The ports of a LoadBalancer in the range of node ports count against `services.nodeports`.
 /// LoadedImages, ImagePrefetches, and the kinds after them in the kind table. A new custom object needs a definition that is not being
 /// deleted, and no two definitions of a group share a name.
-pub const ENTRY_FORMAT: u32 = 7;
+/// 8: containers of finished pods have assumed ends, which older programs would take for real ones.
+/// The status of Notifications has outages.
+pub const ENTRY_FORMAT: u32 = 8;
 
 /// From this format on, writes leave out parts of objects.
 const OMITTING_FORMAT: u32 = 5;

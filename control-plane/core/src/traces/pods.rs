@@ -101,8 +101,7 @@ fn runs(pod: &Pod) -> Vec<Run<'_>> {
 fn runs_of(container: &ContainerStatus) -> impl Iterator<Item = Run<'_>> {
     let last = container.last_state.as_ref();
     let last = last.and_then(|state| state.terminated.as_ref());
-    let present = container.state.as_ref();
-    let present = present.and_then(|state| state.terminated.as_ref());
+    let present = pod::reported_end(container);
     let count = container.restart_count;
     let ended = [(count.max(1) - 1, last), (count, present)];
     ended.into_iter().filter_map(move |(number, result)| {

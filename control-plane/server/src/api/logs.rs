@@ -63,10 +63,13 @@ impl Logs {
             Err(refusal) => return self.retained(&request, "", refusal).await,
         };
         let container = requested.container(&request.container)?;
+        request.container.clone_from(&container);
+        if is_end_unreported(requested.pod, &container) {
+            return self.open_unreported(&requested, &request).await;
+        }
         if let Some(why) = kinds::pod::why_no_output(requested.pod, &container, request.previous) {
             return Err(Refusal::BadRequest(why));
         }
-        request.container.clone_from(&container);
         let node_name = requested.node("it has no output yet")?;
         let is_finished = kinds::pod::is_finished(requested.pod);
         let runs = !is_finished && !request.previous && requested.is_running(&container);
@@ -85,7 +88,11 @@ impl Logs {
         if let Err(refusal) = &first
             && !requested.is_running(&container)
         {
-            return self.retained(&request, &requested.uid(), refusal.clone()).await;
+            let retained = self.retained(&request, &requested.uid(), refusal.clone()).await;
+            if retained.is_err() && is_finished && run.is_some() && !self.is_ready(&node_name) {
+                return Ok(self.only_gap(&request, Some(not_ready(&node_name))));
+            }
+            return retained;
         }
         // An earlier run is not what the client wants.
         if let Ok(Some(retained_log)) = self.retained.find_run(&request, &requested.uid(), run).await {
@@ -96,6 +103,35 @@ impl Logs {
             .why_missing(requested.pod, &container, run.unwrap_or(0))
             .await;
         Ok(self.only_gap(&request, why))
+    }
+
+    /// The output of a container whose pod has finished without a report of the container's end. Missing output is a gap, not an error,
+    /// because tools fail a whole Job if they cannot read the log of one pod.
+    async fn open_unreported(
+        &self,
+        requested: &RequestedPod<'_>,
+        request: &api::LogsRequest,
+    ) -> Result<Chunks, Refusal> {
+        let node_name = requested.node("it has no output yet")?;
+        let run = requested.run(&request.container, request.previous);
+        if request.previous && run.is_none() {
+            return Err(Refusal::BadRequest(format!(
+                "container \"{}\" in pod \"{}\" has no previous run",
+                request.container, request.pod
+            )));
+        }
+        if self.is_ready(&node_name)
+            && let Some(lines) = self.ask_node(requested.pod, request, None).await
+            && let Ok(Some(lines)) = begun(lines).await
+        {
+            return Ok(chunks(lines));
+        }
+        let uid = requested.uid();
+        if let Some(retained_log) = self.retained.find_run(request, &uid, run.or(Some(0))).await? {
+            return Ok(chunks(self.retained.read(&retained_log, request).await));
+        }
+        let why = format!("the pod has ended, and its node {node_name} has not delivered the output");
+        Ok(self.only_gap(request, Some(why)))
     }
 
     /// The output of exactly one run. What no machine can deliver any more is a gap, not an error.
@@ -315,6 +351,16 @@ fn last_state(snapshot: &Snapshot, key: &Key, uid: &str) -> Option<Arc<Pod>> {
     present
         .or_else(|| recently_deleted(snapshot).find(is_meant))
         .cloned()
+}
+
+/// True for a container of a finished pod that may have run on after the last report of its node.
+fn is_end_unreported(pod: &Pod, container: &str) -> bool {
+    let status = kinds::pod::container_status(pod, container);
+    if kinds::pod::is_lost(pod) {
+        status.and_then(kinds::pod::reported_end).is_none()
+    } else {
+        kinds::pod::is_finished(pod) && status.is_some_and(kinds::pod::is_reported_running)
+    }
 }
 
 fn has_begun(pod: &Pod, container: &str, run: u32) -> bool {

@@ -80,6 +80,7 @@ pub(super) fn increments(snapshot: &Snapshot, node: &str, changes: Changes) -> V
 /// A pod as its agent gets it. Agents do not see namespaces, so the pod says whether its namespace needs isolation.
 fn for_agent(snapshot: &Snapshot, pod: &Pod) -> Pod {
     let mut pod = pod.clone();
+    pod::remove_assumed_ends(&mut pod);
     if pod_security::needs_isolation(snapshot, &pod.metadata().namespace) {
         pod.status.get_or_insert_default().conditions.push(PodCondition {
             r#type: NEEDS_ISOLATION.to_owned(),
@@ -163,10 +164,7 @@ fn concerns_agent(old: &Pod, new: &Pod) -> bool {
 /// False for a pod that was finished by somebody other than its agent, for example because its node seemed dead. Its
 /// containers may still run.
 pub(super) fn has_ended_by_itself(pod: &Pod) -> bool {
-    let has_ended = |status: &ContainerStatus| {
-        let state = status.state.as_ref();
-        state.is_some_and(|state| state.terminated.is_some())
-    };
+    let has_ended = |status: &ContainerStatus| pod::reported_end(status).is_some();
     let statuses = &pod::status(pod).container_statuses;
     pod::status(pod).reason != NODE_LOST
         && statuses.len() >= pod::spec(pod).containers.len()

@@ -6,6 +6,7 @@
 
 mod definitions;
 mod dependents;
+mod lost_pods;
 mod new_kinds;
 mod owners;
 mod pods_without_agent;
@@ -43,6 +44,7 @@ impl Controller for GarbageCollectionController {
 
     fn touched_by(&self, change: &Change, snapshot: &Snapshot) -> Vec<Key> {
         let mut keys = definitions::touched_by(change, snapshot);
+        keys.extend(lost_pods::touched_by(change, snapshot));
         match (&change.old, &change.new) {
             (old, Some(new)) => {
                 if may_need_work(snapshot, old.as_ref(), new) {
@@ -79,7 +81,7 @@ impl Controller for GarbageCollectionController {
         {
             return plan;
         }
-        if !ends(object) {
+        let mut plan = if !ends(object) {
             owners::reconcile(snapshot, object, now)
         } else if has_finalizer(object, ORPHAN_FINALIZER) {
             dependents::orphan(snapshot, object)
@@ -91,7 +93,13 @@ impl Controller for GarbageCollectionController {
             definitions::empty(snapshot, object, definition, now)
         } else {
             Plan::default()
+        };
+        if let Some(pod) = Pod::from_object(object)
+            && plan.writes.is_empty()
+        {
+            lost_pods::reconcile(&mut plan, snapshot, pod, now);
         }
+        plan
     }
 }
 
@@ -112,6 +120,7 @@ fn may_need_work(snapshot: &Snapshot, old: Option<&Object>, new: &Object) -> boo
     definitions::is_undefined(snapshot, new)
         || Pod::from_object(new).is_some_and(|pod| {
             pods_without_agent::may_need_work(snapshot, old.and_then(Pod::from_object), pod)
+                || lost_pods::may_need_work(pod)
         })
 }
 

@@ -85,7 +85,7 @@ fn reason_to_match(rule: &PodFailurePolicyRule, failed: &Pod) -> Option<String> 
     })
 }
 
-/// Only containers with an exit code other than 0 are compared.
+/// Only containers with a reported exit code other than 0 are compared.
 fn exit_code_match(requirement: &PodFailurePolicyOnExitCodesRequirement, failed: &Pod) -> Option<String> {
     let mut exits = pod::container_statuses(failed).filter_map(exit_code);
     exits.find_map(|(name, code)| {
@@ -104,6 +104,6 @@ fn exit_code_match(requirement: &PodFailurePolicyOnExitCodesRequirement, failed:
 }
 
 fn exit_code(container: &ContainerStatus) -> Option<(&str, i32)> {
-    let code = container.state.as_ref()?.terminated.as_ref()?.exit_code;
+    let code = pod::reported_end(container)?.exit_code;
     (code != 0).then_some((container.name.as_str(), code))
 }

@@ -15,9 +15,6 @@ use crate::kinds::{job, pod};
 /// Entries have `status.nodeLosses` from this format on. Until then lost pods count as failed.
 pub const NODE_LOSSES_FORMAT: u32 = 6;
 
-/// The reason of a container whose end its node has not seen.
-const VANISHED: &str = "ContainerStatusUnknown";
-
 /// Every Job survives this many failures of nodes.
 const FAILURES_MIN: i32 = 20;
 /// No Job survives more: each entry makes every write of the Job larger.
@@ -50,10 +47,9 @@ fn is_stopped_by_node(pod: &Pod) -> bool {
 /// True if containers are gone without an exit code, and none has failed by itself. A machine that crashes and is back before it
 /// counts as lost reports that.
 fn has_vanished(pod: &Pod) -> bool {
-    let ends =
-        pod::container_statuses(pod).filter_map(|container| container.state.as_ref()?.terminated.as_ref());
+    let ends = pod::container_statuses(pod).filter_map(pod::reported_end);
     let mut failures = ends.filter(|end| end.exit_code != 0).peekable();
-    failures.peek().is_some() && failures.all(|end| end.reason == VANISHED)
+    failures.peek().is_some() && failures.all(|end| end.reason == pod::STATUS_UNKNOWN)
 }
 
 /// The same as [`scheduled_time_if_lost`], for a pod that is to be added to `status.nodeLosses`. No rule of the failure policy may match it.
@@ -126,8 +122,9 @@ pub fn counted_restarts(job: &Job, container: &ContainerStatus) -> i32 {
         .last_state
         .as_ref()
         .and_then(|state| state.terminated.as_ref());
-    let is_by_node =
-        last_end.is_some_and(|end| [NODE_SHUTDOWN, LEASE_EXPIRED, VANISHED].contains(&end.reason.as_str()));
+    let is_by_node = last_end.is_some_and(|end| {
+        [NODE_SHUTDOWN, LEASE_EXPIRED, pod::STATUS_UNKNOWN].contains(&end.reason.as_str())
+    });
     if is_by_node && tries_again(job::spec(job)) {
         container.restart_count.saturating_sub(FAILURES_MIN).max(0)
     } else {

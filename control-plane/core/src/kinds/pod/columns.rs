@@ -3,7 +3,7 @@
 use bosun_proto::core_v1::{ContainerStateTerminated, ContainerStatus, Pod, PodReadinessGate};
 use bosun_proto::scalars::Time;
 
-use super::{condition, is_finished, is_ready, is_terminating, spec, status};
+use super::{NODE_NOT_READY, condition, is_finished, is_node_silent, is_ready, is_terminating, spec, status};
 use crate::kinds::{Column, age, or_none};
 
 pub(super) const COLUMNS: &[Column] = &[
@@ -95,8 +95,12 @@ impl Summary {
         if !summary.add_init_containers(pod) || is_initialized {
             summary.add_containers(pod);
         }
-        if status.reason == "NodeLost" {
+        if is_node_silent(pod) && !is_finished(pod) {
             // The containers' last reported states are out of date.
+            summary.ready = 0;
+            summary.word = NODE_NOT_READY.into();
+        }
+        if status.reason == "NodeLost" {
             let word = if is_terminating(pod) {
                 "Unknown"
             } else {

@@ -1,6 +1,7 @@
 //! Pods: their rules, and functions that read a pod. Defaults, validation and columns are in the files beside this
 //! one.
 
+mod assumed_ends;
 mod changes;
 mod columns;
 pub(super) mod defaults;
@@ -19,8 +20,13 @@ use bosun_proto::core_v1::{
     ContainerStatus, Pod, PodCondition, PodSpec, PodStatus, PodTemplateSpec, ResourceRequirements,
 };
 use bosun_proto::meta_v1::{ObjectMeta, OwnerReference};
+use bosun_proto::node_loss::NODE_LOST;
 use bosun_proto::scalars::{Quantity, Time};
 
+pub use assumed_ends::{
+    ASSUMED_ENDS_FORMAT, is_assumed, is_reported_running, lacks_ends, remove_assumed_ends, reported_end,
+};
+pub(crate) use assumed_ends::{STATUS_UNKNOWN, assume_ends};
 pub(crate) use defaults::fill_host_ports;
 pub use obstacle::{STARTING_REASONS, is_stuck, obstacle, pull_progress};
 pub use output::{RunState, has_run, is_past_waiting, run_state, why_no_output};
@@ -267,6 +273,26 @@ pub fn is_disrupted(pod: &Pod) -> bool {
     condition(pod, "DisruptionTarget").is_some_and(|condition| condition.status == "True")
 }
 
+/// When the pod was disrupted, if it was.
+pub fn disrupted_at(pod: &Pod) -> Option<Time> {
+    condition(pod, "DisruptionTarget")
+        .filter(|condition| condition.status == "True")?
+        .last_transition_time
+}
+
+/// True for a pod that has failed because its node was silent or deleted.
+pub fn is_lost(pod: &Pod) -> bool {
+    status(pod).reason == NODE_LOST && status(pod).phase == phase::FAILED
+}
+
+/// Why a pod is not ready while its node sends no heartbeats. Its agent never gives this reason.
+pub const NODE_NOT_READY: &str = "NodeNotReady";
+
+/// True from when the pod's node falls silent until its agent reports the pod again.
+pub fn is_node_silent(pod: &Pod) -> bool {
+    condition(pod, "Ready").is_some_and(|ready| ready.reason == NODE_NOT_READY)
+}
+
 /// The reason of the condition DisruptionTarget after a client has asked for an eviction.
 pub const EVICTION_REASON: &str = "EvictionByEvictionAPI";
 
@@ -340,7 +366,7 @@ fn initialise_status(pod: &mut Pod) {
     });
 }
 
-/// When the pod ended, by its status: the latest end of a container; else when it stopped being ready; else when its
+/// When the pod ended, by its status: the latest reported end of a container; else when it stopped being ready; else when its
 /// deletion began; else its creation. Source: Kubernetes' Job back-off.
 pub fn finished_at(pod: &Pod) -> Option<Time> {
     let metadata = pod.metadata.as_ref();
@@ -357,7 +383,7 @@ pub fn finished_at(pod: &Pod) -> Option<Time> {
 }
 
 fn last_container_end(pod: &Pod) -> Option<Time> {
-    let end = |container: &ContainerStatus| container.state.as_ref()?.terminated.as_ref()?.finished_at;
+    let end = |container: &ContainerStatus| reported_end(container)?.finished_at;
     container_statuses(pod).filter_map(end).max()
 }
 

@@ -3,10 +3,7 @@
 use bosun_proto::Resource;
 use bosun_proto::core_v1::{ContainerStateTerminated, ContainerStatus, Pod};
 
-use super::{container_status, is_finished, status};
-
-/// The reason of a run that ended for unknown reasons: it may have had output.
-const UNKNOWN: &str = "ContainerStatusUnknown";
+use super::{STATUS_UNKNOWN, container_status, is_finished, is_reported_running, reported_end, status};
 
 /// Why a container has no output: its last run (with `previous`, the one before it) could not be started, or the pod
 /// ended before the container started. `None` when it may have output, now or later.
@@ -15,11 +12,11 @@ pub fn why_no_output(pod: &Pod, container: &str, previous: bool) -> Option<Strin
     let state = told.and_then(|told| told.state.clone()).unwrap_or_default();
     let name = &pod.metadata().name;
     let last = told.and_then(last_end);
-    let end = match (previous, &state.running, &state.waiting) {
+    let end = match (previous, told.is_some_and(is_reported_running), &state.waiting) {
         // It has output, or the status does not tell: that of a waiting container says nothing about the run before
         // the last one.
-        (false, Some(_), _) | (true, _, Some(_)) => return None,
-        (false, None, _) => state.terminated.as_ref().or(last),
+        (false, true, _) | (true, _, Some(_)) => return None,
+        (false, false, _) => told.and_then(reported_end).or(last),
         (true, _, None) => last,
     };
     match end {
@@ -52,28 +49,27 @@ pub enum RunState<'a> {
     Ended(Option<&'a ContainerStateTerminated>),
 }
 
-/// How far the run with this number is, by the status of its pod. The first run is 0.
+/// How far the run with this number is, by the last report of its node. The first run is 0.
 pub fn run_state<'a>(pod: &'a Pod, container: &str, run: u32) -> RunState<'a> {
     let Some(told) = container_status(pod, container) else {
         return RunState::NotBegun;
     };
     let latest = told.restart_count.unsigned_abs();
-    let state = told.state.as_ref();
-    let ended = state.and_then(|state| state.terminated.as_ref());
+    let ended = reported_end(told);
     // The last state is that of the latest run during a back-off, and else that of the run before. Its id ends with the number.
     let number = |end: &ContainerStateTerminated| end.container_id.rsplit('/').next()?.parse().ok();
     let last = last_end(told).filter(|end| number(end).or(latest.checked_sub(1)) == Some(run));
     match ended.filter(|_| run == latest).or(last) {
         Some(end) => RunState::Ended(Some(end)),
         None if run < latest => RunState::Ended(None),
-        None if run == latest && state.is_some_and(|state| state.running.is_some()) => RunState::Running,
+        None if run == latest && is_reported_running(told) => RunState::Running,
         None => RunState::NotBegun,
     }
 }
 
 /// Whether a run that ended like this can have written any output.
 pub fn has_run(end: &ContainerStateTerminated) -> bool {
-    if end.reason == UNKNOWN {
+    if end.reason == STATUS_UNKNOWN {
         // Only started containers have an id.
         return !end.container_id.is_empty();
     }
@@ -91,7 +87,7 @@ fn why_ended(pod: &Pod) -> String {
         return sentence(&status.reason, &status.message);
     }
     let failed = status.init_container_statuses.iter().find_map(|told| {
-        let end = told.state.as_ref()?.terminated.as_ref()?;
+        let end = reported_end(told)?;
         (end.exit_code != 0).then_some((&told.name, end))
     });
     match failed {

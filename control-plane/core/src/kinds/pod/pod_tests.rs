@@ -317,6 +317,7 @@ fn rows() {
         BOTH("terminated":{"exitCode":137,"signal":9}, RUNS) => 1/2 | Signal:9 | 4 (5m ago) | 10m
         BOTH("terminated":{"exitCode":1,"reason":"Error"}, RUNS) => 1/2 | Error | 4 (5m ago) | 10m
         status.phase = "Failed"; status.reason = "NodeLost" => 0/2 | NodeLost
+        BOTH(RUNS, RUNS); status.conditions[0] = {"type":"Ready","status":"False","reason":"NodeNotReady"} => 0/2 | NodeNotReady | 4 (5m ago) | 10m
         DELETED => 0/2 | Terminating
         DELETED; status.phase = "Succeeded" => 0/2 | Succeeded
         DELETED; status.reason = "NodeLost" => 0/2 | Unknown

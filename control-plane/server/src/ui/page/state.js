@@ -120,10 +120,13 @@ export function podState(pod) {
   const {phase, reason, message} = pod.status ?? {};
   if (phase === 'Succeeded') return state('good', 'Completed');
   if (phase === 'Failed') {
-    const end = failureOf(pod);
+    // The exit codes of a lost pod are made up.
+    const end = reason !== 'NodeLost' && failureOf(pod);
     return state('bad', reason || 'Failed', end ? endOf(end) : message);
   }
-  if (pod.metadata.deletionTimestamp) return state('quiet', 'Terminating');
+  const silence = pod.status?.conditions?.find((found) => found.type === 'Ready' && found.reason === 'NodeNotReady');
+  if (pod.metadata.deletionTimestamp) return state('quiet', 'Terminating', silence?.message);
+  if (silence) return state('bad', silence.reason, silence.message);
   if (pullOf(pod)) return state('busy', phase, pullOf(pod));
   const waiting = containers(pod).map(({state}) => state?.waiting).find(isTrouble);
   if (waiting) {

@@ -1,4 +1,5 @@
 //! Tests of the garbage collection controller.
 
 mod garbage_collection_tests;
+mod lost_pods_tests;
 mod new_kinds_tests;

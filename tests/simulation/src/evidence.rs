@@ -99,6 +99,8 @@ pub(crate) struct Notes {
     pub(crate) volume_data: Vec<VolumeData>,
     /// The faults that have happened.
     pub(crate) faults: Vec<Planned>,
+    /// How often the operator has tainted a node.
+    pub(crate) taints: usize,
     pub(crate) silences: Vec<Silence>,
     pub(crate) large_writes: Vec<LargeWrite>,
     /// The unfinished pods of the teams, if some still waited when nothing moved any more.

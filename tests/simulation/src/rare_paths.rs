@@ -1,6 +1,6 @@
 //! What a sweep is meant to reach. An invariant proves nothing about a path that no run takes.
 
-use bosun_core::admission::disruption::reason::PREEMPTION;
+use bosun_core::admission::disruption::reason::{PREEMPTION, TAINT};
 use bosun_core::kinds::{job, pod};
 use bosun_proto::Object;
 use bosun_proto::node_loss::NODE_LOST;
@@ -26,6 +26,9 @@ pub(crate) enum RarePath {
     Repair,
     Snapshot,
     LostPod,
+    TaintEviction,
+    /// A pod has waited for the node that it names.
+    AwaitedNode,
     Reservation,
     Preemption,
     OverQuota,
@@ -51,6 +54,9 @@ impl RarePath {
             Self::Repair,
             Self::Snapshot,
             Self::LostPod,
+            Self::TaintEviction,
+            Self::AwaitedNode,
+            Self::Feature(Feature::NodeNames),
             Self::Reservation,
             Self::Preemption,
             Self::OverQuota,
@@ -78,6 +84,11 @@ impl RarePath {
                     Some(Self::Preemption)
                 } else if status.reason == NODE_LOST {
                     Some(Self::LostPod)
+                } else if disruption.is_some_and(|disruption| disruption.reason == TAINT) {
+                    Some(Self::TaintEviction)
+                } else if pod::awaits_node_admission(found) && pod::condition(found, "PodScheduled").is_some()
+                {
+                    Some(Self::AwaitedNode)
                 } else {
                     (!status.nominated_node_name.is_empty()).then_some(Self::Reservation)
                 }

@@ -7,7 +7,7 @@ use crate::faults::{Change, Fault, Jump, Plan, Planned, Slowness};
 use crate::shape::{Feature, Shape};
 use crate::world::DiskDamage;
 
-/// The features of all regressions.
+/// The features of most regressions.
 const FEATURES: [Feature; 11] = [
     Feature::Jobs,
     Feature::Rollouts,
@@ -63,7 +63,25 @@ pub(crate) fn all() -> Vec<Regression> {
         shape: shape.clone(),
         plan,
     });
-    regressions.into()
+    regressions.into_iter().chain([named_node_away()]).collect()
+}
+
+/// Each replacement of a pod with `nodeName` was accepted on the dead node, and lost again.
+fn named_node_away() -> Regression {
+    Regression {
+        name: "pods_wait_for_the_node_that_they_name",
+        seed: 1,
+        shape: Shape {
+            servers: 1,
+            nodes: 2,
+            faults_end: Duration::from_secs(20),
+            ..Shape::pinned(&[Feature::NodeNames])
+        },
+        plan: plan([
+            (2_000, 10_000, Fault::PowerCut("node-1".to_owned())),
+            (12_000, 20_000, Fault::PowerCut("node-2".to_owned())),
+        ]),
+    }
 }
 
 /// Each fault has its beginning and its end in milliseconds.

@@ -53,13 +53,15 @@ pub(crate) enum Feature {
     /// Admission webhooks that are slow, deny, hang or die.
     Webhooks,
     Autoscalers,
+    /// Workloads that name their node, and NoExecute taints that come and go.
+    NodeNames,
 }
 
 impl Feature {
     /// These have dice of their own, and odds that suit their cost.
     pub(crate) const EXTENSIONS: [Self; 3] = [Self::CustomResources, Self::Webhooks, Self::Autoscalers];
 
-    /// All others. Any change to this list gives each seed another shape.
+    /// All others but [`Self::NodeNames`]. Any change to this list gives each seed another shape.
     pub(crate) const BASIC: [Self; 17] = [
         Self::Jobs,
         Self::Rollouts,
@@ -78,6 +80,16 @@ impl Feature {
         Self::LargeObjects,
         Self::Keys,
         Self::Restore,
+    ];
+
+    /// The features that may share a run with [`Self::NodeNames`]. The invariants of the others do not expect evictions.
+    const SURVIVE_TAINTS: [Self; 6] = [
+        Self::Rollouts,
+        Self::Services,
+        Self::Access,
+        Self::LargeObjects,
+        Self::Restore,
+        Self::CustomResources,
     ];
 
     /// The first of each pair does nothing without the second.
@@ -148,6 +160,10 @@ impl Shape {
         }
         shape.draw_faults(&dice);
         shape.draw_extensions(&Dice::new(seed, "extensions"));
+        let survives_taints = shape.features.is_subset(&Feature::SURVIVE_TAINTS.into());
+        if survives_taints && !Dice::new(seed, "has node names").one_in(3) {
+            shape.features.insert(Feature::NodeNames);
+        }
         if shape.has(Feature::CronJobs) && faults_end < Duration::from_mins(1) {
             // Only frequent answers show that the servers were able to fire.
             shape.client_pause_max = Duration::from_millis(120);

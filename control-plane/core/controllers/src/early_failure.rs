@@ -15,8 +15,14 @@ pub(crate) fn delays_replacement_until(pod: &Pod, now: Time) -> Option<Time> {
     let created = pod.metadata().creation_timestamp?;
     let until = created.plus_seconds(EARLY_FAILURE_SECONDS);
     let failed = pod::status(pod).phase == pod::phase::FAILED && !pod::is_terminating(pod);
-    let is_early = failed && !pod::is_disrupted(pod) && pod::finished_at(pod)? < until;
+    let is_early = failed && may_recur(pod) && pod::finished_at(pod)? < until;
     // A leader whose clock was ahead has created a pod in the future. Its owner would wait until then.
     let is_plausible = created <= now.plus_seconds(EARLY_FAILURE_SECONDS);
     (is_early && is_plausible && until > now).then_some(until)
+}
+
+/// Whether the replacement of a failed pod may fail in the same way. After a disruption, the scheduler keeps the replacement away from
+/// the cause. An eviction under pressure is the exception: a pod may tolerate the pressure, or cause it.
+pub(crate) fn may_recur(pod: &Pod) -> bool {
+    !pod::is_disrupted(pod) || pod::status(pod).reason == "Evicted"
 }

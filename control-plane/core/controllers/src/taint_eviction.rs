@@ -64,7 +64,9 @@ impl Controller for TaintEvictionController {
             return plan;
         };
         let is_off = !node::is_ready(node) && evicting(node).any(|taint| taint.key == OUT_OF_SERVICE);
-        for pod in snapshot.pods_on(&key.name).filter(|pod| !pod::is_finished(pod)) {
+        // The scheduler lets a pod that names this node wait until the taint is gone.
+        let pods = snapshot.pods_on(&key.name);
+        for pod in pods.filter(|pod| !pod::is_finished(pod) && !pod::awaits_node_admission(pod)) {
             if plan.writes.len() >= PLAN_OBJECTS_MAX - 1 {
                 // The next decision handles the remaining pods: the writes of this one enqueue the key again.
                 break;
@@ -83,9 +85,14 @@ impl Controller for TaintEvictionController {
 }
 
 /// The parts of a pod that decide about its eviction.
-fn what_matters(pod: &Pod) -> (&str, &SharedList<Toleration>, bool) {
+fn what_matters(pod: &Pod) -> (&str, &SharedList<Toleration>, bool, bool) {
     let spec = pod::spec(pod);
-    (&spec.node_name, &spec.tolerations, pod::is_terminating(pod))
+    (
+        &spec.node_name,
+        &spec.tolerations,
+        pod::is_terminating(pod),
+        pod::awaits_node_admission(pod),
+    )
 }
 
 /// The taints that this controller acts on. On unreachable nodes, fencing decides about the pods.

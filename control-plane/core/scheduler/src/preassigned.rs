@@ -1,18 +1,17 @@
-//! Pods that were created with `spec.nodeName`, without the scheduler: they are accepted on that node or fail at
-//! once.
+//! Pods that were created with `spec.nodeName`, without the scheduler: they are accepted on that node, wait for it, or
+//! fail at once.
 //!
 //! Pods that this scheduler has assigned are not checked again, so they are never refused.
 
 use std::sync::Arc;
 
 use bosun_core::admission::{node_loss_policy, pod_security, pod_status};
-use bosun_core::event;
 use bosun_core::kinds::{node, pod};
 use bosun_core::plan::Plan;
 use bosun_core::state::{Snapshot, Write};
 use bosun_core::volumes::TakenBytes;
 use bosun_proto::Resource;
-use bosun_proto::core_v1::{NodeLossPolicy, Pod, PodCondition};
+use bosun_proto::core_v1::{Node, NodeLossPolicy, Pod, PodCondition};
 use bosun_proto::scalars::Time;
 
 use super::filters;
@@ -21,15 +20,21 @@ use super::pod_requirements::{HostPort, PodRequirements, host_ports};
 
 /// Accepts the pod on its node, or fails it with the reason. Source: the checks of Kubernetes' kubelet, and its
 /// reasons.
-pub(crate) fn admit(snapshot: &Snapshot, node_info: &mut NodeInfo<'_>, pod: &Arc<Pod>, now: Time) -> Plan {
+///
+/// # Errors
+/// Why the pod has to wait, for people.
+pub(crate) fn admit(
+    snapshot: &Snapshot,
+    node_info: &mut NodeInfo<'_>,
+    pod: &Arc<Pod>,
+    now: Time,
+) -> Result<Plan, String> {
+    if let Some(why) = why_node_is_awaited(node_info.node, pod) {
+        return Err(why);
+    }
     let requirements = PodRequirements::of(snapshot, pod, Vec::new(), &TakenBytes::default());
     if let Some(problem) = requirements.volumes.problem() {
-        // It may get its volumes later. Until then, each decision finds the same problem.
-        let mut plan = Plan::default();
-        plan.warn(&pod.key(), &pod.metadata().uid, "FailedScheduling", problem);
-        plan.notes
-            .retain(|note| !event::is_recorded(snapshot, note, pod::DEFAULT_SCHEDULER));
-        return plan;
+        return Err(problem.to_owned());
     }
     let refusal = objection(node_info, &requirements, pod);
     node_info.decide(&requirements.requests, refusal.is_none());
@@ -38,17 +43,37 @@ pub(crate) fn admit(snapshot: &Snapshot, node_info: &mut NodeInfo<'_>, pod: &Arc
         let mut plan = taken(pod, on_node_loss, now);
         let of_volumes = requirements.volumes.writes(pod, node_info.node, now);
         plan.writes.extend(of_volumes);
-        return plan;
+        return Ok(plan);
     };
     let mut failed = pod.as_ref().clone();
     let status = failed.status.get_or_insert_default();
     status.phase = pod::phase::FAILED.into();
+    // The pod may have waited, and the reason for that is outdated.
+    status
+        .conditions
+        .retain(|condition| condition.r#type != "PodScheduled");
     status.reason.clone_from(&reason);
     status.message = format!("node {} refuses the pod: {message}", node_info.name());
     let mut plan = Plan::default();
     plan.warn(&pod.key(), &pod.metadata().uid, &reason, status.message.clone());
     plan.writes = pod_status::transition(snapshot, pod, failed, now);
-    plan
+    Ok(plan)
+}
+
+/// Why the node would end the pod at once. The pod waits then, because its replacement would name the same node.
+fn why_node_is_awaited(node: &Node, pod: &Pod) -> Option<String> {
+    let name = &node.metadata().name;
+    if !node::is_ready(node) {
+        return Some(format!("node {name} of spec.nodeName is not ready"));
+    }
+    let mut taints = node::spec(node).taints.iter();
+    let taint = taints.find(|taint| {
+        node::taints::endangers_pods(taint) && !filters::tolerates(&pod::spec(pod).tolerations, taint)
+    })?;
+    Some(format!(
+        "node {name} of spec.nodeName has the untolerated taint {}:{}",
+        taint.key, taint.effect
+    ))
 }
 
 fn objection(

@@ -189,7 +189,7 @@ fn offers_differ(old: Option<&Arc<Node>>, new: Option<&Arc<Node>>) -> bool {
     let (Some(old), Some(new)) = (old, new) else {
         return true;
     };
-    node::accepts_pods(old) != node::accepts_pods(new)
+    node::accepts_daemon_pods(old) != node::accepts_daemon_pods(new)
         || node::status(old).declared_features != node::status(new).declared_features
         || node::runs_processes(old) != node::runs_processes(new)
         || node::spec(old) != node::spec(new)

@@ -112,9 +112,9 @@ fn end_access(snapshot: &Snapshot, deleted: &Object, admitted: &mut Admitted) {
     }));
 }
 
-/// A fenced pod that has not finished: only its node knows when it has stopped.
-fn may_still_run(pod: &Pod) -> bool {
-    is_fenced(pod) && !pod::is_finished(pod)
+/// A fenced pod that its node has got, and that has not finished: only the node knows when the pod has stopped.
+pub(super) fn may_still_run(pod: &Pod) -> bool {
+    is_fenced(pod) && !pod::is_finished(pod) && !pod::awaits_node_admission(pod)
 }
 
 /// Why a node cannot be deleted while this pod may run there, and what the user can do. If the node has a key, that can be

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bosun_proto::core_v1::{Node, NodeCondition};
 use bosun_proto::network::{NETWORK_CONDITION, TUNNEL_KEY_ANNOTATION};
-use bosun_proto::node_loss::{DATA_DIRECTORY_ANNOTATION, SHUTTING_DOWN, is_fenced, waits_for_its_node};
+use bosun_proto::node_loss::{DATA_DIRECTORY_ANNOTATION, SHUTTING_DOWN, waits_for_its_node};
 use bosun_proto::scalars::Time;
 use bosun_proto::{Object, Resource, SharedTexts};
 
@@ -135,7 +135,7 @@ fn data_directory(node: &Node) -> Option<&String> {
 fn refuse_while_in_use(snapshot: &Snapshot, stored: &Node) -> Result<(), Refusal> {
     let name = &stored.metadata().name;
     let mut pods = snapshot.pods_on(name);
-    let problem = match pods.find(|pod| is_fenced(pod) && !kinds::pod::is_finished(pod)) {
+    let problem = match pods.find(|pod| super::deletion::may_still_run(pod)) {
         Some(pod) if waits_for_its_node(pod) => format!(
             "it may still run {}: if it is off, say so with `bosun declare-off {name}`",
             pod.key()

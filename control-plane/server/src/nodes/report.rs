@@ -44,7 +44,7 @@ pub(super) async fn process(
     let pods = request
         .pods
         .into_iter()
-        .map(|report| process_pod(replica, node, report, &check_session));
+        .map(|report| process_pod(replica, node, report, &request.conditions, &check_session));
     let events =
         stream::iter(events).for_each_concurrent(EVENTS_AT_ONCE_MAX, |report| record(replica, node, report));
     let warnings = stream::iter(request.network_warnings)
@@ -74,6 +74,7 @@ async fn process_pod(
     replica: &Replica,
     node: &str,
     report: PodReport,
+    conditions: &[NodeCondition],
     check_session: &impl Fn() -> Result<(), Status>,
 ) -> Result<Option<String>, Status> {
     let key = Key::new(Kind::Pod, &report.namespace, &report.name);
@@ -82,14 +83,19 @@ async fn process_pod(
             .find_key::<Pod>(&key)
             .filter(|stored| stored.metadata().uid == report.uid && pod::spec(stored).node_name == node);
         let Some(stored) = stored else {
-            return (Vec::new(), Some(report.uid.clone()));
+            return (Vec::new(), (Some(report.uid.clone()), None));
         };
         let status = report.status.clone().unwrap_or_default();
+        let warning = node_pressure::success_during_shutdown(snapshot, stored, &status, conditions);
         let writes = pod_status::report(snapshot, stored, status, report.stopped, replica.now());
-        (writes, None)
+        (writes, (None, warning))
     };
     let too_fast = || format!("{key} changes too fast to update its status");
-    apply(replica, check_session, decide, too_fast).await
+    let (unknown, warning) = apply(replica, check_session, decide, too_fast).await?;
+    if let Some(warning) = warning {
+        record_note(replica, node, &warning, replica.now()).await;
+    }
+    Ok(unknown)
 }
 
 async fn process_pressure(

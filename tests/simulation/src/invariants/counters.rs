@@ -12,7 +12,7 @@ use bosun_proto::{Kind, Resource};
 
 use crate::evidence::{Evidence, Notes};
 use crate::shape::Feature;
-use crate::workload::teams;
+use crate::workload::{node_names, teams};
 
 pub(super) fn check(evidence: &Evidence, notes: &Notes) -> Result<(), String> {
     let well_ended: BTreeSet<&str> = notes
@@ -42,8 +42,8 @@ pub(super) fn check(evidence: &Evidence, notes: &Notes) -> Result<(), String> {
         let lost: i32 = status.node_losses.iter().map(|loss| loss.pods).sum();
         let says = (status.succeeded, status.failed + lost);
         let is = (of_phase("Succeeded"), of_phase("Failed"));
-        // A preempted pod is deleted, and may have ended either way before that.
-        let gone = preempted_and_gone(evidence, notes, job, &pods);
+        // A preempted or evicted pod is deleted, and may have ended either way before that.
+        let gone = disrupted_and_gone(evidence, notes, job, &pods);
         // A stop deletes the one pod of a step.
         let deleted = gone.len() + usize::from(job::step::is_stopped(job));
         let more = |says: i32, is: usize| usize::try_from(says).ok()?.checked_sub(is);
@@ -77,14 +77,18 @@ fn succeeded_pods_have_ended_well(pods: &[&Arc<Pod>], well_ended: &BTreeSet<&str
     }
 }
 
-/// The uids of the pods of a Job that watchers or Events have shown, and that are not among its `pods` any more. Empty unless the Job can be preempted.
-fn preempted_and_gone<'a>(
+/// The uids of the pods of a Job that watchers or Events have shown, and that are not among its `pods` any more.
+/// Empty unless its pods can be preempted or evicted.
+fn disrupted_and_gone<'a>(
     evidence: &Evidence,
     notes: &'a Notes,
     job: &Job,
     pods: &[&Arc<Pod>],
 ) -> BTreeSet<&'a str> {
-    if !evidence.shape.has(Feature::Priorities) || !teams::NAMESPACES.contains(&&*job.metadata().namespace) {
+    let is_preemptible =
+        evidence.shape.has(Feature::Priorities) && teams::NAMESPACES.contains(&&*job.metadata().namespace);
+    let is_evictable = notes.taints > 0 && job.metadata().name.starts_with(node_names::PREFIX);
+    if !is_preemptible && !is_evictable {
         return BTreeSet::new();
     }
     let seen = notes.seen.iter().map(|seen| seen.object.metadata());
@@ -124,5 +128,5 @@ fn lost_pods_were_on_their_nodes(job: &Job, pods: &[&Arc<Pod>], gone: usize) -> 
 fn has_unknown_end(pod: &Pod) -> bool {
     let states = pod::container_statuses(pod).filter_map(|container| container.state.as_ref());
     let mut ends = states.filter_map(|state| state.terminated.as_ref());
-    ends.any(|end| end.reason == "ContainerStatusUnknown")
+    ends.any(|end| end.reason == "ContainerStatusUnknown" && !pod::is_assumed(end))
 }

@@ -11,6 +11,7 @@ mod custom_objects;
 mod devices;
 mod encrypted;
 mod ended_access;
+mod ended_containers;
 mod firings;
 mod gangs;
 mod keys;
@@ -22,6 +23,7 @@ mod one_node;
 mod order;
 mod outages;
 mod pipeline_steps;
+mod pods_per_fault;
 mod progress;
 mod quotas;
 mod replicas;
@@ -75,6 +77,8 @@ const ALL: &[(&str, Check)] = &[
     ("an autoscaler keeps to its policy", scaling::check),
     ("no address or port has two Services", allocations::check),
     ("a pod has one node", one_node::check),
+    ("no finished pod has a running container", ended_containers::check),
+    ("a fault costs a workload one pod", pods_per_fault::check),
     ("no gang is bound in part", gangs::check),
     ("nobody starves", starvation::check),
     (

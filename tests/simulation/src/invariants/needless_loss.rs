@@ -8,7 +8,7 @@ use bosun_core::admission::disruption::reason::TAINT;
 use bosun_core::kinds::pod;
 use bosun_proto::Resource;
 use bosun_proto::core_v1::Pod;
-use bosun_proto::node_loss::{OnNodeLoss, pause_limit};
+use bosun_proto::node_loss::{NODE_LOST, OnNodeLoss, pause_limit};
 
 use crate::evidence::{Evidence, Notes};
 use crate::world::epoch;
@@ -47,6 +47,10 @@ pub(super) fn check(_: &Evidence, notes: &Notes) -> Result<(), String> {
 
 /// The beginning of the second in which the servers gave up the pod.
 fn given_up_in(pod: &Pod) -> Option<Duration> {
+    // An eviction for a taint has the same condition.
+    if pod::status(pod).reason != NODE_LOST {
+        return None;
+    }
     let disruption = pod::condition(pod, "DisruptionTarget").filter(|found| found.reason == TAINT)?;
     let seconds = disruption.last_transition_time?.seconds - epoch().timestamp();
     u64::try_from(seconds).ok().map(Duration::from_secs)

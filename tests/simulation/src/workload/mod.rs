@@ -10,6 +10,7 @@ mod guest;
 pub(crate) mod keys;
 mod large_objects;
 mod manifests;
+pub(crate) mod node_names;
 mod observer;
 mod operator;
 mod pipeline;

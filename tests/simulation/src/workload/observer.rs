@@ -19,8 +19,9 @@ use crate::settings::CONVERGENCE_MAX;
 use crate::shape::Feature;
 use crate::world::elapsed;
 
-/// The longest time from convergence until the servers have stopped writing.
-const REST_WITHIN: Duration = Duration::from_secs(30);
+/// The longest time from convergence until the servers have stopped writing. The lost pods of a ReplicaSet are removed 40 s after
+/// their node is back.
+const REST_WITHIN: Duration = Duration::from_mins(1);
 
 /// How often the end is looked for.
 const LOOK: Duration = Duration::from_millis(250);

@@ -15,8 +15,8 @@ use tokio::time::{sleep, timeout};
 
 use super::operator::{ANSWER_MAX, LOOK, Operator, all_vote};
 use super::{
-    GUEST, autoscaler, branches, claims, custom_resources, devices, keys, large_objects, manifests, pipeline,
-    queue, quota, services, teams, webhooks,
+    GUEST, autoscaler, branches, claims, custom_resources, devices, keys, large_objects, manifests,
+    node_names, pipeline, queue, quota, services, teams, webhooks,
 };
 use crate::faults::{Change, FaultKind, Jump, Plan};
 use crate::rare_paths::RarePath;
@@ -61,6 +61,7 @@ fn workload_of(feature: Feature, operator: &Operator) -> Option<LocalBoxFuture<'
         Feature::CustomResources => custom_resources::use_custom_resources(operator).boxed_local(),
         Feature::Webhooks => webhooks::run_reviewed_jobs(operator).boxed_local(),
         Feature::Autoscalers => autoscaler::autoscale(operator).boxed_local(),
+        Feature::NodeNames => node_names::name_and_taint_nodes(operator).boxed_local(),
         Feature::Jobs
         | Feature::Rollouts
         | Feature::CronJobs

@@ -10,6 +10,7 @@ use bosun_proto::scalars::Time;
 use bosun_proto::{Backoff, Resource};
 
 use super::context::JobContext;
+use crate::early_failure::may_recur;
 
 /// The waits after failures. Source: Kubernetes since 1.28 (its documentation still says six minutes).
 const BACKOFF: Backoff = Backoff::new(Duration::from_secs(10), Duration::from_mins(10));
@@ -41,21 +42,21 @@ pub(super) fn wait_until(context: &JobContext<'_>) -> Option<Time> {
 
 /// When a pod that has failed ended, if this causes a back-off.
 pub fn end_of_failure(pod: &Pod, now: Time) -> Option<Time> {
-    let end = pod::finished_at(pod).filter(|_| ended_by_itself(pod))?;
+    let end = pod::finished_at(pod).filter(|_| causes_backoff(pod))?;
     // A leader whose clock was ahead has stored a later one. The Job would wait until then.
     (end <= now.plus(BACKOFF.longest())).then_some(end)
 }
 
-/// True for a pod that failed by itself. Only those cause a back-off, which spares the cluster pods that fail again
+/// True for a pod that failed by itself or under pressure. The back-off spares the cluster pods that fail again
 /// and again, whether the failure policy counts them or not. A pod that was deleted or lost with its node is replaced
 /// at once. Kubernetes waits there as well, which delays the work of a dead node.
-fn ended_by_itself(pod: &Pod) -> bool {
+fn causes_backoff(pod: &Pod) -> bool {
     let metadata = pod.metadata();
     let grace = metadata.deletion_grace_period_seconds.unwrap_or(0);
     let deleted_at = metadata.deletion_timestamp.map(|end| end.plus_seconds(-grace));
     let was_deleted =
         deleted_at.is_some_and(|deletion| pod::finished_at(pod).is_none_or(|end| end >= deletion));
-    !pod::is_disrupted(pod) && !was_deleted && node_losses::scheduled_time_if_lost(pod).is_none()
+    may_recur(pod) && !was_deleted && node_losses::scheduled_time_if_lost(pod).is_none()
 }
 
 fn last_success(context: &JobContext<'_>) -> Option<Time> {

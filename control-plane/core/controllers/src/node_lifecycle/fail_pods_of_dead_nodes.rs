@@ -13,13 +13,15 @@ use bosun_proto::node_loss::{NODE_LOST, OnNodeLoss, delay, pause_limit, waits_fo
 use bosun_proto::scalars::Time;
 use bosun_proto::{Object, Resource};
 
-/// Why a pod is not ready while its node sends no heartbeats. Its agent never gives this reason.
-const NODE_NOT_READY: &str = "NodeNotReady";
-
 /// True for a pod that is not ready because its node sent no heartbeats. Its agent has to report it again: only the agent
 /// knows whether the pod is ready.
 pub fn awaits_report(pod: &Pod) -> bool {
-    pod::condition(pod, "Ready").is_some_and(|ready| ready.reason == NODE_NOT_READY)
+    pod::is_node_silent(pod)
+}
+
+/// True while the pod's condition Ready is the one that its agent has reported.
+fn has_reported_readiness(pod: &Pod) -> bool {
+    pod::condition(pod, "Ready").is_some() && !pod::is_node_silent(pod)
 }
 
 /// When the node is unreachable: pods that may run twice for a while fail, the others are not ready any more. One
@@ -63,7 +65,7 @@ pub(super) fn given_up<'a>(
     lost_for: Duration,
 ) -> impl Iterator<Item = &'a Arc<Pod>> {
     unfinished(snapshot, &node.metadata().name)
-        .filter(move |pod| !stays(pod, node, lost_for) || pod::is_ready(pod))
+        .filter(move |pod| !stays(pod, node, lost_for) || has_reported_readiness(pod))
 }
 
 /// The pods of a lost node that the node has certainly killed by now.
@@ -94,9 +96,10 @@ fn stays(pod: &Pod, node: &Node, lost_for: Duration) -> bool {
     }
 }
 
-/// The pods of the node that have not finished.
+/// The pods of the node that have not finished. A pod that still waits for the node is not lost with it.
 fn unfinished<'a>(snapshot: &'a Snapshot, node: &'a str) -> impl Iterator<Item = &'a Arc<Pod>> {
-    snapshot.pods_on(node).filter(|pod| !pod::is_finished(pod))
+    let pods = snapshot.pods_on(node);
+    pods.filter(|pod| !pod::is_finished(pod) && !pod::awaits_node_admission(pod))
 }
 
 /// The pod fails, and its Job counts it in the same transaction. A pod that was being deleted is removed: no agent is
@@ -108,7 +111,7 @@ pub(super) fn fail_for_replacement(snapshot: &Snapshot, pod: &Arc<Pod>, now: Tim
 }
 
 fn not_ready(pod: &Arc<Pod>, now: Time) -> Option<Write> {
-    if !pod::is_ready(pod) {
+    if !has_reported_readiness(pod) {
         return None;
     }
     let message = if waits_for_its_node(pod) {
@@ -121,7 +124,13 @@ fn not_ready(pod: &Arc<Pod>, now: Time) -> Option<Write> {
         "its node stopped sending heartbeats".to_owned()
     };
     let mut changed = pod.as_ref().clone();
-    set_condition(&mut changed, "Ready", "False", (NODE_NOT_READY, &message), now);
+    set_condition(
+        &mut changed,
+        "Ready",
+        "False",
+        (pod::NODE_NOT_READY, &message),
+        now,
+    );
     Some(Write::replace(&Object::from(pod.clone()), changed))
 }
 

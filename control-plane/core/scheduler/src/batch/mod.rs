@@ -125,12 +125,14 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// Accepts a pod that was created with a node name there, or fails it.
+    /// Accepts a pod that was created with a node name there, lets it wait, or fails it.
     pub(crate) fn admit(&mut self, asked_by: usize, pod: &'a Arc<Pod>) {
         // Garbage collection handles pods whose node does not exist.
         if let Some(node_index) = node_info::find(&self.node_infos, &pod::spec(pod).node_name) {
-            let plan = preassigned::admit(self.snapshot, &mut self.node_infos[node_index], pod, self.now);
-            self.record(asked_by, pod, plan);
+            match preassigned::admit(self.snapshot, &mut self.node_infos[node_index], pod, self.now) {
+                Ok(plan) => self.record(asked_by, pod, plan),
+                Err(why) => self.leave_waiting(asked_by, &[pod], &why),
+            }
         }
     }
 

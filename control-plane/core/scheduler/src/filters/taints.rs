@@ -7,6 +7,10 @@ use bosun_proto::core_v1::{Node, Taint, Toleration};
 use super::super::pod_requirements::PodRequirements;
 use super::Objection;
 
+/// A toleration of at most this many seconds lets no new pod onto a tainted node. The pod would be evicted at once, and so
+/// would each replacement.
+const BRIEF_TOLERATION_SECONDS_MAX: i64 = 10;
+
 /// The first taint that keeps the pod away. That of a cordoned node does not count: it goes a moment after the node was
 /// uncordoned, and [`super::readiness`] looks at the spec.
 pub(super) fn explain(requirements: &PodRequirements<'_>, node: &Node) -> Option<Objection> {
@@ -18,7 +22,10 @@ pub(super) fn explain(requirements: &PodRequirements<'_>, node: &Node) -> Option
     Some(format!("node(s) had untolerated taint {{{}: {}}}", taint.key, taint.value).into())
 }
 
-/// True when one of the tolerations covers the taint.
+/// True when one of the tolerations covers the taint, for long enough to start a pod.
 pub(crate) fn tolerates(tolerations: &[Toleration], taint: &Taint) -> bool {
-    toleration::covering(tolerations, taint).is_some()
+    toleration::covering(tolerations, taint).is_some_and(|toleration| {
+        let seconds = toleration.toleration_seconds;
+        seconds.is_none_or(|seconds| seconds > BRIEF_TOLERATION_SECONDS_MAX)
+    })
 }

@@ -7,6 +7,7 @@ use bosun_proto::scalars::Time;
 use crate::kinds::node;
 
 const NOT_READY: &str = "node.kubernetes.io/not-ready";
+const NETWORK_UNAVAILABLE: &str = "node.kubernetes.io/network-unavailable";
 /// The taint of a node that sends no heartbeats.
 pub const UNREACHABLE: &str = "node.kubernetes.io/unreachable";
 /// The taint of a cordoned node.
@@ -16,7 +17,7 @@ const BY_CONDITION: [(&str, &str); 6] = [
     ("MemoryPressure", "node.kubernetes.io/memory-pressure"),
     ("DiskPressure", "node.kubernetes.io/disk-pressure"),
     ("PIDPressure", "node.kubernetes.io/pid-pressure"),
-    ("NetworkUnavailable", "node.kubernetes.io/network-unavailable"),
+    ("NetworkUnavailable", NETWORK_UNAVAILABLE),
     // Running pods may continue: containers do not need their engine.
     ("ContainerRuntimeUnhealthy", NOT_READY),
     (SHUTTING_DOWN, NOT_READY),
@@ -55,6 +56,12 @@ pub fn declared_off() -> Taint {
         effect: "NoSchedule".into(),
         time_added: None,
     }
+}
+
+/// Whether a node with this taint evicts pods, stops them, or cannot start them.
+pub fn endangers_pods(taint: &Taint) -> bool {
+    let is_by_condition = BY_CONDITION.iter().any(|(_, key)| *key == taint.key);
+    taint.effect == "NoExecute" || (is_by_condition && taint.key != NETWORK_UNAVAILABLE)
 }
 
 fn wanted(node: &Node) -> Vec<(&'static str, &'static str)> {

@@ -14,6 +14,7 @@ mod object_limit_tests;
 mod owned_objects_tests;
 mod persistent_volume;
 mod queue_tests;
+mod replacement_rate_tests;
 mod replica_set;
 mod revisions_tests;
 mod stateful_set;

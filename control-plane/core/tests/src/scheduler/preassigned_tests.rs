@@ -1,7 +1,9 @@
 //! Pods that are made for a node: taken or refused, and what the scheduler has placed is never refused.
 
 use bosun_core::kinds::pod;
-use bosun_proto::core_v1::Pod;
+use bosun_core::node_health::NodeHealth;
+use bosun_proto::core_v1::{Node, Pod, Taint};
+use bosun_proto::{Key, Kind};
 
 use crate::Fixture;
 
@@ -53,4 +55,37 @@ fn a_pod_waits_for_a_node_that_comes_soon() {
         ["Pending", "Failed"],
         "the older one, or else the first by name"
     );
+}
+
+#[test]
+fn a_pod_that_waits_for_a_dead_node_says_so_and_does_not_keep_the_node_from_being_deleted() {
+    let mut fixture = Fixture::with_node();
+    fixture.set_node_health("n1", NodeHealth::Lost);
+    assert_eq!(add(&mut fixture, "p", "1", ", nodeName: n1"), "Pending False ");
+    let events = fixture.events(Kind::Pod, "p");
+    assert_eq!(events[0].message, "node n1 of spec.nodeName is not ready");
+    fixture.delete(&Key::new(Kind::Node, "", "n1"), None);
+    fixture.advance(40);
+    assert!(pod::is_finished(&fixture.get::<Pod>("p")));
+}
+
+#[test]
+fn a_pod_passes_a_cordon_and_no_schedule_and_is_evicted_when_its_toleration_ends() {
+    let mut fixture = Fixture::with_node();
+    fixture.update::<Node>("n1", |node| {
+        let spec = node.spec.get_or_insert_default();
+        spec.unschedulable = true;
+        spec.taints
+            .extend(["NoSchedule", "NoExecute"].map(|effect| Taint {
+                key: "k".into(),
+                effect: effect.into(),
+                ..Taint::default()
+            }));
+    });
+    fixture.settle();
+    let spec =
+        ", nodeName: n1, tolerations: [{key: k, operator: Exists, effect: NoExecute, tolerationSeconds: 11}]";
+    assert_eq!(add(&mut fixture, "p", "1", spec), "Pending True ");
+    fixture.advance(11);
+    assert!(pod::is_terminating(&fixture.get::<Pod>("p")));
 }

@@ -201,9 +201,11 @@ fn what_is_written_about_an_unheard_node_later_is_noticed() {
         "apiVersion: v1\nkind: Pod\nmetadata:\n  name: direct\nspec:\n  nodeName: n1\n  containers:\n  - name: main\n    image: \
          busybox\n    command: [sleep]\n",
     );
+    assert!(!again(&fixture, NodeHealth::Lost), "the pod waits for the node");
+    fixture.delete(&bosun_proto::Key::new(Kind::Pod, "default", "direct"), None);
     assert!(
         again(&fixture, NodeHealth::Lost),
-        "a pod came to it without the scheduler"
+        "no agent confirms the deletion"
     );
     turn(&mut fixture, NodeHealth::Lost);
     assert!(!again(&fixture, NodeHealth::Lost));

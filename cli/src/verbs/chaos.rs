@@ -60,7 +60,7 @@ pub(crate) struct Args {
     /// For how long to go on with faults [default: until each kind has hit each workload]
     #[arg(long, value_name = "TIME", value_parser = duration::parse)]
     duration: Option<Duration>,
-    /// How long workloads may take to start, and to finish or recover after the last fault
+    /// How long workloads may take to start, to move, and to finish or recover after the last fault
     #[arg(long, value_name = "TIME", default_value = "2m", value_parser = duration::parse)]
     settle: Duration,
     /// Decides the order, the lengths and the victims of the faults [default: a new one]
@@ -70,7 +70,7 @@ pub(crate) struct Args {
     /// times
     #[arg(long, value_name = "COMMAND")]
     check: Vec<String>,
-    /// Also exit with 1 if something is untested
+    /// Also exit with 1 if something is untested, or came back only with its node
     #[arg(long)]
     strict: bool,
     /// Write the report as JSON

@@ -42,6 +42,7 @@ fn a_job_that_may_not_be_tried_again_gets_a_failing_verdict_without_root() {
         output.stdout.contains("kill-node") && output.stdout.contains("backoffLimit of 0"),
         "{output:#?}"
     );
+    assert!(output.stdout.contains("moved within"), "{output:#?}");
     let report: Value = serde_json::from_slice(&std::fs::read(report).expect("a report")).expect("JSON");
     let findings = report["findings"].as_array().expect("findings").iter();
     let verdict: Value = findings

@@ -60,11 +60,12 @@ impl Choice {
 
     /// Whether it kills, stops or cuts off the pods of one node. Pods do not notice the restart of an agent.
     pub(super) fn hits_node(self) -> bool {
-        self.isolates_node()
-            || matches!(
-                self.fault,
-                Fault::KillNode | Fault::KillLeaderAndNode | Fault::PauseNode
-            )
+        self.isolates_node() || self.kills_node() || self.fault == Fault::PauseNode
+    }
+
+    /// Whether a node loses power. Only such a fault tests that workloads move.
+    pub(super) fn kills_node(self) -> bool {
+        matches!(self.fault, Fault::KillNode | Fault::KillLeaderAndNode)
     }
 
     /// Whether the servers lose a node whose pods can run on. Only such a fault tests fencing.
@@ -112,6 +113,7 @@ impl Choice {
     pub(super) fn describe(self, cluster: &Cluster, planned: PlannedFault) -> String {
         let text = self.text.replace("NODE", cluster.nodes[planned.node].name());
         let text = text.replace("SERVER", cluster.servers[planned.server].name());
-        format!("{text} for {:.1} s", planned.length.as_secs_f32())
+        let bound = if self.kills_node() { "at least " } else { "" };
+        format!("{text} for {bound}{:.1} s", planned.length.as_secs_f32())
     }
 }

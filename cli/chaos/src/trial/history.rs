@@ -12,6 +12,7 @@ use bosun_proto::{Object, Resource as _, Time};
 use super::aim;
 use super::choices::Choice;
 use super::connections::Connections;
+use super::moves::Move;
 use super::report::{Moment, Span};
 
 /// How many owners above a pod are followed. References can form a cycle.
@@ -45,6 +46,10 @@ pub(super) struct Strike {
     pub(super) wall: (Time, Time),
     /// The names of the servers that it hit.
     pub(super) servers: Vec<String>,
+    /// The name of the node, if it is a fault of a node.
+    pub(super) node: String,
+    /// By the uid of each subject that has lost pods, if the node was killed.
+    pub(super) moves: BTreeMap<String, Move>,
     /// The pods that it hit: see [`aim::exposed`].
     pub(super) exposed: Vec<(String, String)>,
 }
@@ -61,6 +66,8 @@ pub(super) struct Seen {
     pub(super) lows: Vec<Span>,
     /// When a pod first and last had processes, running or paused.
     pub(super) alive: Option<(f64, f64)>,
+    /// Since when a pod has been running and ready, without a restart.
+    pub(super) ready_since: Option<f64>,
     /// Only a Service has any.
     pub(super) connections: Connections,
     /// The last lines of a subject's crashed container.
@@ -168,6 +175,8 @@ impl History {
             span: Span::open(self.now, choice.name),
             wall: (self.wall, self.wall),
             servers,
+            node: node.to_owned(),
+            moves: BTreeMap::new(),
             exposed,
         });
         self.add_moment(Some(choice.name), text);
@@ -241,10 +250,14 @@ impl History {
                 started: None,
                 lows: Vec::new(),
                 alive: None,
+                ready_since: None,
                 connections: Connections::default(),
                 output: String::new(),
             });
         let old = std::mem::replace(&mut seen.object, object.clone());
+        if restarts(&old) != restarts(&object) {
+            seen.ready_since = None;
+        }
         let (has_ended, news) = match &object {
             Object::Pod(pod) => (pod::is_finished(pod), None),
             Object::Job(job) => {
@@ -302,6 +315,10 @@ impl History {
         self.suspects = pairs;
         let mut news = Vec::new();
         for (uid, seen) in &mut self.objects {
+            let is_ready = seen.until.is_none()
+                && self.processes.get(uid).is_some_and(|pids| !pids.is_empty())
+                && Pod::from_object(&seen.object).is_some_and(|pod| pod::is_ready(pod));
+            seen.ready_since = is_ready.then_some(seen.ready_since.unwrap_or(self.now));
             let (count, wanted) = (ready.get(uid).copied(), seen.replicas());
             let is_whole = wanted.map_or(count.is_some(), |wanted| count.unwrap_or(0) >= wanted);
             let is_first = is_whole && seen.started.is_none();
@@ -322,6 +339,12 @@ impl History {
             self.tell(text);
         }
     }
+}
+
+/// How often the containers of a pod were restarted.
+fn restarts(object: &Object) -> Option<i32> {
+    let containers = pod::container_statuses(Pod::from_object(object)?);
+    Some(containers.map(|container| container.restart_count).sum())
 }
 
 /// Whether `later` is another copy of the pod `earlier`: it has its name or its index or, without those, came after its end.

@@ -1,13 +1,18 @@
 //! A trial of somebody's workloads: makes faults while they run, watches them, and judges how they did.
 //!
-//! [`observers`] feed the [`history`], [`aim`] chooses the victims by it, and [`verdict`] judges it. The last three are pure.
+//! [`observers`] feed the [`history`], [`aim`] chooses the victims by it, [`moves`] says when a dead node may return, and
+//! [`verdict`] judges the history. All but the observers are pure.
 
 mod aim;
 mod choices;
 mod connections;
 mod history;
 mod html;
+mod moves;
+#[cfg(test)]
+mod moves_tests;
 mod observers;
+mod probes;
 mod report;
 mod schedule;
 mod verdict;
@@ -20,8 +25,8 @@ use std::time::Duration;
 use anyhow::{Result, bail};
 use bosun_client::{Client, Query};
 use bosun_local_cluster::{Cluster, Machine, PodPorts, uptime_seconds};
-use bosun_proto::Kind;
 use bosun_proto::api::FindJobRecordsRequest;
+use bosun_proto::{Kind, Time};
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -41,9 +46,11 @@ const JOB_START_MAX: Duration = Duration::from_secs(30);
 const SETTLED_SECONDS: f64 = 3.0;
 /// How much longer a node stays cut off if busy servers are late in replacing its pods.
 const OVERTIME_MAX: Duration = Duration::from_secs(30);
+/// How much longer than [`Plan::settle`] the trial waits for slow probes.
+const PROBES_MAX: Duration = Duration::from_mins(5);
 /// How often one kind of fault is made in a row: once for each node, and once for pods that have started meanwhile.
 const REPEATS_MAX: usize = 4;
-/// How long a request may be repeated: longer than any fault.
+/// How long a request may be repeated: longer than any outage of the servers.
 const RETRY_MAX: Duration = Duration::from_mins(2);
 /// The kinds that the verdict needs.
 const KINDS: [Kind; 11] = [
@@ -67,7 +74,7 @@ pub struct Plan {
     pub faults: Vec<Choice>,
     /// For how long faults begin; `None` makes each kind until it has hit each subject.
     pub duration: Option<Duration>,
-    /// How long the workloads may take to start, and afterwards to finish or to be whole again.
+    /// How long the workloads may take to start, to move, and afterwards to finish or to be whole again.
     pub settle: Duration,
     /// Decides the order of the faults, their lengths and their victims.
     pub seed: u64,
@@ -123,14 +130,7 @@ impl Trial {
         self.history
             .now()
             .tell("no more faults; waiting for the workloads".into());
-        let mut unsettled_at = self.history.now().now;
-        self.until(plan.settle, |history| {
-            if !verdict::is_settled(history, end) {
-                unsettled_at = history.now;
-            }
-            history.now - unsettled_at >= SETTLED_SECONDS
-        })
-        .await;
+        self.wait_for_recovery(plan, end).await;
         observers::read_crash_output(&self.client, &self.history).await;
         // A Job may have come and gone while no server answered this process.
         let records = self
@@ -177,6 +177,20 @@ impl Trial {
         Ok(())
     }
 
+    /// Waits until the subjects work or their time is up, and until the probes of those that seem to work could have failed.
+    async fn wait_for_recovery(&self, plan: &Plan, end: Time) {
+        let begun = Instant::now();
+        let mut unsettled_at = self.history.now().now;
+        self.until(plan.settle + PROBES_MAX, |history| {
+            if !verdict::is_settled(history, end) {
+                unsettled_at = history.now;
+            }
+            (history.now - unsettled_at >= SETTLED_SECONDS || begun.elapsed() >= plan.settle)
+                && !verdict::awaits_probes(history)
+        })
+        .await;
+    }
+
     /// Makes each kind of fault, and repeats a fault of a node until that kind has hit each subject that runs.
     async fn strike_in_turn(&self, cluster: &mut Cluster, plan: &Plan, faults: &mut Faults) -> Result<()> {
         let (begun, nodes) = (Instant::now(), names(&cluster.nodes));
@@ -186,7 +200,7 @@ impl Trial {
                 if plan.duration.is_some_and(|duration| begun.elapsed() >= duration) {
                     return Ok(());
                 }
-                self.strike(cluster, faults, choice).await?;
+                self.strike(cluster, plan, faults, choice).await?;
                 if !choice.hits_node() || aim::next_nodes(&self.history.now(), choice, &nodes).is_empty() {
                     break;
                 }
@@ -206,7 +220,7 @@ impl Trial {
         {
             let chance = aim::chance(&self.history.now(), &plan.faults, &nodes);
             match chance {
-                Some(choice) => self.strike(cluster, faults, choice).await?,
+                Some(choice) => self.strike(cluster, plan, faults, choice).await?,
                 None => sleep(SAMPLE_INTERVAL).await,
             }
             let hit = aim::subjects_hit(&self.history.now());
@@ -218,7 +232,13 @@ impl Trial {
     }
 
     /// Makes one fault and undoes it.
-    async fn strike(&self, cluster: &mut Cluster, faults: &mut Faults, choice: Choice) -> Result<()> {
+    async fn strike(
+        &self,
+        cluster: &mut Cluster,
+        plan: &Plan,
+        faults: &mut Faults,
+        choice: Choice,
+    ) -> Result<()> {
         let nodes = names(&cluster.nodes);
         let preferred = aim::victims(&self.history.now(), choice, &nodes);
         let mut planned = faults.draw(cluster, choice.fault, &preferred).await;
@@ -232,7 +252,13 @@ impl Trial {
             .begin_fault(choice, &nodes[planned.node], servers, text);
         faults.begin(cluster, planned).await?;
         if choice.isolates_node() {
-            self.until(OVERTIME_MAX, aim::has_replaced_fenced_pods).await;
+            self.until(OVERTIME_MAX, |history| aim::has_replaced_fenced_pods(history))
+                .await;
+        } else if choice.kills_node() {
+            self.until(plan.settle + PROBES_MAX, |history| {
+                moves::update(history, plan.settle)
+            })
+            .await;
         }
         crate::faults::end(planned.fault, cluster, planned.server, planned.node).await?;
         self.history.now().end_fault();
@@ -243,12 +269,12 @@ impl Trial {
         Ok(())
     }
 
-    async fn until(&self, limit: Duration, mut holds: impl FnMut(&History) -> bool) {
+    async fn until(&self, limit: Duration, mut holds: impl FnMut(&mut History) -> bool) {
         let deadline = Instant::now() + limit;
         loop {
             // First, so that the history has what was just done.
             sleep(2 * SAMPLE_INTERVAL).await;
-            if holds(&self.history.now()) || Instant::now() >= deadline {
+            if holds(&mut self.history.now()) || Instant::now() >= deadline {
                 return;
             }
         }

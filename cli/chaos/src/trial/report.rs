@@ -53,7 +53,7 @@ pub enum Status {
     Held,
     /// It does not work.
     Broken,
-    /// The trial has shown neither.
+    /// The trial has shown neither, or the subject came back only with its node.
     Untested,
 }
 

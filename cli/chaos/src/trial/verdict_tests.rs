@@ -14,18 +14,24 @@ use crate::faults::Fault;
 
 const END: &str = "2027-01-01T00:03:30Z";
 
-fn history() -> History {
+pub(super) fn history() -> History {
     History::new(0.0, Box::new(|_| {}))
 }
 
 /// Begins a fault of the node `n`, or of the leader. By the wall clock, it lasts for the whole trial.
-fn strike(history: &mut History, fault: Fault) {
+pub(super) fn strike(history: &mut History, fault: Fault) {
     history.begin_fault(Choice::of(fault), "n", Vec::new(), String::new());
     history.faults.last_mut().unwrap().wall.1 = END.parse().unwrap();
 }
 
 /// A second later, the API shows this object. Its name is its uid.
-fn show(history: &mut History, kind: &str, name: &str, owner: Option<(&str, &str)>, mut rest: Value) {
+pub(super) fn show(
+    history: &mut History,
+    kind: &str,
+    name: &str,
+    owner: Option<(&str, &str)>,
+    mut rest: Value,
+) {
     let group = match kind {
         "Pod" | "Service" => "v1",
         "EndpointSlice" => "discovery.k8s.io/v1",
@@ -61,7 +67,7 @@ fn pod(history: &mut History, name: &str, owner: (&str, &str), phase: &str) {
 }
 
 /// A second later, the processes of these pods run. Those with a `-` in front are paused.
-fn run(history: &mut History, pods: &str) {
+pub(super) fn run(history: &mut History, pods: &str) {
     history.set_clock(history.now + 1.0);
     history.sample(
         pods.split_whitespace()
@@ -73,7 +79,7 @@ fn run(history: &mut History, pods: &str) {
     );
 }
 
-fn check(history: &History, awakenings: &[Awakening], subject: &str, status: Status, text: &str) {
+pub(super) fn check(history: &History, awakenings: &[Awakening], subject: &str, status: Status, text: &str) {
     let all = findings(history, &[], awakenings, END.parse::<Time>().unwrap());
     let found = all.iter().find(|finding| finding.subject == subject);
     assert!(
@@ -82,7 +88,7 @@ fn check(history: &History, awakenings: &[Awakening], subject: &str, status: Sta
     );
 }
 
-fn complete(succeeded: i32) -> Value {
+pub(super) fn complete(succeeded: i32) -> Value {
     json!({"spec": {"completions": 1}, "status": {"succeeded": succeeded, "conditions": [{"type": "Complete", "status": "True"}]}})
 }
 

@@ -11,9 +11,13 @@ use crate::program::{TestDirectory, text};
 
 /// Its faults are short.
 const SEED: u64 = 26_812;
-const SLEEP: &str = "exec sleep 300";
+const SLEEP: &str = "exec sleep 900";
 /// Works until the test lets it end, so that a fault can hit it at any moment. `$MARK` is a path that outlives pods.
 const WORK: &str = "until [ -e $MARK.done ]; do sleep 1; done";
+const HOSTNAME: &str = "kubernetes.io/hostname";
+const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
+const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
+const MOVED: &str = "moved within";
 const POD: &str = "spec.template.spec";
 const CONTAINER: &str = "spec.template.spec.containers.0";
 
@@ -29,6 +33,8 @@ fn broken_applications_break_and_their_sound_twins_hold() {
         .push(include_str!("../../../../examples/chaos.yaml").into());
     table.expected.push(("held", "service/greeter".into(), ""));
     workloads(&mut table);
+    moves(&mut table);
+    waits(&mut table);
     jobs(&mut table);
     services(&mut table);
     cron_jobs(&mut table);
@@ -37,12 +43,17 @@ fn broken_applications_break_and_their_sound_twins_hold() {
         &table.place,
         &format!("chaos {file} --seed {SEED} --faults kill-node --settle 20s"),
     );
-    trial.until("loses power");
-    trial.renew_deadline();
-    // The Job `step` waits for this one, so it needs a later fault.
-    trial.until("job/once-ok loses pods");
-    table.place.file("once-ok.done", "");
-    trial.until("no more faults");
+    loop {
+        let line = trial.until("");
+        if line.contains("loses power") {
+            trial.renew_deadline();
+        } else if line.contains("job/once-ok loses pods") {
+            // The Job `step` waits for this one, so it needs a later fault.
+            table.place.file("once-ok.done", "");
+        } else if line.contains("no more faults") {
+            break;
+        }
+    }
     for (_, subject, _) in &table.expected {
         let (_, name) = subject.split_once('/').expect("a kind and a name");
         table.place.file(&format!("{name}.done"), "");
@@ -53,7 +64,7 @@ fn broken_applications_break_and_their_sound_twins_hold() {
 }
 
 fn workloads(table: &mut Table) {
-    let locks = "mkdir $MARK || { echo stale lock; exit 3; }; exec sleep 300";
+    let locks = "mkdir $MARK || { echo stale lock; exit 3; }; exec sleep 900";
     table.add(server("lock", locks), "broken", "stale lock");
     table.add(
         server("lock-ok", &locks.replace("mkdir", "mkdir -p")),
@@ -64,14 +75,12 @@ fn workloads(table: &mut Table) {
     table.add(pod("bare", SLEEP), "broken", "nothing replaces");
     table.add(server("bare-ok", SLEEP), "held", "not ready for");
 
-    let setting = |name| server(name, "[ $URL ] || { echo no URL; exit 2; }; exec sleep 300");
+    let setting = |name| server(name, "[ $URL ] || { echo no URL; exit 2; }; exec sleep 900");
     table.add(setting("setting"), "broken", "code 2: \"no URL\"");
     let url = json!([{"name": "URL", "value": "x"}]);
     table.add(with(setting("setting-ok"), CONTAINER, "env", url), "held", "");
 
-    let selector = |node| json!({"kubernetes.io/hostname": node});
     let cpu = |amount| json!({"requests": {"cpu": amount}});
-    let probe = |program| json!({"exec": {"command": [program]}, "periodSeconds": 2, "timeoutSeconds": 60});
     let init = |program| json!([{"name": "init", "command": [program]}]);
     let secret = |is_optional| json!([{"secretRef": {"name": "absent", "optional": is_optional}}]);
     for (name, path, field, wrong, right, reason) in [
@@ -79,8 +88,8 @@ fn workloads(table: &mut Table) {
             "node",
             POD,
             "nodeSelector",
-            selector("node-9"),
-            selector("node-3"),
+            json!({HOSTNAME: "node-9"}),
+            json!({"kubernetes.io/os": "linux"}),
             "never ready; pod node-",
         ),
         (
@@ -122,14 +131,99 @@ fn workloads(table: &mut Table) {
     }
 }
 
+/// Applications that work until their node stays dead.
+fn moves(table: &mut Table) {
+    let placed = |name, field, value| with(server(name, SLEEP), POD, field, value);
+    let among =
+        |nodes: &[&str]| json!({"matchExpressions": [{"key": HOSTNAME, "operator": "In", "values": nodes}]});
+    let only_on = |nodes: &[&str]| json!({"nodeAffinity": {REQUIRED: {"nodeSelectorTerms": [among(nodes)]}}});
+    table.add(
+        placed("pinned", "nodeSelector", json!({HOSTNAME: "node-1"})),
+        "untested",
+        "affinity/selector",
+    );
+    table.add(
+        placed("pinned-ok", "affinity", only_on(&["node-1", "node-2"])),
+        "held",
+        MOVED,
+    );
+
+    let preference =
+        json!({"nodeAffinity": {PREFERRED: [{"weight": 100, "preference": among(&["node-2"])}]}});
+    table.add(
+        placed("named", "nodeName", json!("node-2")),
+        "untested",
+        "its nodeName",
+    );
+    table.add(placed("named-ok", "affinity", preference), "held", MOVED);
+
+    let batch = |name, nodes: &[&str]| with(retrying(name), POD, "affinity", only_on(nodes));
+    // Faults go on until they have hit each Job, so these three also make each node die.
+    for (name, node) in [
+        ("batch-1", "node-1"),
+        ("batch-2", "node-2"),
+        ("batch-3", "node-3"),
+    ] {
+        table.add(batch(name, &[node]), "untested", "came back only with");
+    }
+    table.add(batch("batch-ok", &["node-3", "node-1"]), "held", MOVED);
+
+    let apart = |name, replicas: u32| {
+        let term = json!({"topologyKey": HOSTNAME, "labelSelector": {"matchLabels": {"app": name}}});
+        let manifest = placed(name, "affinity", json!({"podAntiAffinity": {REQUIRED: [term]}}));
+        with(manifest, "spec", "replicas", json!(replicas))
+    };
+    table.add(apart("apart", 3), "untested", "anti-affinity");
+    table.add(apart("apart-ok", 2), "held", MOVED);
+
+    let cpus = std::thread::available_parallelism().expect("CPUs").get();
+    let sized = |name, percent: usize| {
+        let resources = json!({"requests": {"cpu": format!("{}m", 10 * percent * cpus)}});
+        let manifest = with(server(name, SLEEP), CONTAINER, "resources", resources);
+        with(manifest, "spec", "replicas", json!(3))
+    };
+    table.add(sized("room", 55), "untested", "Insufficient cpu");
+    table.add(sized("room-ok", 10), "held", MOVED);
+
+    let hanging = |name, lock| {
+        let script = format!("{lock} $MARK || touch $MARK/hung; trap '' TERM; {SLEEP}");
+        with(
+            server(name, &script),
+            CONTAINER,
+            "livenessProbe",
+            probe("[ ! -e $MARK/hung ]"),
+        )
+    };
+    table.add(hanging("hung", "mkdir"), "broken", "exited with code 137");
+    table.add(hanging("hung-ok", "mkdir -p"), "held", MOVED);
+}
+
+/// Applications that are meant to wait for their node.
+fn waits(table: &mut Table) {
+    let spec = &server("daemon", SLEEP)["spec"];
+    let daemon = json!({"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": {"name": "daemon"},
+        "spec": {"selector": spec["selector"], "template": spec["template"]}});
+    table.add(daemon, "held", "(a DaemonSet)");
+    let policy = json!({"bosun.dev/on-node-loss": "wait"});
+    table.add(
+        with(
+            server("data", SLEEP),
+            "spec.template.metadata",
+            "annotations",
+            policy,
+        ),
+        "held",
+        "(policy wait)",
+    );
+}
+
 fn jobs(table: &mut Table) {
-    let retrying = |name| with(job(name, WORK), "spec", "backoffLimit", json!(6));
     table.add(job("once", WORK), "broken", "backoffLimit of 0");
     table.add(retrying("once-ok"), "held", "hit by");
 
     let resuming = |name, script| with(job(name, script), "spec", "backoffLimit", json!(1));
     table.add(
-        resuming("resume", "mkdir $MARK && exec sleep 300"),
+        resuming("resume", "mkdir $MARK && exec sleep 900"),
         "broken",
         "File exists",
     );
@@ -137,7 +231,7 @@ fn jobs(table: &mut Table) {
 
     let deadline = |name, seconds| with(retrying(name), "spec", "activeDeadlineSeconds", json!(seconds));
     table.add(deadline("deadline", 1), "broken", "DeadlineExceeded");
-    table.add(deadline("deadline-ok", 600), "held", "");
+    table.add(deadline("deadline-ok", 900), "held", "");
 
     let after = |name, earlier| {
         with(
@@ -172,7 +266,7 @@ fn services(table: &mut Table) {
         );
     }
 
-    let deaf = "mkdir $MARK && exec busybox httpd -f -h $MARK -p 8004; exec sleep 300";
+    let deaf = "mkdir $MARK && exec busybox httpd -f -h $MARK -p 8004; exec sleep 900";
     table.add(server("deaf", deaf), "held", "");
     table.add(service("deaf", "deaf", 8004), "broken", "still fails at the end");
     table.add(
@@ -212,6 +306,15 @@ fn cron_jobs(table: &mut Table) {
             part,
         );
     }
+}
+
+fn retrying(name: &str) -> Value {
+    with(job(name, WORK), "spec", "backoffLimit", json!(6))
+}
+
+/// The timeout allows for a busy machine. One failure decides, because a dead node waits for as long as the probe could take.
+fn probe(script: &str) -> Value {
+    json!({"exec": {"command": ["sh", "-c", script]}, "periodSeconds": 2, "timeoutSeconds": 15, "failureThreshold": 1})
 }
 
 fn server(name: &str, script: &str) -> Value {

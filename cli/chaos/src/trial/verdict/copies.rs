@@ -10,12 +10,11 @@ use bosun_proto::node_loss::{self, ON_NODE_LOSS_ANNOTATION, OnNodeLoss, STOP};
 
 use super::counted;
 use crate::trial::history::{History, Seen, Strike, replaces};
+use crate::trial::moves::LOST_SECONDS;
 use crate::trial::report::{Finding, Status};
 
 /// How long the lease of a node lasts into a fault, at least: 8 s, less the time since its last heartbeat and since the last sample.
 const LEASE_SECONDS: f64 = 6.5;
-/// How long a node may be silent until its fenced pods are replaced.
-const LOST_SECONDS: f64 = 10.0;
 
 /// `None` if no pod depends on fencing.
 pub(super) fn of_fencing(history: &History, awakenings: &[Awakening]) -> Option<Finding> {

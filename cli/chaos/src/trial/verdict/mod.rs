@@ -1,6 +1,7 @@
 //! Judges the subjects of a trial by its history. Pure.
 //!
-//! The modules below say whether a subject works. This one adds the rule for all: a subject has held only if a fault has hit it.
+//! The modules below say whether a subject works. This one adds the rules for all: a subject has held only if a fault has hit it,
+//! and if it did not need a dead node to return.
 
 mod copies;
 mod jobs;
@@ -10,12 +11,13 @@ use bosun_core::kinds::{job, pod, service};
 use bosun_local_cluster::Awakening;
 use bosun_proto::core_v1::{Pod, Service};
 use bosun_proto::records_v1::JobRecord;
-use bosun_proto::{Object, Time};
+use bosun_proto::{Kind, Object, Time};
 
-use super::aim;
 use super::connections::{has_done_its_work, tcp_ports};
 use super::history::{History, Seen};
+use super::moves::Move;
 use super::report::{Finding, Status};
+use super::{aim, probes};
 
 /// For how long a workload has to be whole at the end, if one of its containers has crashed.
 const STABLE_SECONDS: f64 = 30.0;
@@ -39,6 +41,20 @@ pub(super) fn is_settled(history: &History, end: Time) -> bool {
         Object::CronJob(cron_job) => jobs::is_settled(history, cron_job, end),
         _ => of_subject(history, seen, &[], end).is_none_or(|(status, _)| status != Status::Broken),
     })
+}
+
+/// Whether a workload seems to have recovered, but its probes may still fail it.
+pub(super) fn awaits_probes(history: &History) -> bool {
+    history.subjects().any(|seen| has_undecided_probes(history, seen))
+}
+
+fn has_undecided_probes(history: &History, seen: &Seen) -> bool {
+    seen.replicas()
+        .is_some_and(|wanted| of_workload(history, seen, wanted).0 == Status::Held)
+        && aim::hits(history, seen).next().is_some()
+        && history
+            .parts_of(seen)
+            .any(|pod| probes::are_undecided(history, pod))
 }
 
 /// One finding for each object without an owner, and one for fencing. `records` are those of the Jobs that have ended.
@@ -67,6 +83,16 @@ pub(super) fn findings(
             Status::Untested => {}
         }
         if status != Status::Broken {
+            if let Some(why) = failed_move(history, seen) {
+                // It works again, and `broken` would fail a trial without `--strict`.
+                status = Status::Untested;
+                parts.insert(0, why);
+            } else if has_undecided_probes(history, seen) {
+                status = Status::Untested;
+                parts.push("its probes have not had the time to fail it, so raise --settle".into());
+            } else {
+                parts.extend(describe_moves(history, seen));
+            }
             parts.extend(reasons::crash(history, seen).map(|crash| crash.text()));
         }
         parts.extend(copies::unfenced_overlap(history, seen));
@@ -89,6 +115,58 @@ fn of_subject(history: &History, seen: &Seen, records: &[JobRecord], end: Time) 
     })
 }
 
+/// Why a subject did not work on other nodes while one of its nodes was dead.
+fn failed_move(history: &History, seen: &Seen) -> Option<String> {
+    history.faults.iter().find_map(|strike| {
+        let node = &strike.node;
+        let seconds = strike.span.to.unwrap_or(history.now) - strike.span.from;
+        match strike.moves.get(seen.uid())? {
+            Move::Stuck(why) => Some(format!(
+                "it came back only with {node}, which was off for {seconds:.1} s: {}",
+                why.trim_end_matches('.')
+            )),
+            Move::Underway => Some(format!(
+                "{node} returned after {seconds:.1} s, before the move could be judged, so raise --settle"
+            )),
+            Move::Done(_) | Move::NotNeeded | Move::Waits | Move::Blocked(_) => None,
+        }
+    })
+}
+
+/// How long the slowest move of a subject took, and why it was right to wait.
+fn describe_moves(history: &History, seen: &Seen) -> impl Iterator<Item = String> {
+    let mut times = Vec::new();
+    let mut wait = None;
+    for found in history
+        .faults
+        .iter()
+        .filter_map(|strike| strike.moves.get(seen.uid()))
+    {
+        match found {
+            Move::Done(seconds) => times.push(*seconds),
+            Move::Waits => {
+                let why = if seen.object.kind() == Kind::DaemonSet {
+                    "a DaemonSet"
+                } else {
+                    "policy wait"
+                };
+                wait = Some(format!("meant to wait for its node ({why})"));
+            }
+            Move::Blocked(service) => {
+                wait = Some(format!(
+                    "its replacement did not work while {service} waited for its node"
+                ));
+            }
+            Move::Underway | Move::NotNeeded | Move::Stuck(_) => {}
+        }
+    }
+    let slowest = times.into_iter().reduce(f64::max);
+    slowest
+        .map(|seconds| format!("moved within {seconds:.1} s"))
+        .into_iter()
+        .chain(wait)
+}
+
 fn how_to_hit(history: &History, seen: &Seen) -> &'static str {
     if !history.faults.iter().any(|strike| strike.choice.hits_node()) {
         "add a fault of a node, such as kill-node"
@@ -107,10 +185,7 @@ fn of_ended_pod(pod: &Pod) -> (Status, String) {
     let why = format!("{} {}", status.phase, status.reason);
     (
         Status::Broken,
-        format!(
-            "{}; nothing replaces a pod without an owner, so use a Job or a Deployment",
-            why.trim_end()
-        ),
+        format!("{}; {}", why.trim_end(), reasons::NO_OWNER),
     )
 }
 

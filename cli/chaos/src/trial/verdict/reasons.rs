@@ -6,6 +6,9 @@ use bosun_proto::{Object, Resource as _};
 
 use crate::trial::history::{History, Seen};
 
+/// Why a Pod does not survive its node.
+pub(in crate::trial) const NO_OWNER: &str =
+    "nothing replaces a pod without an owner, so use a Job or a Deployment";
 /// How many of the last lines of a crashed container a verdict shows.
 const LINES_MAX: usize = 3;
 /// How many characters of each line it shows.
@@ -68,7 +71,7 @@ pub(in crate::trial) fn crash<'a>(history: &'a History, subject: &'a Seen) -> Op
 }
 
 /// What is known about why a subject is broken.
-pub(super) fn of(history: &History, subject: &Seen) -> Vec<String> {
+pub(in crate::trial) fn of(history: &History, subject: &Seen) -> Vec<String> {
     let mut existing = history.parts_of(subject).filter(|seen| seen.until.is_none());
     let mut reasons = Vec::from_iter(existing.find_map(|seen| obstacle(&seen.object)));
     let Some(crash) = crash(history, subject) else {

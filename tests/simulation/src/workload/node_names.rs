@@ -34,7 +34,7 @@ pub(super) async fn name_and_taint_nodes(operator: &Operator) {
     operator.evidence.notes().jobs.insert(job, submitted);
     let mut nodes = Vec::new();
     for workload in workloads {
-        let node = &Key::new(Kind::Node, "", &dice.one_of(&shape.node_names()));
+        let node = &Key::new(Kind::Node, "", dice.one_of(&shape.node_names()));
         // A pod fails if its node does not join in time.
         operator
             .until_done(|client| async move { client.get(node).await })

@@ -211,7 +211,7 @@ fn each_kind_of_outage_is_told_after_a_minute_and_so_is_its_end() {
         let mut fixture = fixture(CENTRAL);
         set_condition(&mut fixture, fault, "True");
         check(fixture, "Node n1 is unhealthy", |fixture| {
-            set_condition(fixture, fault, "False")
+            set_condition(fixture, fault, "False");
         });
     }
     check(

@@ -241,7 +241,7 @@ fn notifications() {
         NOW,
         r#"
         nothing => secret/chat | 0 | <none> | <none> | 0s | <none>
-        status = {"lastMessageTime":"2027-01-15T07:59:00Z","problems":[{},{"endTime":"2027-01-15T07:59:00Z"}]} => secret/chat | 1 | 60s | yes
+        status = {"lastMessageTime":"2027-01-15T07:59:00Z","problems":[{},{"toldTime":"2027-01-15T07:59:00Z"},{"toldTime":"2027-01-15T07:59:00Z","endTime":"2027-01-15T07:59:00Z"}]} => secret/chat | 1 | 60s | yes
         status.lastError = "no answer" => secret/chat | 0 | <none> | no | 0s | no answer
         spec = {"cronJobName":"mail"} => cronjob/mail
         "#,

@@ -58,6 +58,8 @@ pub(crate) fn join(snapshot: &Snapshot, pods: &[u64]) -> Vec<Write> {
         let mut pod = named::<Pod>(&name);
         pod.metadata_mut().namespace = NAMESPACE.into();
         pod.spec.get_or_insert_default().node_name = NODE.into();
+        // A pod that has not reached its node yet would wait for the node, and never be replaced.
+        pod.status.get_or_insert_default().start_time = Some(Time::default());
         writes.push(Write::Create(pod.into()));
     }
     writes

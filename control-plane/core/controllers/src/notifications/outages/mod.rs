@@ -113,7 +113,7 @@ fn update_list<'a>(
     unlisted
 }
 
-/// Keeps the entry that counts unlisted outages. It is told again when their number reaches a new maximum.
+/// Updates the entry that counts unlisted outages. The leader sends another message when that count reaches a new maximum.
 fn count_unlisted(list: &mut Vec<Problem>, subject: &ProblemSubject, mut unlisted: Vec<&Outage>, now: Time) {
     let is_counter = |listed: &Problem| subject.has_outage(OutageKind::Further, listed);
     if unlisted.is_empty() {

@@ -3075,7 +3075,7 @@ Field { name: "nodeSelector", description: "Added to the nodeSelector of each po
 Field { name: "tolerations", description: "Added to the tolerations of each pod.", shape: Shape::List, value: Value::Message(&M248), is_required: false, merging: &PLAIN },
 ] };
 impl crate::schema::Described for crate::generated::k8s::io::api::node::v1::Scheduling { fn schema() -> &'static Message { &M432 } }
-static M433: Message = Message { name: "io.k8s.api.notifications.v1.Notification", description: "Says whom to tell when a Job fails, a run of a CronJob is missed or a rollout hangs, and when all is well again. It is about its own namespace. A Notification in the namespace kube-system is about all namespaces, and also about lost nodes and servers.", atomic: false, fields: &[
+static M433: Message = Message { name: "io.k8s.api.notifications.v1.Notification", description: "Says whom to tell when a Job fails, a run of a CronJob is missed, a rollout hangs or a workload is down, and when all is well again. It is about its own namespace. A Notification in the namespace kube-system is about all namespaces, and also about nodes and servers.", atomic: false, fields: &[
 Field { name: "metadata", description: "", shape: Shape::One, value: Value::Message(&M6), is_required: false, merging: &PLAIN },
 Field { name: "spec", description: "Where the messages go: to an address in a Secret, or to a program that a Job runs.", shape: Shape::One, value: Value::Message(&M435), is_required: false, merging: &PLAIN },
 Field { name: "status", description: "The known problems, and whether messages arrive. Set by the system.", shape: Shape::One, value: Value::Message(&M436), is_required: false, merging: &PLAIN },
@@ -3099,7 +3099,7 @@ Field { name: "lastMessageTime", description: "When the last message was sent.",
 Field { name: "observedTime", description: "When the list of problems last changed.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "observedVersion", description: "The resourceVersion up to which changes in the cluster are taken into account.", shape: Shape::One, value: Value::Int64, is_required: false, merging: &PLAIN },
 Field { name: "omittedProblems", description: "How many problems were left out of the list since the last message, because it was full.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
-Field { name: "problems", description: "Problems that are not over, and those whose end has not been told yet. At most 50, besides those of servers.", shape: Shape::List, value: Value::Message(&M437), is_required: false, merging: &PLAIN },
+Field { name: "problems", description: "Problems that are not over, and those whose end has not been told yet. At most 50 failures and 50 outages, besides the problems of servers and one entry that counts further outages. In its first minute, an outage has neither untoldSince nor toldTime.", shape: Shape::List, value: Value::Message(&M437), is_required: false, merging: &PLAIN },
 Field { name: "recentMessages", description: "How many messages were sent shortly after one another. The more there were, the later the next one comes.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 ] };
 impl crate::schema::Described for crate::generated::k8s::io::api::notifications::v1::NotificationStatus { fn schema() -> &'static Message { &M436 } }
@@ -3107,12 +3107,12 @@ static M437: Message = Message { name: "io.k8s.api.notifications.v1.Problem", de
 Field { name: "count", description: "How often it has happened.", shape: Shape::One, value: Value::Int32, is_required: false, merging: &PLAIN },
 Field { name: "endTime", description: "Since when all is well again.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "jobName", description: "The Job that failed. Empty if none did.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "kind", description: "The kind of the object that has the problem: Job, CronJob, Deployment, Node or Server.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "kind", description: "The kind of the object that has the problem, such as Job, StatefulSet or Node. Server for a server.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "latestTime", description: "When it last happened.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "message", description: "What has happened.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "name", description: "Its name.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "namespace", description: "Its namespace. Empty for nodes and servers.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
-Field { name: "reason", description: "The cause, where the kind has several: PipelineRun, StateDiffers, or the reason of a CronJob's Event.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
+Field { name: "reason", description: "The cause, where the kind has several: PipelineRun, StateDiffers, the reason of a CronJob's Event, or the name of an outage, such as WorkloadDown.", shape: Shape::One, value: Value::Text, is_required: false, merging: &PLAIN },
 Field { name: "startTime", description: "When the problem began.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "toldTime", description: "When it was last told.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },
 Field { name: "untoldSince", description: "Since when there is something to tell about it. Absent if all of it has been told.", shape: Shape::One, value: Value::Time, is_required: false, merging: &PLAIN },

@@ -18,6 +18,7 @@ use bosun_proto::{Key, Kind, Object, Resource};
 pub use report::{ProblemEntry, ProblemReport, all};
 pub use workloads::uncreated_pods;
 
+use crate::kinds::pod::NODE_NOT_READY;
 use crate::kinds::problem::{self, Problem, Severity};
 use crate::kinds::{job, node, persistent_volume_claim, pod};
 use crate::state::Snapshot;
@@ -28,8 +29,6 @@ const PODS_READ_MAX: usize = 1_000;
 pub const WAIT_SECONDS: i64 = 60;
 /// The reason of a pod that is not ready, although nothing has failed.
 pub const SLOW: &str = "Unready";
-/// The reason of a pod that waits for its node.
-pub const NODE_NOT_READY: &str = "NodeNotReady";
 /// The reason of a CronJob that cannot be a step of its pipeline.
 pub const BLOCKED: &str = "Blocked";
 /// The reason of a CronJob whose run is overdue.

@@ -3,7 +3,7 @@
 use bosun_core::kinds::deployment::conditions::{COMPLETE, PROGRESSING};
 use bosun_core::kinds::problem::{Problem, Severity};
 use bosun_core::kinds::{self, deployment, pod};
-use bosun_core::problems::{self, BLOCKED, LATE, NODE_NOT_READY, SLOW, replicas};
+use bosun_core::problems::{self, BLOCKED, LATE, SLOW, replicas};
 use bosun_core::state::Snapshot;
 use bosun_proto::core_v1::Pod;
 use bosun_proto::scalars::Time;
@@ -70,7 +70,7 @@ fn cause_of<'a>(
     }
     let pod = snapshot.find::<Pod>(&object.metadata().namespace, &problem.pod);
     match (problem.reason.as_str(), pod) {
-        (NODE_NOT_READY, _) => Cause::DeadNode,
+        (pod::NODE_NOT_READY, _) => Cause::DeadNode,
         (SLOW, Some(pod)) if has_time_to_start(object, pod, now) => Cause::Intended,
         // Each scan may see the start of another short pod.
         (SLOW, _) if object.kind() == Kind::Job && problems::may_be_starting(problem, now) => Cause::Intended,

@@ -46,10 +46,10 @@ pub(super) fn update(history: &mut History, settle: Duration) -> bool {
     let mut moves = strike.moves.clone();
     for (uid, lost) in lost_pods(history, strike) {
         let subject = &history.objects[uid];
-        // Each further fault would wait for the same finding.
+        // A subject that could not move before would keep each further node dead, only to get the same finding.
         let mut earlier = history.faults.iter().rev().skip(1);
         let was_stuck =
-            earlier.any(|strike| matches!(strike.moves.get(uid), Some(Move::Stuck(_) | Move::Underway)));
+            earlier.any(|fault| matches!(fault.moves.get(uid), Some(Move::Stuck(_) | Move::Underway)));
         let is_done = matches!(moves.get(uid), Some(Move::Done(_)));
         if subject.owner().is_none() && subject.object.kind() != Kind::Service && !was_stuck && !is_done {
             let loss = Loss {

@@ -11,10 +11,9 @@ const REPORT_SECONDS: f64 = 2.0;
 
 /// Whether a pod is ready, but its probes have not had the time to fail it.
 pub(super) fn are_undecided(history: &History, seen: &Seen) -> bool {
-    let (Some(pod), Some(since)) = (Pod::from_object(&seen.object), seen.ready_since) else {
-        return false;
-    };
-    history.now < since + seconds_to_fail(pod)
+    Pod::from_object(&seen.object)
+        .zip(seen.ready_since)
+        .is_some_and(|(pod, since)| history.now < since + seconds_to_fail(pod))
 }
 
 /// The longest time for which a pod that hangs stays ready. 0 without probes. A ready pod has passed its startup probes.

@@ -9,8 +9,8 @@ use bosun_core::state::{Snapshot, Write};
 use bosun_proto::meta_v1::OwnerReference;
 use bosun_proto::{Kind, Object};
 
-/// The leader creates no object of the kinds of this entry format. So they also look new after their last object was deleted, and
-/// the dependents of that object must still be collected.
+/// The leader creates no object of the kinds of this entry format and later ones. So they also look new after their last object was
+/// deleted, and the dependents of that object must still be collected.
 const FORMAT_WITHOUT_FIRST_OBJECT: u32 = 7;
 
 /// The writes that remove these references. A new leader repeats them until there are none, before the first decision of
@@ -51,6 +51,10 @@ pub fn releases_after_upgrade(snapshot: &Snapshot) -> Vec<Write> {
 /// leader creates an object of one of them as soon as all servers know it: the default roles, the first StorageClass, the Service of the API.
 fn is_new(snapshot: &Snapshot, kind: Kind) -> bool {
     let format = kind.info().entry_format;
+    // A cluster is upgraded through each release in turn, so a leader of the earlier release has removed the references.
+    if (FORMAT_WITHOUT_FIRST_OBJECT..snapshot.entry_format()).contains(&format) {
+        return false;
+    }
     let mut together = Kind::ALL
         .iter()
         .filter(|other| other.info().entry_format == format);

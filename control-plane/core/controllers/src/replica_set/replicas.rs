@@ -23,6 +23,8 @@ use crate::{ownership, pod_changes, waiting_limit};
 
 /// At most this many finished pods of a ReplicaSet are kept for users to inspect.
 const FINISHED_KEPT_MAX: usize = 10;
+/// At most this many lost pods are kept besides those. A rebooted node delivers the output only of pods that still exist.
+const LOST_KEPT_MAX: usize = 500;
 
 /// The plan that brings a ReplicaSet closer to its spec.
 pub fn reconcile<O: ReplicaOwner>(snapshot: &Snapshot, owner: &Arc<O>, now: Time) -> Plan {
@@ -247,12 +249,13 @@ impl<'a, O: ReplicaOwner> ReplicaSetDecision<'a, O> {
             .retain(|pod| delays_replacement_until(pod, now).is_none());
         self.finished
             .sort_by_cached_key(|pod| (pod::finished_at(pod), pod.key()));
-        let surplus = self
-            .finished
-            .len()
-            .saturating_sub(FINISHED_KEPT_MAX)
-            .min(self.plan.room());
-        for pod in self.finished.iter().take(surplus) {
+        let lost = self.finished.iter().filter(|pod| pod::is_lost(pod));
+        let others = self.finished.iter().filter(|pod| !pod::is_lost(pod));
+        let surplus = others
+            .rev()
+            .skip(FINISHED_KEPT_MAX)
+            .chain(lost.rev().skip(LOST_KEPT_MAX));
+        for pod in surplus.take(self.plan.room()) {
             pod_changes::delete(&mut self.plan, pod, self.now);
         }
     }

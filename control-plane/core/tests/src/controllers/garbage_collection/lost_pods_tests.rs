@@ -158,6 +158,14 @@ fn a_lost_replica_goes_when_its_node_has_had_the_time_to_deliver_its_output() {
 }
 
 #[test]
+fn lost_replicas_do_not_count_among_the_ten_finished_pods_that_are_kept() {
+    let (mut fixture, _) = running(&REPLICA_SET.replace("{selector", "{replicas: 12, selector"));
+    turn(&mut fixture, NodeHealth::Lost);
+    fixture.advance(600);
+    assert_eq!(fixture.pods().iter().filter(|pod| pod::is_lost(pod)).count(), 12);
+}
+
+#[test]
 fn only_lost_replicas_go_with_their_node() {
     for (manifest, stays) in [(REPLICA_SET, false), (JOB, true), (POD, true)] {
         let (mut fixture, name) = running(manifest);

@@ -109,10 +109,14 @@ fn with_last_attempt(snapshot: &Snapshot, uid: &str, mut failure: Problem) -> Pr
 
 fn of_pod(snapshot: &Snapshot, pod: &Pod) -> Option<Problem> {
     let name = &pod::spec(pod).node_name;
-    let ready = snapshot
-        .find::<Node>("", name)
-        .and_then(|node| node::condition(node, "Ready"));
-    let found = match ready {
+    let stored = snapshot.find::<Node>("", name);
+    let found = match stored.and_then(|node| node::condition(node, "Ready")) {
+        None if stored.is_none() && pod::awaits_node_admission(pod) => {
+            let message =
+                format!("the node {name} of spec.nodeName does not exist; name another node, or none");
+            let since = pod.metadata().creation_timestamp;
+            Some(Problem::new(Severity::Stuck, "Unschedulable", &message, since))
+        }
         // The reported states of its containers are out of date.
         Some(ready) if ready.status != "True" && !pod::is_finished(pod) => {
             let message = format!(
@@ -145,9 +149,12 @@ fn slow_start(pod: &Pod) -> Option<Problem> {
     Some(Problem::new(Severity::Waiting, SLOW, &pod::obstacle(pod)?, since))
 }
 
-/// The worst problem among the pods that are not ready and have not ended.
+/// The worst problem among the pods that have not ended, and are not ready or on a silent node.
 fn worst_pod<'a>(snapshot: &Snapshot, pods: impl Iterator<Item = &'a Arc<Pod>>) -> Option<Problem> {
-    worst_of_pods(snapshot, pods.filter(|pod| !pod::is_ready(pod)))
+    worst_of_pods(
+        snapshot,
+        pods.filter(|pod| !pod::is_ready(pod) || pod::is_node_silent(pod)),
+    )
 }
 
 /// The worst problem among the pods that have not ended.

@@ -36,8 +36,9 @@ fn only_failed_pods(snapshot: &Snapshot, object: &Object) -> Option<Problem> {
         return None;
     }
     let last = replicas::pods(snapshot, object).max_by_key(|found| pod::finished_at(found))?;
+    // As a wait, the problem would never need attention: each new pod fails before a minute is over.
     Some(Problem {
-        severity: Severity::Waiting,
+        severity: Severity::Stuck,
         ..problem::of_pod(last)?
     })
 }

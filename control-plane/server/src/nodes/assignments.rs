@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use bosun_controllers::node_lifecycle::fail_pods_of_dead_nodes::awaits_report;
 use bosun_core::admission::{pod_security, priority};
 use bosun_core::kinds::node::unknown_pods;
 use bosun_core::kinds::pod;
@@ -158,7 +157,7 @@ fn concerns_agent(old: &Pod, new: &Pod) -> bool {
         // The owner can decide whether the pod is fenced.
         || old_metadata.owner_references != new_metadata.owner_references
         || (pod::is_finished(new) && !pod::is_finished(old) && !has_ended_by_itself(new))
-        || (awaits_report(new) && !awaits_report(old))
+        || (pod::is_node_silent(new) && !pod::is_node_silent(old))
 }
 
 /// False for a pod that was finished by somebody other than its agent, for example because its node seemed dead. Its

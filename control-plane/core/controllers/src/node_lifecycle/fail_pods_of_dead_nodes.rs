@@ -13,15 +13,14 @@ use bosun_proto::node_loss::{NODE_LOST, OnNodeLoss, delay, pause_limit, waits_fo
 use bosun_proto::scalars::Time;
 use bosun_proto::{Object, Resource};
 
-/// True for a pod that is not ready because its node sent no heartbeats. Its agent has to report it again: only the agent
-/// knows whether the pod is ready.
-pub fn awaits_report(pod: &Pod) -> bool {
-    pod::is_node_silent(pod)
-}
-
 /// True while the pod's condition Ready is the one that its agent has reported.
 fn has_reported_readiness(pod: &Pod) -> bool {
     pod::condition(pod, "Ready").is_some() && !pod::is_node_silent(pod)
+}
+
+/// True until the pod is recorded as not ready because of its silent node.
+fn lacks_not_ready(pod: &Pod) -> bool {
+    has_reported_readiness(pod) || pod::is_ready(pod)
 }
 
 /// When the node is unreachable: pods that may run twice for a while fail, the others are not ready any more. One
@@ -65,17 +64,40 @@ pub(super) fn given_up<'a>(
     lost_for: Duration,
 ) -> impl Iterator<Item = &'a Arc<Pod>> {
     unfinished(snapshot, &node.metadata().name)
-        .filter(move |pod| !stays(pod, node, lost_for) || has_reported_readiness(pod))
+        .filter(move |pod| !stays(pod, node, lost_for) || lacks_not_ready(pod))
 }
 
-/// The pods of a lost node that the node has certainly killed by now.
-pub(super) fn past_pause_limit<'a>(
+/// When the node has been lost for this long, and all other nodes are silent too: only the pods fail that the node has certainly
+/// killed. One element per pod.
+pub(super) fn writes_while_all_silent(
+    snapshot: &Snapshot,
+    node: &str,
+    lost_for: Duration,
+    now: Time,
+) -> Vec<Vec<Write>> {
+    outdated_while_all_silent(snapshot, node, lost_for)
+        .map(|pod| {
+            if is_past_pause_limit(pod, lost_for) {
+                fail_for_replacement(snapshot, pod, now)
+            } else {
+                vec![note_silence(pod, now)]
+            }
+        })
+        .collect()
+}
+
+/// The pods that [`writes_while_all_silent`] changes.
+pub(super) fn outdated_while_all_silent<'a>(
     snapshot: &'a Snapshot,
     node: &'a str,
     lost_for: Duration,
 ) -> impl Iterator<Item = &'a Arc<Pod>> {
     unfinished(snapshot, node)
-        .filter(move |pod| OnNodeLoss::of(pod).needs_lease() && lost_for >= delay(pod) + pause_limit(pod))
+        .filter(move |pod| is_past_pause_limit(pod, lost_for) || has_reported_readiness(pod))
+}
+
+fn is_past_pause_limit(pod: &Pod, lost_for: Duration) -> bool {
+    OnNodeLoss::of(pod).needs_lease() && lost_for >= delay(pod) + pause_limit(pod)
 }
 
 /// Whether the node has pods that are replaced as soon as it is lost.
@@ -104,14 +126,14 @@ fn unfinished<'a>(snapshot: &'a Snapshot, node: &'a str) -> impl Iterator<Item =
 
 /// The pod fails, and its Job counts it in the same transaction. A pod that was being deleted is removed: no agent is
 /// left to confirm that it has stopped.
-pub(super) fn fail_for_replacement(snapshot: &Snapshot, pod: &Arc<Pod>, now: Time) -> Vec<Write> {
+fn fail_for_replacement(snapshot: &Snapshot, pod: &Arc<Pod>, now: Time) -> Vec<Write> {
     let message = format!("node {} stopped sending heartbeats", pod::spec(pod).node_name);
     let failed = failed_by_disruption(pod, NODE_LOST, &message, reason::TAINT, now);
     pod_status::transition(snapshot, pod, failed, now)
 }
 
 fn not_ready(pod: &Arc<Pod>, now: Time) -> Option<Write> {
-    if !has_reported_readiness(pod) {
+    if !lacks_not_ready(pod) {
         return None;
     }
     let message = if waits_for_its_node(pod) {
@@ -132,6 +154,25 @@ fn not_ready(pod: &Arc<Pod>, now: Time) -> Option<Write> {
         now,
     );
     Some(Write::replace(&Object::from(pod.clone()), changed))
+}
+
+/// Records that the pod waits for its node. A ready pod stays ready, because Services would otherwise lose all their endpoints.
+fn note_silence(pod: &Arc<Pod>, now: Time) -> Write {
+    let message = format!(
+        "the servers hear no node, so the pod may still run and is not replaced: check the network of the servers, or run \
+         `bosun declare-off {}` if the machine is off",
+        pod::spec(pod).node_name
+    );
+    let status = if pod::is_ready(pod) { "True" } else { "False" };
+    let mut changed = pod.as_ref().clone();
+    set_condition(
+        &mut changed,
+        "Ready",
+        status,
+        (pod::NODE_NOT_READY, &message),
+        now,
+    );
+    Write::replace(&Object::from(pod.clone()), changed)
 }
 
 /// The pod as failed by a disruption, which failure policies of Jobs can tell from a failure of its own.

@@ -5,7 +5,7 @@
 //! the leader knows. The [`NodeLifecycleController`] keeps the taints in line with the Node
 //! object, no matter who changed it.
 
-pub mod fail_pods_of_dead_nodes;
+pub(crate) mod fail_pods_of_dead_nodes;
 
 use std::sync::Arc;
 
@@ -18,8 +18,8 @@ use bosun_proto::scalars::Time;
 use bosun_proto::{Key, Kind, Object, Resource};
 
 use self::fail_pods_of_dead_nodes::{
-    fail_for_replacement, given_up, has_replaceable_pods, past_pause_limit, writes_for_lost_node,
-    writes_for_unreachable_node,
+    given_up, has_replaceable_pods, outdated_while_all_silent, writes_for_lost_node,
+    writes_for_unreachable_node, writes_while_all_silent,
 };
 use crate::controller::Controller;
 
@@ -90,7 +90,10 @@ pub fn is_record_outdated(snapshot: &Snapshot, node_name: &str, finding: NodeFin
         NodeHealth::Reachable => !node::is_ready(node) && !node::is_signed_off(node),
         NodeHealth::Unreachable => node::is_ready(node),
         NodeHealth::Lost if may_be_healthy(node, finding) => {
-            node::is_ready(node) || past_pause_limit(snapshot, node_name, lost_for).next().is_some()
+            node::is_ready(node)
+                || outdated_while_all_silent(snapshot, node_name, lost_for)
+                    .next()
+                    .is_some()
         }
         NodeHealth::Lost => {
             node::gets_traffic(node)
@@ -135,9 +138,7 @@ pub fn plans(snapshot: &Snapshot, node_name: &str, finding: NodeFinding, now: Ti
     let pod_writes = match (finding.health, may_be_healthy(stored, finding)) {
         (NodeHealth::Reachable, _) | (NodeHealth::Unreachable, true) => Vec::new(),
         (NodeHealth::Unreachable, false) => writes_for_unreachable_node(snapshot, node_name, now),
-        (NodeHealth::Lost, true) => past_pause_limit(snapshot, node_name, finding.lost_for)
-            .map(|pod| fail_for_replacement(snapshot, pod, now))
-            .collect(),
+        (NodeHealth::Lost, true) => writes_while_all_silent(snapshot, node_name, finding.lost_for, now),
         (NodeHealth::Lost, false) => writes_for_lost_node(snapshot, stored, finding.lost_for, now),
     };
     // The writes for one pod (itself and its Job's count) stay together.

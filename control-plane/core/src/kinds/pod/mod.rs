@@ -285,7 +285,7 @@ pub fn is_lost(pod: &Pod) -> bool {
     status(pod).reason == NODE_LOST && status(pod).phase == phase::FAILED
 }
 
-/// Why a pod is not ready while its node sends no heartbeats. Its agent never gives this reason.
+/// The reason of a pod's condition Ready while its node sends no heartbeats. Its agent never gives this reason.
 pub const NODE_NOT_READY: &str = "NodeNotReady";
 
 /// True from when the pod's node falls silent until its agent reports the pod again.

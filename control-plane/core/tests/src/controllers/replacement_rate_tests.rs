@@ -4,9 +4,9 @@ use bosun_core::admission::node_pressure;
 use bosun_core::kinds::{job, pod};
 use bosun_core::node_health::NodeHealth;
 use bosun_core::state::Write;
-use bosun_proto::Resource;
 use bosun_proto::core_v1::{Node, NodeCondition, Pod, PodCondition, Taint};
 use bosun_proto::node_loss::SHUTTING_DOWN;
+use bosun_proto::{Key, Kind, Resource};
 
 use crate::Fixture;
 
@@ -72,6 +72,19 @@ fn a_lost_pod_is_replaced_without_delay_however_young_it_was() {
             "{kind}"
         );
     }
+}
+
+#[test]
+fn a_job_for_a_deleted_node_gets_a_pod_every_forty_seconds_until_it_fails() {
+    let mut fixture = running("Job", "nodeName: n1,");
+    fixture.set_node_health("n1", NodeHealth::Lost);
+    fixture.delete(&Key::new(Kind::Node, "", "n1"), None);
+    fixture.settle();
+    for failed in 1..=7 {
+        fixture.advance(40);
+        assert_eq!(job::status(&fixture.job("x")).failed, failed);
+    }
+    assert_eq!(job::outcome_of(&fixture.job("x")), Some(job::JobOutcome::Failed));
 }
 
 /// A workload `x` whose only pod has just started on the node `n1`.

@@ -1,11 +1,16 @@
 //! What Notifications tell about outages, and which waits they keep quiet about.
 
-use bosun_core::kinds::{self, pod};
+use bosun_controllers::node_lifecycle;
+use bosun_core::kinds::{self, pod, storage_class};
+use bosun_core::node_health::NodeFinding;
 use bosun_core::problems::ProblemReport;
 use bosun_proto::Object;
 use serde_json::{Value, json};
 
 use super::*;
+
+#[path = "lost_work_tests.rs"]
+mod lost_work;
 
 const MAIN: &str = "containers: [{name: main, image: i}]";
 const PINNED: &str = "nodeSelector: {kubernetes.io/hostname: n2}, containers: [{name: main, image: i}]";
@@ -114,6 +119,16 @@ fn kill_n1(fixture: &mut Fixture) {
     fixture.set_node_health("n1", NodeHealth::Lost);
 }
 
+fn silence_all_nodes(fixture: &mut Fixture) {
+    let finding = NodeFinding {
+        are_all_silent: true,
+        ..NodeHealth::Lost.into()
+    };
+    for plan in node_lifecycle::plans(&fixture.snapshot(), "n1", finding, fixture.now()) {
+        fixture.must(plan.writes);
+    }
+}
+
 fn titles(messages: &[String]) -> Vec<&str> {
     messages.iter().filter_map(|text| text.lines().next()).collect()
 }
@@ -186,6 +201,7 @@ fn each_kind_of_outage_is_told_after_a_minute_and_so_is_its_end() {
         ("Job db", "waits for its node"),
     ] {
         check_running(object, words, |fixture, _| kill_n1(fixture));
+        check_running(object, words, |fixture, _| silence_all_nodes(fixture));
     }
     for (kind, spec) in [("CronJob", PINNED), ("CronJob", HUGE), ("Job", PINNED)] {
         let mut fixture = fixture(TEAM);
@@ -253,6 +269,44 @@ fn with_lost_claim() -> Fixture {
         )
         .unwrap();
     fixture
+}
+
+#[test]
+fn a_workload_whose_pods_are_refused_or_name_a_missing_node_is_down() {
+    for node in ["n1", "gone"] {
+        let mut fixture = fixture(TEAM);
+        add(&mut fixture, "Deployment x", &format!("nodeName: {node}, {HUGE}"));
+        assert_eq!(
+            titles(&messages(&mut fixture, 3)),
+            ["Deployment default/x is down"],
+            "{node}"
+        );
+        let report = ProblemReport::of(&fixture.snapshot(), None, |_| true, fixture.now());
+        assert!(report.items.iter().any(|item| item.is_down), "{node}");
+    }
+}
+
+#[test]
+fn a_wait_for_a_claim_is_an_outage_unless_another_pod_has_its_turn() {
+    let mut fixture = fixture(TEAM);
+    fixture.create(storage_class::built_in());
+    for (name, class) in [("used", ""), ("unbound", ", storageClassName: typo")] {
+        fixture.apply(&format!(
+            "{{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {{name: {name}}}, spec: {{accessModes: [ReadWriteOncePod], \
+             resources: {{requests: {{storage: 1Mi}}}}{class}}}}}"
+        ));
+    }
+    for (job, claim) in [
+        ("Job first", "used"),
+        ("Job second", "used"),
+        ("Job x", "unbound"),
+    ] {
+        let spec = format!("volumes: [{{name: v, persistentVolumeClaim: {{claimName: {claim}}}}}], {MAIN}");
+        add(&mut fixture, job, &spec);
+        run_on(&mut fixture, "n1");
+    }
+    assert!(pod::needs_node(&fixture.pods_of(Kind::Job, "second")[0]));
+    assert_eq!(titles(&messages(&mut fixture, 3)), ["Job default/x cannot start"]);
 }
 
 #[test]
@@ -330,39 +384,29 @@ fn a_queue_a_pull_a_slow_start_and_a_short_crash_give_no_message() {
 }
 
 #[test]
-fn a_dead_node_gives_one_message_and_another_team_learns_nothing() {
-    let mut fixture = fixture(CENTRAL);
-    fixture.apply(&CENTRAL.replace("kube-system", "other"));
-    post_all(&mut fixture);
-    for object in [
-        "StatefulSet db",
-        "StatefulSet cache",
-        "Deployment web",
-        "DaemonSet logs",
-        "Job sum",
-    ] {
-        add(&mut fixture, object, MAIN);
-    }
-    run_on(&mut fixture, "n1");
-    add_n2(&mut fixture);
-    kill_n1(&mut fixture);
-    assert_eq!(messages_within(&mut fixture, 15), [""; 0]);
-    run_on(&mut fixture, "n2");
-    let told = messages_within(&mut fixture, 20);
-    let fates = "Down: StatefulSet default/db. Moved: Deployment default/web, Job default/sum, StatefulSet default/cache. See";
-    assert!(
-        told.len() == 1 && told[0].contains(fates) && told[0].contains("declare-off n1"),
-        "{told:?}"
+fn a_slow_start_is_an_outage_from_the_end_of_its_initial_delay() {
+    let mut fixture = fixture(TEAM);
+    let spec = "containers: [{name: main, image: i, readinessProbe: {tcpSocket: {port: 1}, initialDelaySeconds: 90}}]";
+    add(&mut fixture, "StatefulSet x", spec);
+    let started_at = fixture.now();
+    fixture.run_unready("x-0");
+    set_container(
+        &mut fixture,
+        "x-0",
+        json!({"state": {"running": {"startedAt": started_at}}}),
     );
-    assert_eq!(messages(&mut fixture, 5), [""; 0]);
-    let snapshot = fixture.snapshot();
-    assert_eq!(
-        status(snapshot.find::<Notification>("other", "operators").unwrap()).problems,
-        []
-    );
-    fixture.set_node_health("n1", NodeHealth::Reachable);
-    run_on(&mut fixture, "n1");
-    assert_eq!(titles(&messages(&mut fixture, 2)), ["2 problems are over"]);
+    let count = |seconds| outages::scan(&fixture.snapshot(), started_at.plus_seconds(seconds)).len();
+    assert_eq!([89, 90].map(count), [0, 1]);
+}
+
+#[test]
+fn a_person_who_may_list_only_pods_sees_the_problem_in_the_pod() {
+    let mut fixture = fixture(TEAM);
+    add(&mut fixture, "StatefulSet x", MAIN);
+    crash(&mut fixture, "x-0");
+    let report = ProblemReport::of(&fixture.snapshot(), None, |kind| kind == Kind::Pod, fixture.now());
+    assert_eq!(report.needing_attention, 1);
+    assert_eq!(report.items[0].name, "x-0");
 }
 
 #[test]

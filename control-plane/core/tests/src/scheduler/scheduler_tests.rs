@@ -434,6 +434,12 @@ fn a_change_costs_one_key_however_many_pods_wait_and_none_when_none_waits() {
         [],
         "what it says itself does not wake it"
     );
+    let annotate = |fixture: &mut Fixture| {
+        fixture.update::<Node>("a", |node| {
+            node.metadata_mut().annotations.insert("x".into(), String::new());
+        });
+    };
+    assert_eq!(touched(&mut fixture, &annotate), []);
     let cordon = |fixture: &mut Fixture| {
         fixture.update::<Node>("a", |node| node.spec.get_or_insert_default().unschedulable = true);
     };

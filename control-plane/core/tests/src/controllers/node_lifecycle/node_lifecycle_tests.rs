@@ -1,8 +1,6 @@
 //! Nodes that fall silent, are lost and come back, and what that means for their pods.
 
-use bosun_controllers::node_lifecycle::{
-    fail_pods_of_dead_nodes, is_record_outdated, plans, recorded_health,
-};
+use bosun_controllers::node_lifecycle::{is_record_outdated, plans, recorded_health};
 use bosun_core::kinds::{node, pod};
 use bosun_core::node_health::NodeHealth;
 use bosun_core::state::Write;
@@ -179,10 +177,12 @@ fn a_node_that_comes_back_is_ready_and_keeps_the_taints_of_others() {
         fenced.len() == 1 && pod::is_active(&fenced[0]),
         "its agent was back before it had to stop it"
     );
-    let awaits_report = |pods: &[Pod]| fail_pods_of_dead_nodes::awaits_report(&pods[0]);
-    assert!(awaits_report(&fenced), "only the agent knows whether it is ready");
+    assert!(
+        pod::is_node_silent(&fenced[0]),
+        "only the agent knows whether it is ready"
+    );
     fixture.run(&fenced[0].metadata().name);
-    assert!(!awaits_report(&fixture.pods_of(Kind::Job, "work")));
+    assert!(!pod::is_node_silent(&fixture.pods_of(Kind::Job, "work")[0]));
     assert_eq!(turn(&mut fixture, NodeHealth::Reachable), 0);
     assert_eq!(recorded_health(&fixture.get::<Node>("n1")), NodeHealth::Reachable);
 }

@@ -18,6 +18,9 @@ use bosun_proto::{Key, Kind, Object, Resource};
 
 use crate::Fixture;
 
+#[path = "all_silent_tests.rs"]
+mod all_silent;
+
 /// One node, a local claim, and a claim of an NFS export.
 fn cluster() -> Fixture {
     let mut fixture = Fixture::with_node();
@@ -241,52 +244,6 @@ fn on_a_node_that_cannot_pause_a_bare_pod_waits_and_a_job_is_warned_of() {
     assert_eq!(choice.unwrap().action, "wait");
     let warnings = admission::warnings(&snapshot, &fixture.get::<bosun_proto::batch_v1::Job>("j").into());
     assert!(warnings.concat().contains("a pod on node n1"), "{warnings:?}");
-}
-
-#[test]
-fn while_all_nodes_are_silent_a_pod_ends_only_by_its_pause_limit_or_by_the_word_of_an_operator() {
-    let all_silent = |finding| NodeFinding {
-        are_all_silent: true,
-        ..finding
-    };
-    for (annotations, ends_after) in [
-        ("bosun.dev/on-node-loss: stop", Some(0)),
-        ("bosun.dev/node-loss-delay: 5m", Some(3_900)),
-        ("bosun.dev/on-node-loss: keep", None),
-        (WAITS, None),
-    ] {
-        let (mut fixture, name) = running(&bare(&template(annotations, &[], "")));
-        let before = fixture.get::<Pod>(&name);
-        find(&mut fixture, all_silent(NodeHealth::Unreachable.into()));
-        for seconds in [0, 3_899, 3_900, 1_000_000] {
-            find(&mut fixture, all_silent(lost(seconds)));
-            if ends_after.is_some_and(|end| seconds >= end) {
-                assert!(has_ended(&fixture, &name), "{annotations} after {seconds} s");
-            } else {
-                assert_eq!(
-                    fixture.get::<Pod>(&name),
-                    before,
-                    "{annotations} after {seconds} s"
-                );
-            }
-        }
-        let stored = fixture.get::<Node>("n1");
-        assert!(!node::is_ready(&stored) && node::gets_traffic(&stored));
-        assert!(node_lifecycle::is_record_outdated(
-            &fixture.snapshot(),
-            "n1",
-            lost(0)
-        ));
-        change_node(&mut fixture, |node| {
-            node.spec.get_or_insert_default().taints.push(Taint {
-                key: OUT_OF_SERVICE.into(),
-                effect: "NoSchedule".into(),
-                ..Taint::default()
-            });
-        });
-        find(&mut fixture, all_silent(lost(0)));
-        assert!(has_ended(&fixture, &name) && !node::gets_traffic(&fixture.get("n1")));
-    }
 }
 
 #[test]

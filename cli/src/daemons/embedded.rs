@@ -99,6 +99,9 @@ impl Embedded {
             // Without a server on loopback, the agent uses the address for other machines.
             insecure_plaintext: settings.insecure_plaintext,
             is_embedded: true,
+            kubelet_directory: rustix::process::getuid()
+                .is_root()
+                .then(|| bosun_node_agent::KUBELET_DIRECTORY_DEFAULT.into()),
             resources: settings.resources,
             network: NetworkMode::Relay,
             shutdown: shutdown.clone(),

@@ -32,6 +32,8 @@ pub struct Config {
     pub insecure_plaintext: bool,
     /// The directory for the agent's files and the pods' output and volumes. One agent per directory.
     pub data_directory: PathBuf,
+    /// The directory that the agent shares with CSI drivers, as an absolute path. `None` for a node without CSI, which needs root.
+    pub kubelet_directory: Option<PathBuf>,
     /// The node's address, as its status and its pods show it. `None` uses the one from which the agent reaches the servers.
     pub address: Option<IpAddr>,
     /// Labels in addition to those that every node has.
@@ -88,6 +90,7 @@ impl Config {
             invitation: None,
             insecure_plaintext: false,
             data_directory: data_directory.into(),
+            kubelet_directory: None,
             address: None,
             labels: BTreeMap::new(),
             taints: Vec::new(),

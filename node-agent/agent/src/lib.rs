@@ -30,6 +30,7 @@ mod volumes;
 mod whole_agent;
 
 pub use agent::{run, run_supervised};
+pub use bosun_csi::DEFAULT_DIRECTORY as KUBELET_DIRECTORY_DEFAULT;
 pub use config::{Config, NetworkMode, PODS_DEFAULT};
 pub use devices::{Devices, ResourceOption};
 pub use error::AgentError;

@@ -27,6 +27,7 @@ const ALLOWED: [(&str, &str); 33] = [
     ),
     (UNSAFE, ""),
     ("node-agent/network", "linux proto"),
+    ("node-agent/csi", "client host proto"),
     ("node-agent/launcher", "host linux"),
     ("node-agent/images", "host identity linux"),
     ("node-agent/images-testing", ""),
@@ -37,7 +38,7 @@ const ALLOWED: [(&str, &str); 33] = [
     ("node-agent/runtime-testing", "host images-testing runtime"),
     (
         "node-agent/agent",
-        "client host identity network proto runtime yaml",
+        "client csi host identity network proto runtime yaml",
     ),
     ("cli", BELOW_CLI),
     ("tests/support", ""),

@@ -6,6 +6,7 @@ pub mod action;
 pub mod api_access;
 pub(crate) mod claimed_volumes;
 mod container_spec;
+pub(crate) mod csi_volumes;
 pub mod disk_limits;
 mod enforcement;
 mod environment;

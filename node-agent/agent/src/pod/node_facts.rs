@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::Arc;
 
+use bosun_csi::MountState;
 use bosun_proto::core_v1::Pod;
 use bosun_proto::pod_runtime::{NodeRuntime, from_image};
 use bosun_proto::scalars::Amount;
@@ -44,6 +46,8 @@ pub struct NodeFacts {
     pub image_processes_max: Option<u64>,
     /// The ConfigMaps and Secrets that pods of the node refer to.
     pub settings: KnownSettings,
+    /// How far the volumes are that depend on CSI, by the uid of their pod and their name in it.
+    pub csi_mounts: BTreeMap<Arc<str>, BTreeMap<String, MountState>>,
     /// The servers have gone back to an earlier state, and some node may still run copies of fenced pods that they do not know.
     pub holds_fenced: bool,
     /// The priority of a pod without a PriorityClass against other namespaces; `None` if its `spec.priority` counts there too.

@@ -43,6 +43,7 @@ pub(crate) fn node() -> NodeFacts {
         network: Default::default(),
         reach: Reach::Off,
         has_pod_networks: false,
+        csi_mounts: Default::default(),
         devices: crate::devices::Devices::default(),
     }
 }

@@ -14,6 +14,9 @@ use crate::linux::propagation::is_private;
 use crate::mount::Propagation;
 use crate::volumes::{VolumeMount, Volumes, open_source};
 
+/// The directory in the data directory where parts of volumes are mounted.
+pub(super) const PARTS: &str = "parts";
+
 /// A bind mount from the node into a container.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct BindMount {
@@ -75,6 +78,11 @@ fn source(mount: &VolumeMount, opened: &OwnedFd, part: &Path) -> Result<String, 
         .map_err(|error| format!("its subPath cannot be mounted: {error}; run the agent as root"))?;
     let no_text = || format!("its path {} is not valid UTF-8", part.display());
     part.to_str().map(str::to_owned).ok_or_else(no_text)
+}
+
+/// Unmounts the `subPath`s of a pod without containers, ahead of its cleanup. Only engines need such mounts on the node.
+pub fn unmount_sub_paths(disk: &dyn Disk, data_directory: &Path, pod_uid: &str) {
+    unmount_parts(&data_directory.join(PARTS), disk, pod_uid);
 }
 
 /// Unmounts what [`bind_mounts`] mounted for a pod. Never removes recursively: if something were still mounted, that

@@ -120,6 +120,7 @@ async fn carry_out(context: &CommandContext, verb: Verb) -> Result<()> {
         Verb::Top(args) => verbs::top::run(context, args).await,
         Verb::Exec(args) => verbs::exec::run(context, args).await,
         Verb::Cp(args) => verbs::cp::run(context, args).await,
+        Verb::Volume(args) => verbs::volume::run(context, args).await,
         Verb::Image(args) => verbs::image::run(context, args).await,
         Verb::Import(args) => verbs::import::run(context, &args),
         Verb::Attach(args) => verbs::attach::run(context, args).await,

@@ -30,7 +30,9 @@ const TASKS: &[(&str, &[&str])] = &[
     ),
     (
         "Run a cluster",
-        &["up", "chaos", "server", "servers", "agent", "keys", "backup"],
+        &[
+            "up", "chaos", "server", "servers", "agent", "keys", "backup", "volume",
+        ],
     ),
     (
         "Let people and nodes in",

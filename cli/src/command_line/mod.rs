@@ -86,6 +86,8 @@ pub(crate) enum Verb {
     Exec(verbs::exec::Args),
     /// Copy files to and from pods and claims
     Cp(verbs::cp::Args),
+    /// Back up, restore and move the data of claims
+    Volume(verbs::volume::Args),
     /// Attach to the main process of a container
     Attach(verbs::attach::Args),
     /// Forward local ports to a pod
@@ -189,6 +191,7 @@ impl Verb {
             | Self::Cordon(_)
             | Self::Uncordon(_)
             | Self::DeclareOff(_)
+            | Self::Volume(_)
             | Self::Drain(_) => ClusterUse::Changed,
             Self::Image(args) => args.cluster_use(),
             Self::Invite(args) if args.needs_server() => ClusterUse::Changed,

@@ -1,12 +1,19 @@
 //! Owns `bosun backup`: a file from which a lost cluster can be restored, and the key that it is encrypted with.
 
+use super::volume::facts::last_backup;
 use crate::command_context::CommandContext;
 use crate::failure::UsageError;
 use crate::output::terminal::print_line;
 use anyhow::{Context as _, Error, Result};
 use bosun_control_plane::{Backup, BackupWriter};
+use bosun_core::kinds::persistent_volume;
+use bosun_core::volumes::ClaimFacts;
 use bosun_identity::BackupKey;
+use bosun_proto::core_v1::PersistentVolume;
+use bosun_proto::images::image_of;
+use bosun_proto::{Kind, Resource as _};
 use clap::Args as ClapArgs;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// The arguments of `backup`.
@@ -71,6 +78,7 @@ async fn make(context: &CommandContext, file: &Path, key_file: &Path) -> Result<
         writer.add(&part)?;
     }
     writer.finish()?;
+    let written = Backup::read(&context.host, file, key_file);
     let (file, key_file) = (file.display(), key_file.display());
     let outcome = if is_new_key {
         format!(
@@ -81,6 +89,13 @@ async fn make(context: &CommandContext, file: &Path, key_file: &Path) -> Result<
         format!("The backup is in {file}. Its key is still that in {key_file}.")
     };
     print_line(&outcome)?;
+    match written {
+        Ok(backup) => tell_what_is_missing(context, &backup),
+        // This program can save the backup of a newer server, but not read it.
+        Err(problem) => context.terminal.warning(&format!(
+            "cannot list the volumes and images that the backup lacks: {problem}"
+        )),
+    }
     Ok(())
 }
 
@@ -92,5 +107,43 @@ fn check(context: &CommandContext, file: &Path, key_file: &Path) -> Result<()> {
         backup.count_objects(),
         backup.time
     ))?;
+    tell_what_is_missing(context, &backup);
     Ok(())
+}
+
+/// Names the volumes and loaded images, of which a backup has only the objects. Scripts read standard output, so these are notes.
+fn tell_what_is_missing(context: &CommandContext, backup: &Backup) {
+    let state = backup.state();
+    let claims = ClaimFacts::all(state, None, &BTreeMap::new())
+        .into_iter()
+        .map(|facts| {
+            let node = facts
+                .node
+                .as_ref()
+                .map_or_else(String::new, |node| format!(" on node {node}"));
+            format!(
+                "claim {}/{}{node}, last backup: {}",
+                facts.namespace,
+                facts.name,
+                last_backup(&facts, context.now())
+            )
+        });
+    let volumes = state
+        .all::<PersistentVolume>(None)
+        .filter(|volume| persistent_volume::status(volume).phase != persistent_volume::phase::BOUND)
+        .map(|volume| format!("volume {}, which has no claim", volume.metadata().name));
+    let images = state.list(Kind::LoadedImage, None).map(|image| {
+        let metadata = image.metadata();
+        format!(
+            "loaded image {} in namespace {}; keep its archive",
+            image_of(&metadata.name),
+            metadata.namespace
+        )
+    });
+    for (index, line) in claims.chain(volumes).chain(images).enumerate() {
+        if index == 0 {
+            context.terminal.note("The backup does not hold the data of:");
+        }
+        context.terminal.note(&format!("  {line}"));
+    }
 }

@@ -2,6 +2,7 @@
 
 use super::ownership::controlled_by;
 use super::service_backends;
+use super::volume::facts;
 use crate::command_context::CommandContext;
 use crate::options::Selection;
 use crate::output::age;
@@ -83,6 +84,13 @@ pub(crate) async fn run(context: &CommandContext, args: Args) -> Result<()> {
         print_lines(describe(object, &owned, now, &time_zones))?;
         if let Object::Service(service) = object {
             print_lines(service_backends::lines(&client, service).await?)?;
+        }
+        // Older servers have no facts, and a user may have the right to only one claim.
+        if object.kind() == Kind::PersistentVolumeClaim
+            && let Ok(Some(found)) =
+                facts::of(&client, &object.metadata().namespace, &object.metadata().name).await
+        {
+            print_lines(facts::lines(&found, now))?;
         }
         if let Some(events) = events {
             print_lines(events_table(&events, now))?;

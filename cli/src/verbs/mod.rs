@@ -80,6 +80,7 @@ pub(crate) mod up;
 #[cfg(feature = "daemons")]
 mod up_processes;
 pub(crate) mod version;
+pub(crate) mod volume;
 pub(crate) mod wait;
 
 #[cfg(not(feature = "daemons"))]

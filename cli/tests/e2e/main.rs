@@ -44,6 +44,7 @@ mod shutdown;
 mod stateful_sets;
 mod supervisor;
 mod traces;
+mod volume_backups;
 
 #[path = "../support/mod.rs"]
 mod support;

@@ -197,6 +197,7 @@ fn workloads_and_claims_have_pages_with_manifest_command_and_changes() {
     }
     tab.click("Claims").click("data-db-0");
     tab.shows(&["Bound", "10Mi", "its data is deleted", "db-0 Running"]);
+    tab.shows(&["Last backup", "never"]);
 }
 
 #[test]

@@ -57,6 +57,11 @@ impl Backup {
         })
     }
 
+    /// Its objects.
+    pub fn state(&self) -> &Snapshot {
+        &self.state
+    }
+
     /// How many objects it has.
     pub fn count_objects(&self) -> usize {
         let counts = Kind::STORED.iter().map(|kind| self.state.count(*kind));

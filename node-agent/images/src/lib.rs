@@ -25,4 +25,4 @@ pub use ownership::{SubordinateIds, uses_user_xattrs};
 pub use progress::{Progress, PullProgress};
 pub use registry::{Mirror, Registries};
 pub use store::Store;
-pub use unpack::{UNPACK_COMMAND, retry_removal, unpack_into, unpack_main};
+pub use unpack::{UNPACK_COMMAND, disk_usage, retry_removal, unpack_into, unpack_main};

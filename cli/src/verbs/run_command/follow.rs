@@ -45,7 +45,7 @@ type Told = RefCell<BTreeSet<String>>;
 
 /// Runs a Job for a command.
 #[derive(Clone, Copy)]
-pub(super) struct Follower<'a> {
+pub(crate) struct Follower<'a> {
     pub(super) context: &'a CommandContext,
     pub(super) client: &'a Client,
     pub(super) stop: &'a Stop,
@@ -53,9 +53,31 @@ pub(super) struct Follower<'a> {
     pub(super) node: Option<&'a str>,
     /// The command gets this program's standard streams.
     pub(super) is_interactive: bool,
+    /// Gets the output in place of standard output.
+    pub(super) captured: Option<&'a RefCell<Vec<u8>>>,
 }
 
-impl Follower<'_> {
+impl<'a> Follower<'a> {
+    /// A follower that only prints the output.
+    pub(crate) fn new(context: &'a CommandContext, client: &'a Client, stop: &'a Stop) -> Self {
+        Self {
+            context,
+            client,
+            stop,
+            node: None,
+            is_interactive: false,
+            captured: None,
+        }
+    }
+
+    /// Collects the output instead of printing it.
+    pub(crate) fn capturing(self, output: &'a RefCell<Vec<u8>>) -> Self {
+        Self {
+            captured: Some(output),
+            ..self
+        }
+    }
+
     /// Runs a Job, of which only the spec is required. Returns the exit code.
     pub(super) async fn run(self, mut job: Value) -> Result<u8> {
         if self.is_interrupted() {
@@ -94,7 +116,8 @@ impl Follower<'_> {
         self.stop.requested().now_or_never().is_some()
     }
 
-    async fn finish_or_cancel(self, name: &str) -> Result<u8> {
+    /// Follows a Job that exists. Returns the exit code.
+    pub(crate) async fn finish_or_cancel(self, name: &str) -> Result<u8> {
         let may_run = || {
             Advice(format!(
                 "The command may still run: see `bosun logs -f job/{name}`."
@@ -305,6 +328,10 @@ impl Follower<'_> {
         } else {
             &output.raw
         };
+        if let Some(captured) = self.captured {
+            captured.borrow_mut().extend_from_slice(bytes);
+            return Ok(());
+        }
         if self.is_interactive {
             // The log has only the node's remarks.
             return eprint_bytes(bytes);

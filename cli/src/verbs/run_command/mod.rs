@@ -16,7 +16,7 @@ use bosun_proto::core_v1::{Namespace, Node};
 use bosun_proto::pod_runtime::{NodeRuntime, TETHER};
 use bosun_proto::{Kind, Resource as _};
 use clap::Args as ClapArgs;
-use follow::Follower;
+pub(super) use follow::Follower;
 use futures::StreamExt as _;
 use serde_json::{Value, json};
 use std::ffi::OsString;
@@ -103,11 +103,8 @@ pub(super) async fn run(
     stop: &Stop,
 ) -> Result<()> {
     let follower = Follower {
-        context,
-        client,
-        stop,
-        node: None,
         is_interactive: args.stdin,
+        ..Follower::new(context, client, stop)
     };
     let may_drop_input = !args.stdin && !warn_of_input(context);
     if args.pod.image.is_some() {

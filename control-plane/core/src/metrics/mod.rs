@@ -35,6 +35,7 @@ pub use measured::HeardNode;
 pub use text::{MetricType, MetricsText, Samples};
 
 use crate::state::Snapshot;
+use crate::volumes::ClaimFacts;
 
 /// A piece of text ends when it is longer than this. So the metrics of 100,000 pods are never in memory as a whole.
 pub const PIECE_BYTES: usize = 64 << 10;
@@ -58,6 +59,10 @@ impl MetricsPieces {
     /// Adds the metrics of all objects, and of these nodes, which the leader hears. The snapshot is not needed any more afterwards.
     pub fn add_cluster(&mut self, snapshot: &Snapshot, nodes: Vec<HeardNode>) {
         let containers = measured::containers(snapshot, &nodes);
+        let usages = nodes
+            .iter()
+            .filter_map(|node| Some((node.name.clone(), node.usage.clone()?)));
+        let claims = ClaimFacts::all(snapshot, None, &usages.collect());
         self.left = vec![
             MetricsOf::all(containers),
             MetricsOf::<HeardNode>::all(nodes.into_iter().map(Arc::new).collect()),
@@ -70,6 +75,7 @@ impl MetricsPieces {
             objects::<DaemonSet>(snapshot),
             objects::<Job>(snapshot),
             objects::<CronJob>(snapshot),
+            MetricsOf::<ClaimFacts>::all(claims.into_iter().map(Arc::new).collect()),
             objects::<PersistentVolumeClaim>(snapshot),
             objects::<PersistentVolume>(snapshot),
             objects::<StorageClass>(snapshot),

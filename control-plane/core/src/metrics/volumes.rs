@@ -7,6 +7,7 @@ use bosun_proto::storage_v1::StorageClass;
 use super::text::{Samples, push_label};
 use super::{Measured, Metric, add_time, gauge};
 use crate::kinds::{persistent_volume, persistent_volume_claim};
+use crate::volumes::ClaimFacts;
 
 impl Measured for PersistentVolumeClaim {
     const METRICS: &'static [Metric<Self>] = &[
@@ -57,6 +58,43 @@ impl Measured for PersistentVolumeClaim {
     fn push_labels(&self, labels: &mut String) {
         push_label(labels, "namespace", &self.metadata().namespace);
         push_label(labels, "persistentvolumeclaim", &self.metadata().name);
+    }
+}
+
+impl Measured for ClaimFacts {
+    const METRICS: &'static [Metric<Self>] = &[
+        gauge(
+            "bosun_persistentvolumeclaim_info",
+            "The node that has the data of a bound PersistentVolumeClaim, and the CronJob that backs it up.",
+            |facts: &Self, samples| {
+                let node = facts.node.as_deref().unwrap_or_default();
+                let cron_job = facts.backup_cron_job.as_deref().unwrap_or_default();
+                samples.add(&[("node", node), ("cronjob", cron_job)], 1);
+            },
+        ),
+        gauge(
+            "bosun_persistentvolumeclaim_last_backup_timestamp_seconds",
+            "When the latest backup of a PersistentVolumeClaim has ended, in seconds since 1970. 0 if its CronJob has never succeeded.",
+            |facts: &Self, samples| {
+                if facts.backup_cron_job.is_some() {
+                    samples.add(&[], facts.last_backup_time.map_or(0, |time| time.seconds));
+                }
+            },
+        ),
+        gauge(
+            "kubelet_volume_stats_used_bytes",
+            "The disk space that the files of a PersistentVolumeClaim take, if an agent has created its volume.",
+            |facts: &Self, samples| {
+                if let Some((node, bytes)) = facts.node.as_deref().zip(facts.used_bytes) {
+                    samples.add(&[("node", node)], bytes);
+                }
+            },
+        ),
+    ];
+
+    fn push_labels(&self, labels: &mut String) {
+        push_label(labels, "namespace", &self.namespace);
+        push_label(labels, "persistentvolumeclaim", &self.name);
     }
 }
 

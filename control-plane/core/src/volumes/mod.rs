@@ -2,9 +2,17 @@
 //! the scheduler, for admission and for the controller of volumes. docs/use/volumes.md says why no data is deleted by mistake.
 
 mod binding;
+mod claim_facts;
 mod classes;
+pub mod clones;
+pub mod csi;
+pub mod ephemeral;
+pub mod holders;
+pub mod maintenance;
 mod matching;
+mod origins;
 mod pod_volumes;
+pub mod provisioning;
 mod removal;
 
 use std::cell::OnceCell;
@@ -17,11 +25,15 @@ use crate::kinds::{node, persistent_volume};
 use crate::state::Snapshot;
 
 pub use binding::bind;
+pub use binding::is_released;
+pub use binding::reference_to;
 pub use binding::set_phase;
 pub use binding::with_volume;
+pub use claim_facts::{BACKUP_OF, ClaimFacts};
 pub use classes::bootstrap;
 pub use classes::choose_class;
 pub(crate) use classes::class_of;
+pub use clones::FREEZE_SECONDS;
 pub use matching::best_volume;
 pub use matching::gets_volume_with_pod;
 pub use matching::why_unbound;
@@ -32,26 +44,29 @@ pub use removal::{removal, removals};
 /// The resource by which a node says how much its disk holds.
 const DISK: &str = "ephemeral-storage";
 
-/// The bytes of the volumes on each node, with those that are about to be created. Few pods need a new volume, so they are counted when
-/// the first one does.
+/// The bytes of the local volumes and the slots of CSI drivers on each node, with those of pods that are about to get the node. Few pods
+/// need either, so they are counted when the first one does.
 #[derive(Debug, Default)]
-pub struct TakenBytes(OnceCell<BTreeMap<String, i64>>);
+pub struct TakenBytes {
+    bytes: OnceCell<BTreeMap<String, i64>>,
+    slots: csi::TakenSlots,
+}
 
 impl TakenBytes {
     fn get(&self, snapshot: &Snapshot) -> &BTreeMap<String, i64> {
-        self.0.get_or_init(|| taken_bytes(snapshot))
+        self.bytes.get_or_init(|| taken_bytes(snapshot))
     }
 
     /// Adds a volume that is about to be created.
     pub fn add(&mut self, snapshot: &Snapshot, node: &str, bytes: i64) {
         self.get(snapshot);
-        if let Some(taken) = self.0.get_mut() {
+        if let Some(taken) = self.bytes.get_mut() {
             add_bytes(taken, node, bytes);
         }
     }
 }
 
-/// The bytes of the volumes whose directories are on each node. Nothing measures what is in them.
+/// The bytes of the volumes whose directories are on each node. What is in them does not count.
 pub fn taken_bytes(snapshot: &Snapshot) -> BTreeMap<String, i64> {
     let mut taken = BTreeMap::new();
     let volumes = snapshot.all::<PersistentVolume>(None);

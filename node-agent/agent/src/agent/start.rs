@@ -14,7 +14,9 @@ use tokio::task::JoinSet;
 
 use super::after_restore::AfterRestore;
 use super::claimed_volumes::ClaimedVolumes;
+use super::csi::Csi;
 use super::disk_checks::DiskChecks;
+use super::held_volumes::HeldVolumes;
 use super::image_marks::ImageMarks;
 use super::lease_check::shared_lease;
 use super::stopping::{Stopping, mark_stopped};
@@ -70,6 +72,7 @@ pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(
     mark_stopped(&*host.disk, directory.path(), &mut recovery.inventory);
     let machine = MachineInfo {
         devices,
+        watchdog_time: runtime.watchdog_time(),
         ..MachineInfo::inspect(&*host.disk, directory.path())
     };
     let (sessions_sender, sessions) = watch::channel(None);
@@ -101,7 +104,7 @@ pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(
         )
     });
     let (log_uploads, uploading) = LogUploads::new(&host, directory.path(), &runtime, &sessions);
-    let measured = meter(&mut tasks, host.clone(), Arc::clone(&runtime));
+    let measured = meter(&mut tasks, host.clone(), Arc::clone(&runtime), directory.path());
     let (shortages, watching) = pressure::watch(&host, directory.path(), &runtime, (&outbox, &sessions));
     let api = container_tasks.api();
     let mut node = facts(&config, &machine, &recovery, api.port());
@@ -136,6 +139,8 @@ pub async fn run<R: Runtime>(config: Config, host: Host, runtime: R) -> Result<(
         log_uploads,
         volumes: VolumeWriter::new(host.clone(), directory.path()),
         claimed_volumes: ClaimedVolumes::new(&host, directory.path(), &mut tasks),
+        held_volumes: HeldVolumes::load(&*host.disk, directory.path())?,
+        csi: Csi::recover(&config, &host, &machine.boot_id)?,
         image_marks: ImageMarks::load(Arc::clone(&host.disk), directory.path()),
         disk_checks: DiskChecks::new(),
         pods: Pods::recovered(recovery.inventory, host.clock.wall()),

@@ -2,6 +2,7 @@
 //! with a heartbeat, and is not stored.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,6 +14,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
+use super::volume_meter::volume_meter;
 use crate::session::Measured;
 
 /// How often to measure. Source: the metrics server of Kubernetes.
@@ -31,7 +33,13 @@ struct Reading {
 }
 
 /// Takes measurements as one of these tasks, and returns them.
-pub(crate) fn meter<R: Runtime>(tasks: &mut JoinSet<()>, host: Host, runtime: Arc<R>) -> Measured {
+pub(crate) fn meter<R: Runtime>(
+    tasks: &mut JoinSet<()>,
+    host: Host,
+    runtime: Arc<R>,
+    data_directory: &Path,
+) -> Measured {
+    let volume_bytes = volume_meter(tasks, host.clone(), data_directory);
     let (sender, measured) = watch::channel(None);
     bosun_host::spawn_in(tasks, async move {
         let mut last = None;
@@ -41,6 +49,7 @@ pub(crate) fn meter<R: Runtime>(tasks: &mut JoinSet<()>, host: Host, runtime: Ar
                 if let Some(last) = &last {
                     let mut usage = difference(last, &next);
                     usage.memory_bytes = memory(&*host.disk);
+                    usage.volume_bytes.clone_from(&volume_bytes.borrow());
                     usage.time = Some(host.clock.wall().into());
                     sender.send_replace(Some(Arc::new(usage)));
                 }

@@ -5,3 +5,4 @@ pub(crate) mod isolation;
 pub(crate) mod meter;
 pub(crate) mod object;
 pub(crate) mod pressure;
+mod volume_meter;

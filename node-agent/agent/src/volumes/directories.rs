@@ -1,13 +1,14 @@
 //! The directories of PersistentVolumes on this node: creates them, and moves them away when a server says so. Never removes what it
 //! does not know. docs/use/volumes.md has the rules, and why they are enough.
 
+use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use bosun_host::{Clock, Disk, Host, OpenMode, read_fully};
 use bosun_proto::node::VolumeRemoval;
-use bosun_runtime::images::retry_removal;
+use bosun_runtime::images::{disk_usage, retry_removal};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -18,6 +19,8 @@ const OWNER: &str = "owner";
 /// Where directories are between the decision to remove them and the moment when all of their files are gone. No PersistentVolume can
 /// have such a name.
 const TRASH: &str = ".removed";
+/// Where the directories of clones are until they are complete.
+const DRAFTS: &str = ".cloning";
 /// The list of mounts is shorter than this, in bytes.
 const MOUNTS_BYTES_MAX: usize = 4 << 20;
 
@@ -41,6 +44,16 @@ pub(crate) struct WantedDirectory {
     pub(crate) claim_uid: String,
     /// Where the directory is, as far as the servers know. Only if they know of none may it be created.
     pub(crate) known_path: String,
+}
+
+/// The directory of a clone that is not complete yet.
+pub(crate) struct Draft(PathBuf);
+
+impl Draft {
+    /// Where the copy goes.
+    pub(crate) fn files(&self) -> PathBuf {
+        self.0.join(FILES)
+    }
 }
 
 /// What has become of an order to remove a directory.
@@ -92,6 +105,64 @@ impl VolumeDirectories {
         Ok(files)
     }
 
+    /// Where the files of the volume with this name are, if it is on this node.
+    pub(crate) fn files_of(&self, name: &str) -> Result<PathBuf, String> {
+        Ok(self.directory(name)?.join(FILES))
+    }
+
+    /// Creates the draft of a clone. `None` if the clone exists. Each attempt has its own draft, because the supervisor may still
+    /// write to an earlier one.
+    pub(crate) fn begin_draft(&self, wanted: &WantedDirectory, attempt: u64) -> io::Result<Option<Draft>> {
+        match self.disk.read(&self.root.join(&wanted.name).join(OWNER)) {
+            Err(error) if error.kind() == ErrorKind::NotFound => {}
+            found => {
+                return found
+                    .and_then(|_| self.disk.sync_directory(&self.root))
+                    .map(|()| None);
+            }
+        }
+        let draft = self
+            .root
+            .join(DRAFTS)
+            .join(format!("{}.{attempt:x}", wanted.name));
+        self.disk.create_directory(&draft)?;
+        Ok(Some(Draft(draft)))
+    }
+
+    /// Makes a draft whose files are synced the directory of its volume.
+    pub(crate) fn finish_draft(
+        &self,
+        draft: &Draft,
+        source: &str,
+        wanted: &WantedDirectory,
+    ) -> io::Result<()> {
+        // A directory moves to the trash before it loses a file. So if the source is still in place, the copy is complete.
+        let source_owner = self.disk.read(&self.root.join(source).join(OWNER));
+        source_owner.map_err(|error| io::Error::other(format!("the source is gone ({error})")))?;
+        let owner = owner(&wanted.uid, &wanted.claim_uid);
+        self.disk
+            .write_atomically(&draft.0.join(OWNER), owner.as_bytes())?;
+        self.disk.rename(&draft.0, &self.root.join(&wanted.name))?;
+        self.disk.sync_directory(&self.root.join(DRAFTS))?;
+        self.disk.sync_directory(&self.root)
+    }
+
+    /// Moves all drafts to the trash, and empties it. So no draft that has lost files can be finished.
+    pub(crate) fn discard_drafts(&self) {
+        let drafts = self.root.join(DRAFTS);
+        let trash = self.root.join(TRASH);
+        for name in self.disk.list(&drafts).unwrap_or_default() {
+            let moved = self
+                .disk
+                .create_directory(&trash)
+                .and_then(|()| self.disk.rename(&drafts.join(&name), &trash.join(&name)));
+            if let Err(error) = moved {
+                tracing::warn!(path = %drafts.join(name).display(), %error, "cannot remove an incomplete clone; remove it by hand");
+            }
+        }
+        self.empty_trash();
+    }
+
     /// Moves a directory out of the way, if it still belongs to this volume and claim, and if it is not later than `until`.
     pub(crate) fn remove(&self, removal: &VolumeRemoval, until: Instant) -> Removal {
         let _alone = self.changing.lock();
@@ -116,6 +187,16 @@ impl VolumeDirectories {
             Ok(()) => Removal::Done,
             Err(error) => Removal::Kept(format!("{} cannot be moved: {error}", directory.display())),
         }
+    }
+
+    /// The bytes that the files of each volume take. Leaves out a volume that cannot be read whole.
+    pub(crate) fn sizes(&self) -> BTreeMap<String, u64> {
+        let names = self.disk.list(&self.root).unwrap_or_default();
+        let measure = |name: String| {
+            let bytes = disk_usage(&self.directory(&name).ok()?.join(FILES)).ok()?;
+            Some((name, bytes))
+        };
+        names.into_iter().filter_map(measure).collect()
     }
 
     /// Removes the files of all directories that were moved away. What cannot be removed stays until the next time.

@@ -5,6 +5,7 @@
 
 pub(crate) mod compression;
 mod directory;
+mod disk_usage;
 pub(crate) mod entries;
 pub(crate) mod limits;
 mod tree;
@@ -13,7 +14,7 @@ mod tree_tests;
 
 use std::ffi::CString;
 use std::fs::{self, File};
-use std::io::{self, Read};
+use std::io::{self, Read, Write as _};
 use std::path::{Path, PathBuf};
 use std::process::{ExitCode, Stdio};
 
@@ -24,6 +25,7 @@ use tokio::io::AsyncReadExt as _;
 use tokio::process::{ChildStdin, Command};
 
 use self::compression::{ReadAhead, decompress};
+pub use self::disk_usage::disk_usage;
 use self::entries::{Entries, discard};
 use self::limits::{DiskReserve, Limited, unpacked_bytes_max};
 use crate::digest::Verified;
@@ -37,6 +39,8 @@ pub const UNPACK_COMMAND: &str = "unpack-layer";
 
 /// In place of a job, tells the child to remove the directory that it is given.
 const REMOVE: &str = "--remove";
+/// In place of a job, tells the child to print the size of the directory on a line before its result.
+const MEASURE: &str = "--measure";
 
 /// After this many bytes, the child checks that its parent still waits.
 const PING_EVERY_BYTES: usize = 16 << 20;
@@ -131,6 +135,10 @@ fn run() -> io::Result<()> {
     if argument(3) == REMOVE {
         Ownership::of_this_process().enter()?;
         return fs::remove_dir_all(argument(2));
+    }
+    if argument(3) == MEASURE {
+        Ownership::of_this_process().enter()?;
+        return writeln!(io::stdout(), "{}", disk_usage::add_up(argument(2).as_ref())?);
     }
     let layout = Layout {
         root: PathBuf::from(argument(2)),

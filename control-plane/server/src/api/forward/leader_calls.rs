@@ -46,6 +46,7 @@ pub(super) fn leader_call(method: &Method, path: &str) -> Option<LeaderCall> {
         Protocol::Grpc => grpc_call(path),
         // Resource usage is in the leader's memory.
         Protocol::Rest if rest::is_metrics_path(path.trim_end_matches('/')) => Some(LeaderCall::Idempotent),
+        Protocol::Rest if rest::is_claims_report(path.trim_end_matches('/')) => Some(LeaderCall::Idempotent),
         Protocol::Rest => rest_call(method, &rest::objects_at(path)?),
     }
 }

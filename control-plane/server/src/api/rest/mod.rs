@@ -68,6 +68,7 @@ pub(crate) use metrics::is_metrics_path;
 pub(crate) use pod_streams::ForwardedObjects;
 use pod_streams::StreamClient;
 use query::Query;
+pub(crate) use reports::is_claims_report;
 use representation::Representation;
 pub(crate) use resource_path::{ResourcePath, Subresource};
 use responses::RestError;

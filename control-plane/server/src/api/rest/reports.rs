@@ -1,8 +1,9 @@
-//! Reports that are computed from the state: the scheduler's queue, and what is wrong.
+//! Reports that are computed from the state: the scheduler's queue, what is wrong, and the facts of claims.
 
 use axum::response::Response;
 use bosun_core::access::rbac::AccessRequest;
 use bosun_core::problems::ProblemReport;
+use bosun_core::volumes::ClaimFacts;
 use bosun_proto::Kind;
 use bosun_scheduler::QueueReport;
 use http::{Method, StatusCode};
@@ -23,6 +24,12 @@ pub(super) struct ReportPath<'a> {
 enum Report {
     Queue,
     Problems,
+    Claims,
+}
+
+/// Whether the path names the facts of claims. Only the leader has their usage.
+pub(crate) fn is_claims_report(path: &str) -> bool {
+    ReportPath::parse(path).is_some_and(|path| matches!(path.report, Report::Claims))
 }
 
 impl<'a> ReportPath<'a> {
@@ -36,14 +43,19 @@ impl<'a> ReportPath<'a> {
         let report = match name {
             "queue" => Report::Queue,
             "problems" => Report::Problems,
+            "claims" => Report::Claims,
             _ => return None,
         };
         Some(Self { namespace, report })
     }
 
-    /// Each report is a summary of pods, so it needs the right to list all of these.
+    /// Each report is a summary of pods or claims, so it needs the right to list all of these.
     pub(super) fn access(&self) -> AccessRequest<'_> {
-        AccessRequest::on_kind("list", Kind::Pod, self.namespace, "")
+        let kind = match self.report {
+            Report::Queue | Report::Problems => Kind::Pod,
+            Report::Claims => Kind::PersistentVolumeClaim,
+        };
+        AccessRequest::on_kind("list", kind, self.namespace, "")
     }
 }
 
@@ -58,7 +70,12 @@ impl Rest {
         if method != Method::GET || query.flag("watch") {
             return Err(RestError::method_not_allowed(method));
         }
+        let namespace = (!path.namespace.is_empty()).then_some(path.namespace);
         let document = match path.report {
+            Report::Claims => {
+                let snapshot = self.operations.snapshot(Freshness::MostRecent).await?;
+                json!({"items": ClaimFacts::all(&snapshot, namespace, &self.sessions.usages())})
+            }
             Report::Queue => {
                 let snapshot = self.operations.snapshot(Freshness::MostRecent).await?;
                 json!(QueueReport::of(&snapshot, path.namespace))
@@ -71,7 +88,6 @@ impl Rest {
                         .authorization()
                         .may_list(&snapshot, kind, path.namespace)
                 };
-                let namespace = (!path.namespace.is_empty()).then_some(path.namespace);
                 json!(ProblemReport::of(&snapshot, namespace, may_list, self.now()))
             }
         };

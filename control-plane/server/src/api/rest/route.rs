@@ -31,7 +31,7 @@ pub(super) enum Route<'a> {
     Metrics(MetricsPath<'a>),
     /// Jobs that have ended.
     JobRecords(JobRecordsPath<'a>),
-    /// The scheduler's queue, or what is wrong.
+    /// The scheduler's queue, what is wrong, or the facts of claims.
     Report(ReportPath<'a>),
     /// Custom objects, if a definition serves the path.
     Custom(CustomPath<'a>),
@@ -181,6 +181,7 @@ GET /apis/networking.k8s.io/v1/namespaces/shop/ingresses => list ingresses.netwo
 POST /apis/authorization.k8s.io/v1/namespaces/shop/localsubjectaccessreviews => create localsubjectaccessreviews.authorization.k8s.io
 GET /apis/bosun.dev/v1/queue => list pods
 GET /apis/bosun.dev/v1/problems => list pods
+GET /apis/bosun.dev/v1/claims => list persistentvolumeclaims
 GET /apis/bosun.dev/v1/namespaces/shop/queue?fieldSelector=metadata.name%3Da => list pods
 GET /apis/example.com/v1/widgets?watch=1 => watch widgets.example.com
 PUT /apis/example.com/v2/namespaces/shop/widgets/a/scale => update widgets.example.com/scale "a"

@@ -4,14 +4,26 @@
 import {buttonsFor} from './actions.js';
 import {h} from './dom.js';
 import {eventsOf} from './events.js';
-import {live} from './live.js';
+import {bytes} from './format.js';
+import {live, polled} from './live.js';
 import {selectedNamespace} from './namespace.js';
 import {one} from './one.js';
 import {apiPath, facts, linkTo, NAMESPACE_COLUMN, note, rowsOf, section, sign, table, whenAgo} from './parts.js';
 import {podsTable} from './pods.js';
+import {METRICS_INTERVAL} from './resources.js';
 import {claimNames, claimState, hasEnded} from './state.js';
 
 const KIND = 'persistentvolumeclaim';
+
+/**
+ * @typedef {object} ClaimFacts
+ * @property {string} namespace
+ * @property {string} name
+ * @property {string | null} node
+ * @property {number | null} usedBytes
+ * @property {string | null} backupCronJob
+ * @property {string | null} lastBackupTime
+ */
 
 /** @returns {View} */
 export function claimsPage() {
@@ -38,6 +50,7 @@ export const claimPage = (namespace, name) => one(KIND, {namespace, name}, (/** 
   const {metadata, spec} = claim;
   const pods = podsByClaim(namespace).get(`${namespace}/${name}`) ?? [];
   const state = claimState(claim, pods);
+  const known = factsByClaim(namespace).get(`${namespace}/${name}`);
   return [
     h('div', {class: 'head'}, h('h1', {}, name), buttonsFor(KIND, claim)),
     h('p', {class: 'state'}, sign(state), state.detail && ` ${state.detail}`),
@@ -45,6 +58,10 @@ export const claimPage = (namespace, name) => one(KIND, {namespace, name}, (/** 
       ['Namespace', namespace],
       ['Created', whenAgo(Date.parse(metadata.creationTimestamp))],
       ['Size', size(claim)],
+      ['Used', used(known)],
+      ['Node', nodeLink(known)],
+      ['Last backup', lastBackup(known)],
+      ['Backed up by', known?.backupCronJob && linkTo('cronjob', {namespace, name: known.backupCronJob})],
       ['Access modes', spec.accessModes?.join(', ')],
       ['Storage class', spec.storageClassName],
       ['Volume', spec.volumeName],
@@ -63,10 +80,8 @@ export const claimPage = (namespace, name) => one(KIND, {namespace, name}, (/** 
 function volumeFacts(name) {
   const [volume] = live('/api/v1/persistentvolumes', {fieldSelector: `metadata.name=${name}`}).items;
   if (!volume) return [];
-  const {nodeAffinity, local, hostPath, nfs, persistentVolumeReclaimPolicy} = volume.spec;
-  const node = nodeAffinity?.required?.nodeSelectorTerms?.[0]?.matchFields?.[0];
+  const {local, hostPath, nfs, persistentVolumeReclaimPolicy} = volume.spec;
   return [
-    ['Node', node?.operator === 'In' && linkTo('node', {name: node.values[0]})],
     ['Path', nfs ? `${nfs.server}:${nfs.path}` : (local ?? hostPath)?.path],
     ['If the claim is deleted', persistentVolumeReclaimPolicy === 'Delete' ? 'its data is deleted' : 'its data stays'],
   ];
@@ -82,12 +97,18 @@ function claimsTable(claims, namespace, behindName) {
   const pods = podsByClaim(namespace);
   /** @type {(claim: Claim) => Pod[]} */
   const podsOf = ({metadata}) => pods.get(`${metadata.namespace}/${metadata.name}`) ?? [];
+  const known = factsByClaim(namespace);
+  /** @type {(claim: Claim) => ClaimFacts | undefined} */
+  const factsOf = ({metadata}) => known.get(`${metadata.namespace}/${metadata.name}`);
   /** @type {Column<Claim>[]} */
   const columns = [
     {title: 'Claim', cell: ({metadata}) => linkTo(KIND, metadata)},
     ...behindName,
     {title: 'State', cell: (claim) => sign(claimState(claim, podsOf(claim)))},
     {title: 'Size', cell: size},
+    {title: 'Used', cell: (claim) => used(factsOf(claim))},
+    {title: 'Node', cell: (claim) => nodeLink(factsOf(claim))},
+    {title: 'Last backup', cell: (claim) => lastBackup(factsOf(claim))},
     {
       title: 'Pods',
       class: 'text',
@@ -96,6 +117,27 @@ function claimsTable(claims, namespace, behindName) {
   ];
   return table(columns, claims);
 }
+
+/**
+ * What the leader knows of each bound claim, by `NAMESPACE/NAME`.
+ * @param {string} namespace Empty for all.
+ * @returns {Map<string, ClaimFacts>}
+ */
+function factsByClaim(namespace) {
+  const path = `/apis/bosun.dev/v1/${namespace ? `namespaces/${encodeURIComponent(namespace)}/` : ''}claims`;
+  /** @type {ClaimFacts[]} */
+  const items = polled(path, METRICS_INTERVAL).value?.items ?? [];
+  return new Map(items.map((item) => [`${item.namespace}/${item.name}`, item]));
+}
+
+/** @type {(known?: ClaimFacts) => View} */
+const used = (known) => typeof known?.usedBytes === 'number' && bytes(known.usedBytes);
+
+/** @type {(known?: ClaimFacts) => View} */
+const nodeLink = (known) => known?.node && linkTo('node', {name: known.node});
+
+/** @type {(known?: ClaimFacts) => View} */
+const lastBackup = (known) => known && (known.lastBackupTime ? whenAgo(Date.parse(known.lastBackupTime)) : 'never');
 
 /**
  * The pods that use each claim, by `NAMESPACE/NAME` of the claim.

@@ -1,0 +1,99 @@
+//! Where the data of each claim is, how much it is, and when it was last backed up: for `describe`, the metrics and the web page.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bosun_proto::batch_v1::CronJob;
+use bosun_proto::core_v1::{PersistentVolume, PersistentVolumeClaim};
+use bosun_proto::node::NodeUsage;
+use bosun_proto::{Resource, Time};
+use serde::{Deserialize, Serialize};
+
+use crate::kinds::{cron_job, persistent_volume, persistent_volume_claim};
+use crate::state::Snapshot;
+
+/// The annotation of a CronJob that names the claim which it backs up.
+pub const BACKUP_OF: &str = "bosun.dev/backup-of";
+
+/// What other objects and the agents say about a bound claim.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct ClaimFacts {
+    /// The claim's namespace.
+    pub namespace: String,
+    /// The claim's name.
+    pub name: String,
+    /// The only node that reaches the data. `None` for shared storage.
+    pub node: Option<String>,
+    /// Who has created the volume: Bosun's local provisioner, or a CSI driver. Other volumes cannot be cloned.
+    pub driver: Option<String>,
+    /// The disk space that the files take. `None` if no agent has measured it.
+    pub used_bytes: Option<u64>,
+    /// Of the CronJobs that back the claim up, the one with the latest success.
+    pub backup_cron_job: Option<String>,
+    /// When the latest backup has ended.
+    pub last_backup_time: Option<Time>,
+}
+
+impl ClaimFacts {
+    /// The facts of all bound claims of a namespace, or of the cluster. `usages` has the measurement of each node.
+    pub fn all(
+        snapshot: &Snapshot,
+        namespace: Option<&str>,
+        usages: &BTreeMap<String, Arc<NodeUsage>>,
+    ) -> Vec<Self> {
+        let backups = backup_cron_jobs(snapshot, namespace);
+        let facts = |claim: &Arc<PersistentVolumeClaim>| {
+            let metadata = claim.metadata();
+            let volume_name = &persistent_volume_claim::spec(claim).volume_name;
+            let volume = snapshot.find::<PersistentVolume>("", volume_name)?;
+            let node = persistent_volume::only_node(volume);
+            let backup = backups.get(&(&*metadata.namespace, &*metadata.name));
+            let succeeded = backup.and_then(|backup| cron_job::status(backup).last_successful_time);
+            Some(Self {
+                namespace: metadata.namespace.clone(),
+                name: metadata.name.clone(),
+                node: node.map(str::to_owned),
+                driver: driver(volume).map(str::to_owned),
+                used_bytes: node.and_then(|node| usages.get(node)?.volume_bytes.get(volume_name).copied()),
+                backup_cron_job: backup.map(|backup| backup.metadata().name.clone()),
+                // An older backup has the data of an earlier claim with this name.
+                last_backup_time: succeeded.filter(|time| Some(*time) >= metadata.creation_timestamp),
+            })
+        };
+        let claims = snapshot.all::<PersistentVolumeClaim>(namespace);
+        claims
+            .filter(|claim| persistent_volume_claim::is_bound(claim))
+            .filter_map(facts)
+            .collect()
+    }
+}
+
+/// The CronJob with the latest success for each claim, by the claim's namespace and name.
+fn backup_cron_jobs<'a>(
+    snapshot: &'a Snapshot,
+    namespace: Option<&str>,
+) -> BTreeMap<(&'a str, &'a str), &'a CronJob> {
+    let mut found = BTreeMap::new();
+    for candidate in snapshot.all::<CronJob>(namespace) {
+        let metadata = candidate.metadata();
+        if let Some(claim) = metadata.annotations.get(BACKUP_OF) {
+            let latest = found
+                .entry((&*metadata.namespace, claim.as_str()))
+                .or_insert(&**candidate);
+            if cron_job::status(candidate).last_successful_time
+                > cron_job::status(latest).last_successful_time
+            {
+                *latest = candidate;
+            }
+        }
+    }
+    found
+}
+
+fn driver(volume: &PersistentVolume) -> Option<&str> {
+    if persistent_volume::is_provisioned(volume) {
+        return Some(bosun_proto::volumes::LOCAL_PROVISIONER);
+    }
+    Some(&persistent_volume::source(volume)?.csi.as_ref()?.driver)
+}
